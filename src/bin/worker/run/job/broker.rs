@@ -24,17 +24,17 @@ const RESTART_TIME: Duration = Duration::from_secs(60);
 pub struct Broker {
     pub store: Store,
     pub is_private: bool,
-    /// Looks after the private broker, while a job runs on it.
+    /// Monitors the private broker while a job runs on it.
     pub watch: Option<private::Watch>,
     /// The options of this call, with the broker's URL.
     pub options: Vec<GivenOption>,
-    /// What a suggested command needs to reach this broker.
+    /// The options that a suggested command needs to reach this broker, each preceded by a space.
     access_options: String,
     /// The `-S` and `--sshloginfile` of this call.
     hosts: Vec<GivenOption>,
     common: Common,
     connection_name: String,
-    /// `--retry-for`.
+    /// The value of `--retry-for`, if it was given.
     retry_for: Option<RetryFor>,
 }
 
@@ -51,7 +51,8 @@ impl Broker {
         Self::for_job(common, given, report)
     }
 
-    /// Like [`Self::open`], and keeps the private broker running. If that is lost, the run ends as after a signal.
+    /// Like [`Self::open`], but also keeps the private broker running. If the private broker is lost, the run stops as
+    /// it does after a signal.
     pub fn for_job(
         common: &Common,
         given: &[GivenOption],
@@ -74,7 +75,7 @@ impl Broker {
         Ok(Self::at(&url, common, given, report)?)
     }
 
-    /// Chooses the broker for its store and its hints only, and starts nothing.
+    /// Chooses the broker without starting it, for callers that only read job records or suggest commands.
     pub fn offline(common: &Common, given: &[GivenOption], report: &Report) -> Result<Self, Fault> {
         Self::at(&common.url(), common, given, report)
     }
@@ -105,7 +106,8 @@ impl Broker {
         })
     }
 
-    /// `retry_for` applies without `--retry-for`. `management` is the scheme of that API, if it is used.
+    /// Builds a connector for this broker. `retry_for` is the default for `--retry-for`. `management` is the URL scheme
+    /// of the management API, if the caller uses that API.
     pub fn connector(
         &self,
         retry_for: RetryFor,
@@ -126,7 +128,7 @@ impl Broker {
             .connector(name, retry_for, interrupt.clone(), management)
     }
 
-    /// The command that continues a job.
+    /// Returns the command that continues the job `name`.
     pub fn resume_hint(&self, name: &QueueName) -> String {
         format!(
             "worker run {}{}",
@@ -135,19 +137,20 @@ impl Broker {
         )
     }
 
-    /// The line that finishes a job from its list, unless the job has no digests.
+    /// Returns the `--resume` command line that gives `job` its list again, or `None` if the job has no input digests.
     pub fn whole_line(&self, job: &Job) -> Option<String> {
         whole_line(job, &self.access_options, &redirection())
     }
 
-    /// The line that continues a job, for a call whose own stdout is not the job's.
+    /// Returns the command line that continues `job` and appends to the job's recorded output file. If `needs_list` is
+    /// set, the line includes the command and the list where possible.
     pub fn next_line(&self, job: &Job, needs_list: bool) -> String {
         let redirection = destination::redirection(job);
         let whole = whole_line(job, &self.access_options, &redirection).filter(|_| needs_list);
         whole.unwrap_or_else(|| self.resume_hint(&job.name) + &redirection)
     }
 
-    /// The refusal of a second call.
+    /// Builds the error for a call that finds `job` already running.
     pub fn is_running(&self, job: &Job) -> Fault {
         let (name, lock) = (&job.name, job.lock_file());
         let elsewhere = (job.store() != self.store).then(|| job.record.host.clone());
@@ -183,18 +186,18 @@ impl Broker {
         .with_commands(commands)
     }
 
-    /// The command that applies `subcommand` to the job `name`.
+    /// Returns the command that applies `subcommand` to the job `name`.
     pub fn job_hint(&self, subcommand: &str, name: &QueueName) -> String {
         self.hint(&format!("{subcommand} {}", name.as_option("--job")))
     }
 
-    /// The command that runs `worker` with `arguments` on this broker.
+    /// Returns the command that runs `worker` with `arguments` on this broker.
     pub fn hint(&self, arguments: &str) -> String {
         format!("worker {arguments}{}", self.access_options)
     }
 }
 
-/// The settings of an administrative command on the job `name`.
+/// Returns the settings of an administrative command on the job `name`.
 pub fn admin_config(connector: &Connector, name: &QueueName) -> Result<admin::Config, Fault> {
     let queues = JobQueues {
         work: name.clone(),
@@ -204,7 +207,7 @@ pub fn admin_config(connector: &Connector, name: &QueueName) -> Result<admin::Co
     admin::Config::new(work_queue(name), queues, connector.clone(), None)
 }
 
-/// Like [`admin_config`], for deleting a job. The private broker gets the many small requests together.
+/// Like [`admin_config`], but for deleting `job`. On the private broker, the many small requests are sent together.
 pub fn deletion_config(
     connector: &Connector,
     job: &Job,
@@ -218,7 +221,7 @@ pub fn deletion_config(
     Ok(config)
 }
 
-/// The job's queue, whatever its type.
+/// Describes the work queue of the job `name`, without requiring a queue type.
 pub fn work_queue(name: &QueueName) -> WorkQueue {
     WorkQueue {
         name: name.clone(),
@@ -244,7 +247,8 @@ pub fn with_connection<T>(
     })
 }
 
-/// The records of the chosen broker. Those of the private broker are in its directory, and go with it.
+/// Returns the job store of the chosen broker. The private broker's store is inside that broker's directory, so it is
+/// deleted with the directory.
 pub fn store(common: &Common, report: &Report) -> Result<Store, Fault> {
     store_of(
         (!chooses_private(common, report))
@@ -254,7 +258,7 @@ pub fn store(common: &Common, report: &Report) -> Result<Store, Fault> {
     )
 }
 
-/// The records of the broker at `url`, or without one of the private broker.
+/// Returns the job store of the broker at `url`, or of the private broker if `url` is `None`.
 pub fn store_of(url: Option<&str>, report: &Report) -> Result<Store, Fault> {
     let path = if let Some(url) = url.filter(|url| !is_private(url, report)) {
         state_home()?.join("jobs").join(store_name(url)?)
@@ -290,7 +294,7 @@ fn host_option(option: &GivenOption) -> String {
     format!("{name} {}", quoted(option.value().as_encoded_bytes()))
 }
 
-/// The options with which the user has reached the broker, each after a space.
+/// Returns the `given` URL and credential options as shell text without passwords, each preceded by a space.
 fn access_options(given: &[GivenOption]) -> String {
     let is_for_access =
         |it: &&GivenOption| Name::Url.matches(it) || Scope::Credentials.has(&it.name);

@@ -27,11 +27,12 @@ pub struct Choice {
     pub job: Job,
     /// `None` if the queue is gone.
     pub leftovers: Option<Leftovers>,
-    /// A newer job of the directory that has finished, so that the user may have forgotten this one.
+    /// A newer job in the same working directory that has finished. The user may then have forgotten the older `job`.
     pub finished_since: Option<QueueName>,
 }
 
-/// Fails if the job cannot be on this `broker`, which need not run for that.
+/// Fails if the store of `broker` has no job `name` or, without a name, no job of the working directory. Warns if
+/// another machine has a newer unfinished match. The broker need not be running.
 pub fn check_store(
     name: Option<&QueueName>,
     broker: &Broker,
@@ -91,7 +92,8 @@ pub fn named(
     })
 }
 
-/// This directory's latest job with tasks or output left, or else its latest, which then says how it has ended.
+/// Chooses the working directory's latest job that has tasks or held output left. If there is none, chooses the latest
+/// job, so that the caller can report how that job ended.
 pub fn latest(
     broker: &Broker,
     connection: &mut Connection,
@@ -134,7 +136,8 @@ pub fn latest(
     latest.ok_or_else(|| no_job(None))
 }
 
-/// Counts what a job has left, once the private broker can no longer hide a retry.
+/// Counts what `job` has left in the broker. If the private broker has just started, this waits first, because the
+/// broker may still hold back retries.
 fn count(
     job: &Job,
     broker: &Broker,
@@ -154,7 +157,8 @@ fn count(
     Leftovers::count(connection, &job.name)
 }
 
-/// Names a job that the user may not mean, and gives a person time to interrupt.
+/// Warns that `job` is resumed although the `newer` job has finished. On a terminal, counts down so that the user can
+/// interrupt.
 pub fn announce_old_job(job: &Job, newer: &QueueName, report: &Report) {
     report.warn_always(&format!(
         "job {newer} has finished; going back to job {}, started {} ago: {}",

@@ -11,7 +11,7 @@ use work_queue::output::Fields;
 
 pub const INCOMPLETE: &str = "its list was not sent completely";
 
-/// Explains [`End::Failed`].
+/// The message that explains [`End::Failed`] to the user.
 pub const DOUBTFUL: &str = "its persistent command has misbehaved, so inputs that count as done may lack their result; \
     to run all inputs again, leave out --resume and -q";
 
@@ -29,7 +29,7 @@ pub enum State {
 }
 
 impl State {
-    /// The exit code of a run that has found the job in this state at its end.
+    /// Returns the exit code of a run that ends with the job in this state.
     pub fn exit_code(self) -> ExitCode {
         match self {
             Self::Done => ExitCode::DONE,
@@ -52,18 +52,19 @@ pub enum Progress {
 pub struct Figures {
     pub state: State,
     pub done: u64,
-    /// Waiting, running or delayed.
+    /// The number of tasks that are waiting, running or delayed.
     pub left: u64,
     pub dead: u64,
-    /// Gone without having succeeded: cancelled, dropped or purged.
+    /// The number of tasks that were cancelled, dropped or purged before they could succeed.
     pub discarded: u64,
-    /// These have not succeeded, and the latest list does not have them.
+    /// The number of inputs that have not succeeded and are missing from the latest list.
     pub unlisted: u64,
 }
 
 impl Figures {
-    /// The broker's `leftovers` say how many of the unfinished inputs are dead letters, which a user may
-    /// replay at any time, and count the tasks that are not on the list.
+    /// Combines the ledger's `totals` with the broker's `leftovers`. Only the broker knows how many unfinished inputs
+    /// are dead letters, because a user may replay them at any time. The broker's counts also include tasks that are
+    /// not on the list.
     pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
         let Totals { inputs, added, .. } = totals;
         // Release 0.4.0 kept no outcomes of a job that had succeeded.
@@ -77,7 +78,7 @@ impl Figures {
         let has_ended = progress == Progress::Exhausted || record.end.is_some();
         let has_no_copies = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
         let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_copies;
-        // Otherwise, whatever else the broker has are copies of the inputs.
+        // Unless the job may have other tasks, every task in the broker is a copy of an input.
         let (other_tasks, dead) = if has_other_tasks {
             (leftovers.tasks, leftovers.dead)
         } else {
@@ -111,7 +112,8 @@ impl Figures {
         }
     }
 
-    /// Whether inputs have neither an outcome nor a task in the broker, so that another worker may have run them.
+    /// Whether the ledger may lack outcomes because another worker has run the tasks. This is possible if tasks were
+    /// added, or if some inputs have neither an outcome nor a task in the broker.
     pub fn lacks_outcomes(record: &Record, totals: Totals, leftovers: Leftovers) -> bool {
         let inputs = totals.inputs;
         let known =
@@ -119,7 +121,7 @@ impl Figures {
         record.end.is_none() && (totals.is_shared || record.sent.is_none_or(|sent| sent > known))
     }
 
-    /// The fields of the JSON event `job`.
+    /// Returns the fields of the JSON event `job`.
     pub fn fields(&self, record: &Record) -> Fields {
         let started = UNIX_EPOCH + Duration::from_millis(record.started_ms.min(LATEST_MS));
         json!({

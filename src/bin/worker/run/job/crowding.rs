@@ -1,4 +1,5 @@
-//! Keeps the jobs that nobody deletes from breaking the broker. Nothing here deletes an old job.
+//! Keeps accumulated jobs from exhausting the broker, by reminding the user and refusing new jobs. This module deletes
+//! no job.
 
 use super::broker::Broker;
 use super::store::Job;
@@ -9,12 +10,12 @@ use std::time::Duration;
 use work_queue::base::{Fault, Kind, counted};
 use work_queue::output::Report;
 
-/// So many unfinished or failed jobs are worth a reminder.
+/// The number of unfinished or failed jobs at which the user gets a reminder.
 const MANY_JOBS: usize = 50;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A file in the store, whose time is that of the last reminder.
+/// The file in the store whose modification time records the last reminder.
 const REMINDER_FILE: &str = "reminded";
 
 /// The ages that a message may suggest for deleting, the highest first.
@@ -25,7 +26,8 @@ const AGES: [(&str, Duration); 4] = [
     ("1h", Duration::from_secs(60 * 60)),
 ];
 
-/// Fails if the private broker has too few files left for a new job. The rest is for resuming and deleting.
+/// Fails if the private broker is too close to its limit on open files for a new job. The remaining files are reserved
+/// for resuming and deleting jobs.
 pub fn check_room(broker: &Broker, report: &Report) -> Result<(), Fault> {
     let files = broker.is_private.then(|| private::lack_of_files(report));
     let Some(files) = files.flatten() else {
@@ -42,7 +44,8 @@ pub fn check_room(broker: &Broker, report: &Report) -> Result<(), Fault> {
     Err(Fault::new(Kind::InputOutput, text).with_commands(vec![line]))
 }
 
-/// Mentions many unfinished or failed jobs on a terminal, at most once a day.
+/// Reminds the user if many unfinished or failed jobs have accumulated. Prints only on a terminal, and at most once a
+/// day.
 pub fn remind(broker: &Broker, report: &Report) {
     if report.is_quiet() || !io::stderr().is_terminal() {
         return;
@@ -68,7 +71,8 @@ fn leftover_jobs(broker: &Broker) -> Vec<Job> {
     jobs
 }
 
-/// The command that selects at least the older half of `jobs`, which has the latest first.
+/// Returns a `worker jobs --delete-older-than` command that selects at least the older half of `jobs`. `jobs` must be
+/// sorted latest first.
 fn deletion_line(jobs: &[Job], broker: &Broker) -> String {
     let median = jobs.get(jobs.len() / 2).map(|job| job.record.age());
     let age = AGES.iter().find(|(_, age)| Some(*age) < median);

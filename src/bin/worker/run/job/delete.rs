@@ -13,7 +13,7 @@ use work_queue::output::progress::SendBar;
 use work_queue::output::{Report, Verbosity};
 use work_queue::queues::QueueName;
 
-/// Deletes the `jobs`, which have just been listed. One that is in use does not keep the others.
+/// Deletes the `jobs`, which have just been listed. If a job is in use, the other jobs are still deleted.
 pub fn delete_jobs(
     jobs: &[&Job],
     consent: Consent,
@@ -52,7 +52,7 @@ pub fn delete_jobs(
     report.result().map(|()| code)
 }
 
-/// Names the finished jobs that a line with `--resume` still relies on.
+/// Warns if `jobs` includes finished jobs whose ledgers a `--resume` command line still relies on.
 fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
     let is_relied_on = |job: &&&Job| job.record.keeps_ledger && job.record.has_succeeded();
     let mut relied_on = jobs.iter().filter(is_relied_on);
@@ -96,7 +96,7 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     Ok(())
 }
 
-/// `worker delete`, which also removes the record of the queue's job, if there is one.
+/// Runs `worker delete`, and also removes the record of the queue's job if there is one.
 pub fn delete_queue(
     config: &admin::Config,
     consent: Consent,
@@ -117,7 +117,8 @@ pub fn delete_queue(
     Ok(ExitCode::DONE)
 }
 
-/// Deletes the record of the job `name` if its broker is on another machine, and returns whether it is.
+/// Deletes the record of the job `name` if the job is in another machine's private broker. Returns whether the record
+/// was deleted.
 pub fn delete_if_elsewhere(
     name: &QueueName,
     consent: Consent,
@@ -151,7 +152,7 @@ fn delete_record(job: &Job, consent: Consent, report: &mut Report) -> Result<(),
     report.result()
 }
 
-/// Whether a deletion has found nothing, as opposed to being refused by the broker.
+/// Whether `fault` means that there was no queue to delete, rather than that the broker refused the deletion.
 fn has_no_queue(fault: &Fault) -> bool {
     fault.kind == Kind::Queue && fault.reply().is_none()
 }

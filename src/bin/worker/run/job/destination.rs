@@ -1,4 +1,4 @@
-//! Remembers where a job's output has gone, and warns when that may have lost it.
+//! Records where a job's output was written, and warns if that output may have been lost.
 
 use super::ledger::Totals;
 use super::store::Job;
@@ -29,7 +29,7 @@ enum Destination {
 #[derive(Deserialize, Serialize)]
 struct Output {
     to: Destination,
-    /// The number of successes whose output had gone elsewhere before.
+    /// The number of successful inputs whose output was printed before this destination was first used.
     after: u64,
     /// The file was opened with `>>`.
     #[serde(default)]
@@ -47,12 +47,12 @@ impl Destination {
     }
 }
 
-/// Call this before anything is printed, because stderr may go to the same file.
+/// Notes whether stdout is an empty file. Call this before anything is printed, because stderr may go to the same file.
 pub fn note_size() {
     LazyLock::force(&WAS_EMPTY);
 }
 
-/// Says once if the output of earlier sessions is gone, or may be.
+/// Warns once if the output of earlier sessions of `job` is lost or may be lost.
 pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let has_lost_file = job.record.stdout.is_some() && io::stdout().is_terminal();
     if has_lost_file && job.record.end.is_none() {
@@ -79,7 +79,7 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
                 return;
             }
             let is_stdout = to == Destination::of_stdout();
-            // Whoever appends loses nothing to this command. An empty file has then been rotated.
+            // A redirection with `>>` does not truncate, so an empty file has been rotated and needs no warning.
             if !(if is_stdout { is_stdout_appended() } else { is_appended }) {
             report.warn_always(&format!(
                 "{} has been emptied, so the output of {inputs} is gone, and they do not run again; append with `>>`",
@@ -96,7 +96,7 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let _ = fs::remove_file(job.file(FILE));
 }
 
-/// Records where this session prints. The record only serves messages, so an error is ignored.
+/// Records the destination of this session's stdout. Errors are ignored, because only messages use the record.
 pub fn remember(job: &Job, totals: Totals) {
     let to = Destination::of_stdout();
     let (earlier, is_appended) = (read(job).filter(|it| it.to == to), is_stdout_appended());
@@ -115,7 +115,7 @@ pub fn remember(job: &Job, totals: Totals) {
     }
 }
 
-/// Warns if repeating the command line would empty the file of its output.
+/// Warns if repeating the command line would truncate the file to which stdout is redirected.
 pub fn warn_about_overwriting(report: &Report) {
     let identity = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
     // A file that also takes stderr is a log.
@@ -127,13 +127,13 @@ pub fn warn_about_overwriting(report: &Report) {
     }
 }
 
-/// What appends to the file that was the job's stdout, if there is one.
+/// Returns the shell redirection that appends to the output file of `job`, or an empty string if it has no such file.
 pub fn redirection(job: &Job) -> String {
     let file = job.record.stdout.as_ref();
     file.map_or_else(String::new, |path| appending_to(&path.to_path()))
 }
 
-/// What `worker logs` says about an input of `job` that has no log file.
+/// Returns the message that `worker logs` prints for an input of `job` that has no log file.
 pub fn instead_of_log(job: &Job) -> String {
     let place = match read(job).map(|it| it.to) {
         Some(Destination::File(path)) => display(&[path]),

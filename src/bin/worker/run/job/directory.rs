@@ -1,4 +1,4 @@
-//! Moves a call into the directory of its job.
+//! Restarts a call in the working directory of its job.
 
 use super::store::Job;
 use crate::run::line::name::{Name, is_one_of};
@@ -10,8 +10,8 @@ use std::{env, io, path};
 use work_queue::base::{Fault, Kind};
 use work_queue::cli::{CONCEALED, Common, GivenOption};
 
-/// Executes this command anew in the job's directory, so that commands inherit the right `PWD`. `call` are the
-/// first arguments, and `words` any command. Returns only on failure.
+/// Executes this program again in the working directory of `job`, so that commands inherit the right `PWD`. The
+/// arguments are `call`, then the `given` options, then the command in `words`, if any. Returns only on failure.
 pub fn restart_in_directory(
     job: &Job,
     call: &[OsString],

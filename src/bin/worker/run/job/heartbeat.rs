@@ -1,4 +1,4 @@
-//! Shows other machines that a lock is held, on file systems where `flock` succeeds on each node.
+//! Shows other machines that a lock is held, on shared file systems where `flock` does not exclude other machines.
 //!
 //! The holder creates a file with its machine's name, changes the file every second, and removes it at the end.
 //! Another machine that finds the file watches it for a few seconds, so no two clocks are compared.
@@ -24,30 +24,32 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// More bytes than any heartbeat has.
 const MAX_SIZE: u64 = 1024;
 
-/// Beats until it is dropped.
+/// Updates the heartbeat file every second until this value is dropped.
 pub struct Heartbeat {
     file: Arc<BeatFile>,
     _stop: Sender<()>,
 }
 
-/// The file has three lines: the machine, an ID of the holder, and the number of the beat.
+/// The heartbeat file. It has three lines: the machine's name, an ID of the holder, and the number of the beat.
 struct BeatFile {
-    /// A job's directory may move to another store while it is locked.
+    /// The parent directory is kept open, because a job's state directory may move to another store while it is locked.
     directory: File,
     name: PathBuf,
-    /// The first two lines.
+    /// The first two lines of the file, which identify the holder.
     holder: String,
 }
 
-/// Another process has the heartbeat.
+/// The error that another process holds the heartbeat file.
 pub struct IsHeld;
 
-/// The other machine that the heartbeat at `path` names, whether or not that machine is still alive.
+/// Returns the machine named in the heartbeat file at `path`, unless it is this machine. The other machine need not be
+/// alive.
 pub fn other_machine(path: &Path) -> Option<String> {
     machine_in(&fs::read(path).ok()?).filter(|machine| *machine != this_machine())
 }
 
-/// Whether another machine seems to be beating. This compares clocks, so it serves only displays and hints.
+/// Whether another machine has recently updated the heartbeat file at `path`. This compares the clocks of two machines,
+/// so use it only for displays and hints.
 pub fn seems_alive(path: &Path) -> bool {
     let changed = || path.metadata().and_then(|it| it.modified());
     let is_recent = |time: SystemTime| time.elapsed().unwrap_or_default() < 3 * MAX_SILENCE;
@@ -105,7 +107,7 @@ impl BeatFile {
         })
     }
 
-    /// Each access opens the file anew, because NFS shows the changes of other machines only then.
+    /// Opens the heartbeat file. Each access reopens it, because NFS shows other machines' changes only after an open.
     fn open(&self, flags: OFlags) -> io::Result<File> {
         let flags = flags | OFlags::RDWR | OFlags::CLOEXEC;
         Ok(openat(&self.directory, &self.name, flags, Mode::RUSR | Mode::WUSR)?.into())
@@ -119,7 +121,8 @@ impl BeatFile {
         Ok(content)
     }
 
-    /// A failure costs only the protection.
+    /// Writes beat `number` to `file`. Errors are ignored, because they only weaken the protection against other
+    /// machines.
     fn write(&self, file: &File, number: u64) {
         let _ = file.write_all_at(format!("{}{number}\n", self.holder).as_bytes(), 0);
     }
@@ -155,7 +158,8 @@ impl BeatFile {
         Ok(())
     }
 
-    /// Fails if another process has taken over. If this holder `was_silent`, that process may have finished already.
+    /// Writes beat `number`, or fails if another process has taken over the lock. If this holder `was_silent`, a
+    /// missing file counts as a takeover, because the other process may have finished already.
     fn beat(&self, number: u64, was_silent: bool) -> Result<(), IsHeld> {
         match self.read() {
             Ok(content) if self.is_of_other(&content) => return Err(IsHeld),

@@ -1,4 +1,4 @@
-//! Reads the jobs of one line together.
+//! Combines the ledgers of the jobs that have the same command line.
 
 use super::ledger::merging::{Merger, Verdicts};
 use super::ledger::{Entry, Ledger};
@@ -8,7 +8,8 @@ use super::store::Job;
 use work_queue::base::{Fault, counted};
 use work_queue::output::Report;
 
-/// What the other `jobs` of the line, the latest first, mean for the `continued` job, which has this `ledger`.
+/// Works out how the other `jobs` of a command line affect the job at index `continued`, whose ledger is `ledger`.
+/// `jobs` must be sorted latest first.
 pub fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdicts, Fault> {
     let mut merger = Merger::default();
     for (index, job) in jobs.iter().enumerate().filter(|_| jobs.len() > 1) {

@@ -1,4 +1,4 @@
-//! Keeps two calls of one line from each starting a job, before either has a job to lock.
+//! Keeps two calls with the same command line from both starting a job, while there is no job to lock yet.
 
 use super::lock::{Lock, LockFile};
 use super::record::Record;
@@ -15,7 +15,8 @@ pub struct LineLock {
 }
 
 impl LineLock {
-    /// Locks the `name`, or else the line of `record`.
+    /// Locks the job name `name` or, without a name, the command line of `record`. Fails if another call holds the
+    /// lock.
     pub fn take(name: Option<&QueueName>, record: &Record) -> Result<Self, Fault> {
         let line = (
             record.directory().canonicalize().ok(),
@@ -36,7 +37,8 @@ impl LineLock {
         Ok(Self { path, lock })
     }
 
-    /// Call this only when the job exists. Two later calls may then lock different files, but both find the job.
+    /// Releases the lock and removes its file. Call this only once the job exists: two later calls may then lock
+    /// different files, but both will find the job.
     pub fn release(self) {
         drop(self.lock);
         let _ = fs::remove_file(&self.path);

@@ -33,7 +33,7 @@ const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
 /// The age of the jobs that a note suggests deleting.
 const OLD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// So many of the latest jobs that have stopped get a note each.
+/// The maximum number of stopped jobs that get a note on how to continue. The latest jobs are chosen.
 const MAX_EXPLAINED: usize = 3;
 
 const COLUMNS: [(&str, Column); 7] = [
@@ -52,7 +52,7 @@ struct Row {
     has_queue: bool,
 }
 
-/// `only` is the job that `--job` has selected.
+/// Runs `worker jobs`. If `--job` has selected a job, `only` is its name.
 pub fn list_jobs(
     args: &JobsArgs,
     only: Option<&QueueName>,
@@ -78,7 +78,8 @@ pub fn list_jobs(
         api.as_ref().map(Address::scheme),
     )?;
     let (jobs, queues, names) = with_connection(&connector, report, |connection| {
-        // This takes seconds, during which the connection keeps a private broker from its idle stop.
+        // Listing the queues takes seconds. Meanwhile, the open connection keeps a private broker from stopping as
+        // idle.
         let names = match (only, args.delete_older_than) {
             (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
             _ => Ok(Vec::new()),
@@ -125,7 +126,7 @@ pub fn list_jobs(
     Ok(ExitCode::DONE)
 }
 
-/// Says how the job of `--job` goes on, if it has stopped. `common` has its broker.
+/// Prints how to continue `job`, if it has stopped. `common` must select the job's broker.
 pub fn note_next_step(
     job: &Job,
     common: &Common,
@@ -159,7 +160,8 @@ fn note_stopped_jobs(jobs: &[Row], broker: &Broker, connector: &Connector, repor
     }
 }
 
-/// Names the jobs that the table lacks, or says that there are none at all.
+/// Names the jobs in other machines' private brokers, or says that there are no jobs at all. `listed` is the number of
+/// jobs in the table.
 fn note_other_jobs(listed: usize, common: &Common, report: &Report) -> Result<(), Fault> {
     let mut jobs = jobs_elsewhere(common, report)?;
     jobs.retain(|job| job.record.keeps_ledger || job.record.end.is_none());
@@ -194,7 +196,7 @@ fn queue_names(
     }
 }
 
-/// The `recorded` jobs that still exist, the oldest first.
+/// Returns a row for each of the `recorded` jobs that still exists, the oldest first.
 fn with_figures(
     recorded: Vec<Job>,
     connector: &Connector,
@@ -216,7 +218,7 @@ fn with_figures(
     Ok(jobs)
 }
 
-/// The job's figures and whether it has its queue, or `None` if nothing is left of it.
+/// Returns the figures of `job` and whether its queue exists, or `None` if nothing is left of the job.
 fn figures(
     job: &Job,
     connector: &Connector,
@@ -243,7 +245,8 @@ fn figures(
     Ok(Some((figures, true)))
 }
 
-/// A ledger outlives its queue, unless its job has ended and no line will ask for it.
+/// Returns the figures of a job whose queue is gone. Returns `None` if the job has ended and does not keep its ledger,
+/// and then removes the job if it was started on this machine.
 fn figures_without_queue(
     job: &Job,
     is_running: bool,
@@ -271,7 +274,8 @@ fn figures_without_queue(
     Ok(job.reload()?.map(|_| figures))
 }
 
-/// The queues that are neither a job's nor an auxiliary queue, as far as the user may count them.
+/// Returns the counts of the queues in `names` that are neither a job's queue nor an auxiliary queue. Queues that
+/// cannot be counted are left out.
 fn other_queues<'a>(
     names: impl Iterator<Item = &'a String>,
     jobs: &[Row],

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use std::{process, thread};
 use work_queue::base::{ExitCode, try_lock};
 
-/// `worker jobs` holds a lock for a moment, to see whether it is free.
+/// How long to wait for a busy lock, because `worker jobs` takes the lock briefly to see whether it is free.
 const TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Is held until it is dropped.
+/// A lock that is held until this value is dropped.
 pub struct Lock {
     // The heartbeat must end before the file is unlocked.
     _heartbeat: Option<Heartbeat>,
@@ -35,7 +35,8 @@ impl LockFile {
         }
     }
 
-    /// Locks a line, which guards nothing that a takeover could damage.
+    /// Locks a command line, unless another call holds the lock. A takeover by another machine is ignored, because this
+    /// lock guards no data.
     pub fn lock_line(&self) -> io::Result<Option<Lock>> {
         Ok(self.lock(|| {})?.into_lock())
     }
@@ -54,12 +55,13 @@ impl LockFile {
         matches!(self.flock(), Ok(None))
     }
 
-    /// For displays and hints. Only taking the lock proves that it was free.
+    /// Whether the lock seems to be held. Use this only for displays and hints: only taking the lock proves that it was
+    /// free.
     pub fn seems_held(&self) -> bool {
         self.is_flocked() || heartbeat::seems_alive(&self.heartbeat())
     }
 
-    /// The other machine that has taken the lock and has not released it.
+    /// Returns the other machine that has taken the lock and has not released it.
     pub fn other_machine(&self) -> Option<String> {
         heartbeat::other_machine(&self.heartbeat())
     }

@@ -13,7 +13,7 @@ use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-/// Stands for the working directory's latest job, unless a job has this name.
+/// The value of `--job` that selects the working directory's latest job, unless a job has this name.
 const LAST: &str = "last";
 
 /// How a call can reach the broker of a job.
@@ -21,12 +21,13 @@ const LAST: &str = "last";
 pub enum Reach {
     GivenUrl,
     Private,
-    /// The job is in the private broker of another machine with this home.
+    /// The job is in the private broker of another machine that shares this home directory.
     OtherMachine,
     NeedsUrl,
 }
 
-/// The job `name`, and `common` with its queue and its broker. Starts the private broker if the job is there.
+/// Returns the job `name`, and a copy of `common` that selects the job's queue and broker. Starts the private broker if
+/// the job is there.
 pub fn select_job(
     name: &QueueName,
     common: &Common,
@@ -53,7 +54,7 @@ pub fn locate_job(
     Ok((job, reach, common))
 }
 
-/// The job of `--job`.
+/// Finds the job that `--job` selects with `name`, and how to reach its broker.
 pub fn find_job(
     name: &QueueName,
     common: &Common,
@@ -70,7 +71,7 @@ pub fn is_last(name: &QueueName) -> bool {
     name.as_str() == LAST
 }
 
-/// Names the `job` that `--job last` has found.
+/// Prints the name of `job` if the user selected it with `--job last`.
 pub fn announce(name: &QueueName, job: &Job, report: &Report) {
     if job.name != *name {
         report.note(&format!("the last job is {}", job.name));
@@ -86,7 +87,7 @@ pub fn no_job(name: &QueueName) -> Fault {
     Fault::new(Kind::Queue, text + "; `worker jobs` lists yours")
 }
 
-/// `common` with the queue and the broker of `job`. Starts nothing.
+/// Returns a copy of `common` that selects the queue and the broker of `job`. Starts no broker.
 pub fn reach_job(
     job: &Job,
     reach: Reach,
@@ -115,7 +116,7 @@ pub fn reach_job(
     Ok(common.for_queue(name, url))
 }
 
-/// The error for a job whose tasks are in the private broker of another machine.
+/// Builds the error for a job whose tasks are in the private broker of another machine.
 pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
     let (name, host) = (&job.name, &job.record.host);
     let text = format!("job {name} is in the private broker of {host}");
@@ -129,7 +130,7 @@ pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
     }
 }
 
-/// The jobs in the private brokers of other machines, the latest first.
+/// Returns the jobs in the private brokers of other machines, the latest first.
 pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Fault> {
     let mut stores = stores(common, report)?;
     stores.retain(|(_, reach)| *reach == Reach::OtherMachine);
@@ -138,9 +139,10 @@ pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Faul
     Ok(jobs)
 }
 
-/// The job `name` for the long form of `--resume`, in `directory` and on the broker with the store `home`.
+/// Finds the job `name` for the long form of `--resume`. Looks first in `home`, the store of the call's broker, and
+/// then in the other stores. `directory` is the call's working directory.
 pub fn named_job(name: &QueueName, directory: &Path, home: &Store) -> Result<Option<Job>, Fault> {
-    // On another kind of broker, a job in another directory only has the same name.
+    // Unless both brokers are private, a job in another working directory is unrelated despite its name.
     let is_meant =
         |job: &Job| (is_private(home) && is_private(&job.store())) || job.record.runs_in(directory);
     let others = all_stores().filter_map(|store| store.find(name).ok()?);
@@ -152,7 +154,7 @@ pub fn named_job(name: &QueueName, directory: &Path, home: &Store) -> Result<Opt
     Ok(home.find(name)?.or_else(latest))
 }
 
-/// The jobs on all brokers, the latest first, and the directories of jobs whose record cannot be read.
+/// Returns the jobs on all brokers, the latest first, and the state directories of jobs whose record cannot be read.
 pub fn all_jobs() -> (Vec<Job>, Vec<PathBuf>) {
     let (jobs, damaged): (Vec<_>, Vec<_>) = all_stores().map(|store| store.scan()).unzip();
     let mut jobs: Vec<Job> = jobs.into_iter().flatten().collect();
@@ -160,7 +162,7 @@ pub fn all_jobs() -> (Vec<Job>, Vec<PathBuf>) {
     (jobs, damaged.concat())
 }
 
-/// The name of this directory's latest job, and whether this machine's private broker has it.
+/// Returns the name of the working directory's latest job, and whether that job is in this machine's private broker.
 pub fn latest_here(common: &Common, report: &Report) -> Option<(QueueName, bool)> {
     let (job, reach) = latest(&stores(common, report).ok()?).ok()??;
     Some((job.name, reach == Reach::Private))
@@ -180,7 +182,7 @@ fn is_private(store: &Store) -> bool {
     store.0.ends_with("jobs")
 }
 
-/// Each store once, in the order of preference.
+/// Returns all job stores without duplicates, in order of preference, each with the way to reach its broker.
 fn stores(common: &Common, report: &Report) -> Result<Vec<(Store, Reach)>, Fault> {
     let private_url = private::saved_url(report);
     let given_url = common.has_url().then(|| common.url());

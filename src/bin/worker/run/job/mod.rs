@@ -1,19 +1,20 @@
-//! What is stored about a job.
+//! The stored state of jobs, and the operations that find, list and delete jobs.
 //!
 //! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. Only a
 //!   `transition` changes a record.
-//! - A record has each `word` of the command, what that `needs`, and the `source` of the list, from which the
-//!   `whole_line` is written again.
-//! - A `lock` with its `heartbeat` keeps two calls from running one job, and a `line_lock` from starting it.
+//! - A record holds each `word` of the command, what the command `needs` from the environment, and the `source` of the
+//!   list. `whole_line` rebuilds the command line from the record.
+//! - A `lock` with its `heartbeat` keeps two calls from running the same job. A `line_lock` keeps them from both
+//!   starting it.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
 //!   `line_jobs` combines the ledgers of the jobs that have one line.
-//! - `outputs` gives each file of `--output` one input, and `restarts` finds the inputs that were started again.
-//! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. A job belongs to a `place`, and
-//!   `relocation` follows a moved directory. `directory` moves a call there.
-//! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
-//!   A job that is done may have `stale` tasks.
-//! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
-//!   `crowding` warns of the jobs that pile up.
+//! - `outputs` assigns each file of `--output` to one input, and `restarts` finds the inputs that were started again.
+//! - `choice` finds the job for `--resume`, and `lookup` finds the job for `--job`. A job belongs to a `place`, its
+//!   working directory. `relocation` records that this directory has moved, and `directory` restarts a call in it.
+//! - `destination` records where the output was written, and `next_step` says how to continue a stopped job. A job that
+//!   is done may have `stale` tasks.
+//! - `list` prints the jobs. `prune` deletes old jobs that are done, and `delete` deletes the jobs that the user
+//!   selects. `crowding` warns when jobs accumulate.
 
 pub(super) mod broker;
 pub(super) mod choice;

@@ -19,7 +19,7 @@ pub struct Needs {
 }
 
 impl Needs {
-    /// What `work` uses of today's environment.
+    /// Collects the variables and exported functions that `work` uses from the current environment.
     pub fn of(work: &Work) -> Self {
         let has_shell = work
             .command
@@ -34,7 +34,7 @@ impl Needs {
         let mut variables: BTreeSet<_> = texts
             .flat_map(|text| variables_in(&text.to_string_lossy()))
             .collect();
-        // The worker sets its own variables, and other machines get only those of `--env`.
+        // The worker sets its own variables, and other machines get only the variables named with `--env`.
         let hosts = within(&work.options, &[Scope::Hosts]);
         let is_local = hosts.iter().all(|it| it.value() == ":");
         let is_passed = |name: &str| {
@@ -51,7 +51,7 @@ impl Needs {
         }
     }
 
-    /// Fails if the environment lacks something that `job` had.
+    /// Fails if the environment lacks a variable or function that the command of `job` needs.
     pub fn check(&self, job: &QueueName) -> Result<(), Fault> {
         let refusal = |missing| {
             Fault::new(
@@ -77,7 +77,8 @@ impl Needs {
     }
 }
 
-/// The names after `$` and `${`, unless the text says what an unset variable means.
+/// Returns the variable names after `$` and `${` in `text`, except where the text handles an unset variable, as in
+/// `${A:-a}`.
 fn variables_in(text: &str) -> Vec<String> {
     let name = |rest: &str| {
         let braced = rest.strip_prefix('{').map(|it| it.trim_start_matches('#'));

@@ -1,4 +1,4 @@
-//! Tells the reader of `worker status` or `worker jobs` how a job that has stopped goes on.
+//! Prints how to continue a stopped job, for `worker status` and `worker jobs`.
 
 use super::broker::{Broker, admin_config};
 use super::counts::{Figures, State};
@@ -32,7 +32,7 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     }
 }
 
-/// Mentions the inputs that are left only because they wait for a retry. No column of the table shows them.
+/// Prints how many inputs of `job` are waiting for a retry, because no column of the table shows that.
 pub(super) fn note_retries(
     job: &Job,
     figures: Figures,

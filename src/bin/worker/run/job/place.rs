@@ -1,4 +1,4 @@
-//! The directory that a job belongs to, however that is spelt.
+//! Identifies the working directory of a job, whichever path leads to it.
 
 use super::word::Word;
 use serde::{Deserialize, Serialize};
@@ -6,11 +6,12 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// A place keeps so many of its latest links and directories. Each deployment adds a directory.
+/// The maximum number of links, and of visited directories, that a place keeps. The limit is needed because each
+/// deployment that changes a link adds a directory.
 const MAX_PATHS: usize = 32;
 
-/// Stored data. A job belongs to the real directory in which it has started. It is also continued through a
-/// symbolic link that it was started through, wherever that link leads now.
+/// The working directory of a job, as stored in its record. A job belongs to the real directory in which it was
+/// started. It can also be continued through a symbolic link that it was started through, wherever that link leads now.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Place {
     home: Word,
@@ -20,28 +21,29 @@ pub struct Place {
     /// The real directories of the calls since a link has changed, the latest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     visited: Vec<Word>,
-    /// What identifies the directory of the latest call after it has been renamed.
+    /// The identity of the latest call's directory, by which that directory is recognized after a rename.
     #[serde(skip_serializing_if = "Option::is_none")]
     identity: Option<Identity>,
 }
 
-/// Tells a directory from a new directory of the same name.
+/// Distinguishes a directory from a new directory of the same name.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct Identity {
     pub device: u64,
     pub inode: u64,
-    /// The time since 1970, if the file system records it. A new directory often gets the inode of a deleted one.
+    /// The creation time since 1970, if the file system records it. The inode alone is not enough, because a new
+    /// directory often gets the inode of a deleted directory.
     pub created: Option<Duration>,
 }
 
-/// What the directory of a call is to a job.
+/// How the working directory of a call relates to a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// The job's home, or wherever the job's link leads.
+    /// The call is in the directory where the job was started, or comes through one of the job's links.
     Own,
-    /// The job's link has led there, but the call does not use that link.
+    /// A link of the job has led to this directory before, but the call does not use that link.
     Visited,
-    /// The job's directory seems to have moved there.
+    /// The job's working directory seems to have moved to the call's directory.
     Moved,
     Other,
 }
@@ -59,14 +61,14 @@ impl Identity {
 }
 
 impl Place {
-    /// The place of a call in the directory `typed`, which need not exist yet.
+    /// Returns the place of a call in the directory `typed`, which need not exist yet.
     pub fn of(typed: &Path) -> Self {
         let mut place = Self::without_identity(typed);
         place.identity = typed.is_absolute().then(|| Identity::of(typed)).flatten();
         place
     }
 
-    /// The place of a job from release 0.6.0 or earlier, which has recorded only the path that was `typed`.
+    /// Builds a place from the `typed` path alone. Releases up to 0.6.0 recorded nothing else.
     pub fn without_identity(typed: &Path) -> Self {
         let (typed, home) = (normalized(typed), real_path(typed));
         Self {
@@ -77,7 +79,7 @@ impl Place {
         }
     }
 
-    /// The real directory of the latest call.
+    /// Returns the real directory of the latest call.
     pub fn latest(&self) -> PathBuf {
         real_path(&self.visited.last().unwrap_or(&self.home).to_path())
     }
@@ -112,7 +114,8 @@ impl Place {
         }
     }
 
-    /// The place after a further `call`. A call in another directory, which has named the job, takes the job along.
+    /// Returns the place updated for a later `call`. If the call is in an unrelated directory, it has selected the job
+    /// by name, and the job moves to that directory.
     pub fn followed_by(mut self, call: Self) -> Self {
         if !matches!(self.relation_to(&call), Relation::Own | Relation::Visited) {
             return call;
@@ -135,13 +138,14 @@ fn remember(paths: &mut Vec<Word>, path: Word) {
     paths.drain(..paths.len().saturating_sub(MAX_PATHS));
 }
 
-/// `path` without `.`, and without a slash at its end.
+/// Returns `path` without `.` components and without a trailing slash.
 fn normalized(path: &Path) -> PathBuf {
     let components = path.components();
     components.filter(|it| *it != Component::CurDir).collect()
 }
 
-/// `path` without symbolic links, as far as it exists. A relative path is on the hosts of `-S`, and stays as it is.
+/// Resolves the symbolic links in the part of `path` that exists. A relative path is not resolved, because it refers to
+/// the hosts of `-S`.
 fn real_path(path: &Path) -> PathBuf {
     let resolve = |ancestor: &Path| {
         let rest = path.strip_prefix(ancestor).ok()?;

@@ -1,4 +1,4 @@
-//! Deletes old jobs that have succeeded. Of a job that keeps its ledger, only the queues go.
+//! Deletes old jobs that have succeeded. If a job keeps its ledger, only its queues are deleted.
 
 use super::broker::deletion_config;
 use super::record::Kinship;
@@ -9,11 +9,11 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::Fault;
 use work_queue::output::Report;
 
-/// So many of the latest jobs are kept, whatever their outcome.
+/// The number of latest jobs that are kept, whatever their outcome.
 pub const KEPT_JOBS: usize = 20;
 
-/// Makes room for a new job. `earlier` has the latest first. A job that cannot be deleted now is tried again
-/// by the next run.
+/// Deletes the old successful jobs among `earlier`, which must be sorted latest first. If a job cannot be deleted now,
+/// the next run tries again.
 pub fn prune(earlier: &[Job], connector: &Connector, report: &mut Report) {
     let connector = connector.without_retries();
     let old = earlier.iter().skip(KEPT_JOBS - 1);
@@ -26,8 +26,9 @@ pub fn prune(earlier: &[Job], connector: &Connector, report: &mut Report) {
     }
 }
 
-/// Whether `job` has run a few inputs by hand since the last call of a line with `--resume`. The next call of that line
-/// needs its results. A run of most of the list is not kept, because such runs may come every day.
+/// Whether `job` ran a few inputs without `--resume` after the last `--resume` call of the same command line. The next
+/// such call needs those results. A job with more than half as many inputs does not count, because such jobs may run
+/// every day.
 fn amends_line(job: &Job, earlier: &[Job]) -> bool {
     let own = &job.record;
     earlier.iter().map(|other| &other.record).any(|line| {

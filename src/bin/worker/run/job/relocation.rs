@@ -1,4 +1,4 @@
-//! `--resume --workdir DIR` for a job whose directory has moved.
+//! Handles `--resume --workdir DIR` for a job whose working directory has moved.
 
 use super::store::Job;
 use super::transition::Transition;
@@ -10,9 +10,11 @@ use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, working_directory};
 use work_queue::cli::GivenOption;
 
-/// Records the job's new directory, if `--workdir` names one. Returns the `given` options that are left to apply.
+/// Records the job's new working directory, if `--workdir` names one. Returns the `given` options that are left to
+/// apply.
 ///
-/// With hosts, `--workdir` is their directory, and the job moves only if its own directory is gone.
+/// If the job has hosts, `--workdir` names the directory on those hosts, and the job moves only if its local working
+/// directory is gone.
 pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>, Fault> {
     let mut given = given.to_vec();
     let Some(workdir) = Name::Workdir.value(&given).map(PathBuf::from) else {
@@ -48,7 +50,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     Ok(given)
 }
 
-/// A `--workdir` within the job's directory has moved with it.
+/// Rewrites a `--workdir` of `work` that lies within `from`, so that it lies within `to`.
 fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
     for option in work
         .options
@@ -61,7 +63,8 @@ fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
     }
 }
 
-/// The absolute name of `directory`. It is not created, because the job's inputs would be missing there.
+/// Returns the canonical path of `directory`, or fails if there is no such directory. It is not created, because the
+/// job's inputs would be missing there.
 fn existing(directory: &Path) -> Result<PathBuf, Fault> {
     let found = directory.canonicalize().and_then(|path| {
         let is_directory = path.is_dir();

@@ -1,7 +1,8 @@
-//! Finds the inputs that were started again after an interruption. Their commands may have found half a file.
+//! Finds the inputs that were started again after an interruption. Their commands may have found a half-written file.
 //!
-//! The broker cannot tell: it flags tasks that only waited in a worker, and a later list has new tasks. So a file
-//! in the job's directory has the positions of the running inputs. This serves only the summary, so errors are ignored.
+//! The broker cannot identify these inputs: it also marks tasks as redelivered that only waited in a worker, and a
+//! later list has new tasks. A file in the job's state directory therefore holds the positions of the running inputs.
+//! Only the summary uses the result, so errors are ignored.
 
 use super::store::Job;
 use std::collections::{HashMap, HashSet};
@@ -13,7 +14,7 @@ use std::path::PathBuf;
 /// The size of a position in the table, in bytes. A free cell has the position 0.
 const CELL: usize = size_of::<u64>();
 
-/// The inputs that a summary has counted.
+/// The restarted inputs that a summary reports.
 #[derive(Clone)]
 pub struct Restarted {
     pub count: u64,
@@ -23,19 +24,19 @@ pub struct Restarted {
 
 pub struct Restarts {
     table: File,
-    /// The offset in the table of each input that has started, and whose attempt has no verdict.
+    /// The offset in `table` of each input whose attempt has started, but has neither succeeded nor failed.
     running: HashMap<u64, u64>,
     free: Vec<u64>,
-    /// The inputs that this session has added to the list.
+    /// The positions that this session has added to the file `uncounted`.
     listed: HashSet<u64>,
-    /// The list that no summary has counted yet, and its name from then on.
+    /// The file of restarted inputs that no summary has reported yet. It is renamed to `counted` when it is reported.
     uncounted: PathBuf,
     counted: PathBuf,
 }
 
 impl Restarts {
     pub fn open(job: &Job) -> Option<Self> {
-        // The batch tells jobs of one name apart.
+        // The batch ID distinguishes jobs that have had the same name.
         let file = |name| job.file(&format!("{name}-{}", job.record.batch));
         let mut restarts = Self {
             table: private().write(true).open(file("running")).ok()?,
@@ -57,7 +58,8 @@ impl Restarts {
         Some(restarts)
     }
 
-    /// `input` is the input at `position`, as one escaped line.
+    /// Records that the input at `position` has started, and lists it as restarted if its previous attempt was
+    /// interrupted. `input` is its text, as one escaped line.
     pub fn on_start(&mut self, position: u64, input: &str) {
         if !self.running.contains_key(&position) {
             let end = (self.running.len() * CELL) as u64;
@@ -70,7 +72,7 @@ impl Restarts {
         }
     }
 
-    /// The attempt of the input at `position` has succeeded or failed by itself.
+    /// Records that the attempt at `position` has succeeded or failed, rather than being interrupted.
     pub fn on_verdict(&mut self, position: u64) {
         if let Some(offset) = self.running.remove(&position) {
             self.free.push(offset);
@@ -78,7 +80,7 @@ impl Restarts {
         }
     }
 
-    /// The inputs that were started again since the job's last summary.
+    /// Returns the inputs that were started again since the job's last summary, and marks them as reported.
     pub fn take(&self) -> Option<Restarted> {
         let lines = fs::read(&self.uncounted).ok()?;
         fs::rename(&self.uncounted, &self.counted).ok()?;

@@ -18,7 +18,8 @@ const FILE_OPTIONS: [Name; 3] = [Name::File, Name::Csv, Name::ArgFile];
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Source {
     options: Vec<Word>,
-    /// What follows the command, quoted for a shell. A shell refuses what stands for unknown inputs.
+    /// The part of the command line after the command, quoted for a shell. Inputs that are not recorded appear as
+    /// `<INPUTS>` or `<LIST>`, which a shell rejects.
     lists: String,
     files: Vec<Stamp>,
 }
@@ -43,7 +44,7 @@ impl Stamp {
 }
 
 impl Source {
-    /// `directory` is the working directory.
+    /// Describes the list of `request`. Relative paths are resolved against `directory`, the working directory.
     pub fn new(request: &Request, directory: &Path) -> Self {
         let mut options = within(&request.given, &[Scope::List]);
         let combines = |it: &&GivenOption| is_one_of(it, &[Name::ArgFile, Name::Link]);
@@ -87,13 +88,13 @@ impl Source {
         &self.lists
     }
 
-    /// The options that say how a list is split into inputs, wherever it comes from.
+    /// Returns the options that say how a list is split into inputs, wherever it comes from.
     pub fn reading_options(&self) -> Vec<GivenOption> {
         let options = self.options.iter().map(Word::to_option);
         options.filter(|it| !is_one_of(it, &FILE_OPTIONS)).collect()
     }
 
-    /// Equal for lists that are split in the same way.
+    /// Returns a key that is equal for lists that are split into inputs in the same way.
     pub fn reading(&self) -> (bool, Vec<Word>) {
         let is_csv = self
             .options
@@ -103,14 +104,15 @@ impl Source {
         (is_csv, options.map(|it| it.word.into()).collect())
     }
 
-    /// The value of `-n`.
+    /// Returns the value of `-n`.
     pub fn group(&self) -> Option<u32> {
         let mut options = self.options.iter().map(Word::to_option);
         let size = options.find(|it| Name::Group.matches(it))?;
         size.value().to_str()?.parse().ok()
     }
 
-    /// A file of the list that has changed since. `directory` is the job's.
+    /// Returns a file of the list that has changed since the list was opened. `directory` is the job's working
+    /// directory.
     pub fn changed_file(&self, directory: &Path) -> Option<PathBuf> {
         let has_changed = |old: &&Stamp| {
             Stamp::new(directory, &old.path.to_path()).is_some_and(|new| new != **old)
@@ -119,7 +121,7 @@ impl Source {
     }
 }
 
-/// The name of stdin, if it is a regular file. Only Linux has this link.
+/// Returns the path of stdin if it is a regular file. This reads `/proc`, so it works only on Linux.
 fn stdin_file(directory: &Path) -> Option<PathBuf> {
     let path = fs::read_link("/proc/self/fd/0")
         .ok()

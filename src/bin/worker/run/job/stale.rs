@@ -1,7 +1,7 @@
 //! The tasks that an earlier list has left in the queue of a job that is done.
 //!
-//! They stay there if the last list needed no broker, or if they are retries that were not due yet. No run will start
-//! them, so `status` and `wait` must not take them for work.
+//! These tasks stay in the queue if the last list needed no broker, or if they are retries that were not due yet. No
+//! run will start them, so `status` and `wait` must not count them as work.
 
 use super::broker::with_connection;
 use super::store::Job;
@@ -10,7 +10,7 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::counted;
 use work_queue::output::Report;
 
-/// Says that `job` is done if its queue has such tasks, and neither other tasks nor workers. Returns whether it has.
+/// Prints that `job` is done if its queue holds only stale tasks and has no workers. Returns whether the note applied.
 pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
     let queues = &job.record.queues;
     if !job.record.has_succeeded() || !queues.has_stale_tasks {

@@ -1,4 +1,4 @@
-//! The directory with the user's jobs on one broker. Each job has a directory in it.
+//! The store: a directory with the user's jobs on one broker. Each job has its state directory in the store.
 
 use super::heartbeat::MAX_SILENCE;
 use super::ledger::matching::{Digest, Matcher};
@@ -21,13 +21,13 @@ use work_queue::queues::QueueName;
 
 const RECORD_FILE: &str = "record.json";
 
-/// Is locked while the job runs.
+/// The file that is locked while the job runs.
 const LOCK_FILE: &str = "lock";
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Store(pub PathBuf);
 
-/// A job's directory, and what its record said when it was read.
+/// A job's state directory, and its record as it was last read.
 #[derive(Clone)]
 pub struct Job {
     path: PathBuf,
@@ -36,7 +36,7 @@ pub struct Job {
 }
 
 impl Store {
-    /// All jobs, the latest first. Records that cannot be read are left out.
+    /// Returns all jobs, the latest first. Records that cannot be read are left out.
     pub fn jobs(&self) -> Vec<Job> {
         self.scan().0
     }
@@ -58,8 +58,8 @@ impl Store {
         Job::load(self.0.join(file_name(name.as_str())))
     }
 
-    /// Records a new job, and replaces any earlier one of this name. Returns `None` if that is running, or
-    /// keeps its ledger.
+    /// Records and locks a new job, replacing any earlier job of this `name`. Returns `None` if the earlier job is
+    /// running or keeps its ledger.
     pub fn create(&self, name: &QueueName, record: Record) -> Result<Option<(Job, Lock)>, Fault> {
         let job = Job {
             path: self.0.join(file_name(name.as_str())),
@@ -102,7 +102,7 @@ impl Job {
         }
     }
 
-    /// The job as it is recorded now, unless it has been removed.
+    /// Reads the job's record again. Returns `None` if the job has been removed.
     pub fn reload(&self) -> Result<Option<Self>, Fault> {
         Self::load(self.path.clone())
     }
@@ -111,17 +111,17 @@ impl Job {
         Store(self.path.parent().unwrap_or(&self.path).to_owned())
     }
 
-    /// The directory with the record and the ledger.
+    /// Returns the job's state directory, which holds the record and the ledger.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The path of a further file in the job's directory.
+    /// Returns the path of the file `name` in the job's state directory.
     pub fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Moves the job's directory, with its lock, to the store of another broker.
+    /// Moves the job's state directory, with its lock, to the `store` of another broker.
     pub fn move_to(&mut self, store: &Store) -> Result<(), Fault> {
         self.advance(Transition::LeftStore(self.store().0.as_path().into()))?;
         create_directory(&store.0)?;
@@ -145,7 +145,7 @@ impl Job {
         saved.map_err(|error| self.cannot_write(&error))
     }
 
-    /// The ledger as it is now, for a process that does not run the job.
+    /// Reads the ledger without changing its file, so the caller need not hold the job's lock.
     pub fn read_ledger(&self) -> Result<Ledger, Fault> {
         let mut ledger = self.empty_ledger();
         let read = Journal::read(&self.path, &self.record.batch, &mut ledger);
@@ -170,7 +170,7 @@ impl Job {
         self.read_digests(|digests| Matcher::new(digests, group, ledger))
     }
 
-    /// Passes the digests of the positions from 1 on to `take`.
+    /// Passes the digests of the job's inputs to `take`, in order of position from 1.
     pub fn read_digests<T>(
         &self,
         take: impl FnOnce(&mut dyn Iterator<Item = Digest>) -> T,
@@ -178,7 +178,7 @@ impl Job {
         DigestFile::read(&self.path, take).map_err(|error| cannot_use(&self.path, &error))
     }
 
-    /// How many successes the job has had that `ledger` or the digests no longer show.
+    /// Returns how many of the job's successes are missing from `ledger` or from the digest file.
     pub fn lost_successes(&self, ledger: &Ledger) -> u64 {
         let counts = ledger.totals().inputs;
         // Release 0.6.0 did not record the number of successes.
@@ -198,7 +198,7 @@ impl Job {
         expected.unwrap_or(0).saturating_sub(counts.done + revoked) + without_digest.count() as u64
     }
 
-    /// Opens the digests for appending, after those of so many `inputs`.
+    /// Opens the digest file for appending, after the digests of the first `inputs` positions.
     pub fn open_digests(&self, inputs: u64) -> Result<DigestFile, Fault> {
         DigestFile::open(&self.path, inputs).map_err(|error| self.cannot_write(&error))
     }
@@ -224,13 +224,13 @@ impl Job {
         LockFile(self.path.join(LOCK_FILE))
     }
 
-    /// Returns `None` if the job is running.
+    /// Locks the job. Returns `None` if the job is running.
     pub fn lock(&self) -> Result<Option<Lock>, Fault> {
         let file = self.lock_file();
         file.lock_job().map_err(|error| cannot_use(&file.0, &error))
     }
 
-    /// Like [`Self::lock`], and says why that takes a few seconds if it does.
+    /// Like [`Self::lock`], but first prints a note if the call must wait for another machine's heartbeat.
     pub fn lock_with_note(&self, report: &Report) -> Result<Option<Lock>, Fault> {
         let file = self.lock_file();
         if let Some(machine) = file.other_machine().filter(|_| !file.is_flocked()) {
@@ -253,13 +253,14 @@ impl Job {
         self.lock_file().seems_held()
     }
 
-    /// Removes the directory. What remains after an error is harmless.
+    /// Removes the job's state directory. Errors are ignored, because any remaining files are harmless.
     pub fn remove(&self, _lock: Lock) {
         let _ = fs::remove_dir_all(&self.path);
     }
 }
 
-/// A file name for `text`, which may be long, contain slashes, or differ from another only in case.
+/// Hashes `text` into a file name, because the text may be long, contain slashes, or differ from another text only in
+/// case.
 pub fn file_name(text: &str) -> String {
     let hash = digest(&SHA256, text.as_bytes());
     let bytes = hash.as_ref().iter().take(8);

@@ -16,23 +16,24 @@ use crate::run::line::work::Work;
 /// The reason that stays in the record if a session never concludes.
 const NO_CONCLUSION: &str = "it was killed, or its machine went down";
 
-/// A record keeps so many earlier job logs, which suffices for a log per day of the month or per week of the year.
+/// The maximum number of earlier job logs in a record. It suffices for a log per day of the month or per week of the
+/// year.
 const MAX_JOBLOGS: usize = 64;
 
 pub enum Transition {
-    /// A session starts. It prints to this file, if stdout is a file.
+    /// A session starts. `stdout` is the file to which it prints, if stdout is a file.
     Started {
         stdout: Option<Word>,
     },
-    /// The whole list has been sent, and the job now has so many inputs.
+    /// The whole list has been sent. The value is the number of inputs that the job now has.
     ListSent(u64),
-    /// The job takes the record of a later line, whose list is still to be sent.
+    /// The job takes the record of a later command line, whose list is still to be sent.
     ListReplaced(Box<Record>),
-    /// The ledger has begun that list, so the list gets the next batch ID.
+    /// The ledger has begun the later list, so that list gets the next batch ID.
     BatchBegun {
         has_leftovers: bool,
     },
-    /// The job takes the record of a later line, whose list has nothing left to run.
+    /// The job takes the record of a later command line, whose list has nothing left to run.
     ListFoundDone {
         line: Box<Record>,
         inputs: u64,
@@ -50,14 +51,14 @@ pub enum Transition {
         work: Work,
         joblog: Option<Word>,
     },
-    /// The job leaves this store for the store of another broker.
+    /// The job moves to the store of another broker. The value is the path of the store that it leaves.
     LeftStore(Word),
     Concluded(Outcome),
     /// The job's queues are deleted, and its ledger stays.
     Pruned,
 }
 
-/// What follows from a corrected command.
+/// The changes to the record that follow from a corrected command.
 pub struct Correction {
     pub needs: Needs,
     pub keeps_ledger: bool,
@@ -68,11 +69,11 @@ pub struct Correction {
 pub struct Outcome {
     pub end: Option<End>,
     pub successes: Option<u64>,
-    /// The tasks that the broker still has, although every input has an outcome.
+    /// The number of tasks that the broker still has, although every input has an outcome.
     pub stale_tasks: Option<u64>,
     /// The options to go back to, because no worker could start with the new options.
     pub earlier_options: Option<Vec<Word>>,
-    /// `None` means that the session has reached the end.
+    /// Why the session stopped early, or `None` if it reached the end of the job.
     pub stop_reason: Option<String>,
 }
 
@@ -145,7 +146,8 @@ impl Record {
         }
     }
 
-    /// Takes everything from the record of a new job that its command line determines.
+    /// Replaces this record with `line`, the record of a later command line, but keeps the job's name, history and
+    /// progress.
     fn take_line(&mut self, line: Self) {
         let old = std::mem::replace(self, line);
         self.places.directory = Some(old.place().followed_by(self.place()));

@@ -1,4 +1,4 @@
-//! Writes the long form of `--resume` for a job, which can finish it whatever the broker has lost.
+//! Rebuilds the long form of `--resume` for a job. That command line can finish the job whatever the broker has lost.
 
 use super::store::Job;
 use super::word::display;
@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use work_queue::base::{quoted, working_directory};
 use work_queue::output::stdout_file;
 
-/// `access_options` reach the broker, each after a space, and `redirection` ends the line. Returns `None` if the job
-/// has no digests.
+/// Returns the long form of `--resume` for `job`, or `None` if the job has no input digests. `access_options` are the
+/// options that reach the broker, each preceded by a space. `redirection` is appended to the line.
 pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
     let record = &job.record;
     let source = record.source.as_ref().filter(|_| job.has_digests())?;
@@ -34,7 +34,7 @@ pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<
     )
 }
 
-/// What makes a resumed job append to the file that this call writes, if there is one.
+/// Returns the shell redirection that appends to this call's stdout, or an empty string if stdout is not a file.
 pub fn redirection() -> String {
     if stdout_file().is_none() {
         return String::new();
@@ -48,7 +48,7 @@ pub fn appending_to(path: &Path) -> String {
     format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
 }
 
-/// The name of stdout, if it is a regular file. Only Linux has this link.
+/// Returns the path of stdout if it is a regular file. This reads `/proc`, so it works only on Linux.
 pub fn stdout_path() -> Option<PathBuf> {
     fs::read_link("/proc/self/fd/1")
         .ok()

@@ -51,7 +51,7 @@ impl Word {
     }
 }
 
-/// `words` as a user would type them, without the password of any URL.
+/// Formats `words` as a user would type them, without the password of any URL.
 pub fn display(words: &[Word]) -> String {
     let words = words.iter().map(|word| match word {
         Word::Text(text) if is_plain(text) => without_password(text),

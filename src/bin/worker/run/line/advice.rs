@@ -66,7 +66,7 @@ const TIPS: [(&str, &str); 13] = [
     ),
 ];
 
-/// What to write instead of `option`, which begins with its dashes.
+/// Returns advice on what to write instead of `option`, which includes its leading dashes.
 pub fn tip(option: &str) -> Option<&'static str> {
     let mut tips = TIPS.into_iter();
     let (_, tip) = tips.find(|(options, _)| options.split(' ').any(|it| it == option))?;

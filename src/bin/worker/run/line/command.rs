@@ -21,8 +21,8 @@ const NO_PLACE: &str = "COMMAND has no placeholder, and does not end where an ar
     write {} where the input belongs";
 
 impl Work {
-    /// Completes a command as the user typed it, for tasks that have a value from each of `lists`.
-    /// Fails with a usage error.
+    /// Completes the typed command: decides whether it needs a shell, and adds a missing placeholder. `lists` is the
+    /// number of lists that give a value to each input. Fails with a usage error.
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
         let mut command = self.command_args()?;
         let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
@@ -51,7 +51,8 @@ impl Work {
         Ok(())
     }
 
-    /// Puts `words` in the place of a job's command, for the tasks that it has. Fails with a usage error.
+    /// Replaces the job's command with `words`, and interprets them for the job's existing inputs. Fails with a usage
+    /// error.
     pub fn replace_command(&mut self, words: &[OsString]) -> Result<(), String> {
         let lists = Name::InternalLists.value(&self.options);
         let lists = lists.and_then(|count| count.to_str()?.parse().ok());
@@ -71,7 +72,7 @@ impl Work {
         line.is_ok_and(|line| line.is_some_and(|line| line.is_input()))
     }
 
-    /// The program after which the job is named.
+    /// Returns the program after which the job is named.
     pub fn program(&self) -> OsString {
         match self.command_args().and_then(|command| command.line()) {
             Ok(Some(line)) => OsStr::from_bytes(line.program().unwrap_or_default()).into(),
@@ -87,7 +88,7 @@ impl Work {
         }
     }
 
-    /// The options that a line needs with today's hosts and environment.
+    /// Returns the extra worker options that a shell command needs with the current hosts and environment.
     pub fn shell_options(&self) -> Vec<GivenOption> {
         if !self.runs_in_shell() {
             Vec::new()
@@ -97,7 +98,8 @@ impl Work {
                 .map(|(variable, _)| Name::Env.with_value(variable))
                 .collect()
         } else {
-            // A retry does not find a missing program either. With hosts, another one may have it.
+            // A retry would not find a missing program either. With hosts, this does not apply: another host may have
+            // it.
             vec![Name::FatalExit.with_value("126,127")]
         }
     }
@@ -131,8 +133,8 @@ impl Work {
         opens && text.contains("=}") && command.has_placeholder(&"{}".into())
     }
 
-    /// Advice on a placeholder that would stay as it is. Beside one that is filled, `{1}` may be meant
-    /// literally, and the worker only warns.
+    /// Returns advice about a placeholder that would not be filled in. If the command also has a placeholder that is
+    /// filled in, `{1}` may be meant literally, so the worker only warns.
     fn unfilled_placeholder(&self, command: &CommandArgs) -> Option<String> {
         let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
         let lacks_slot = !self.has(Name::InternalLists) && self.command.iter().any(has_slot);
@@ -179,20 +181,21 @@ fn is_line(text: &str) -> bool {
         || text.starts_with(['(', '{', '`', '~', '"', '\''])
 }
 
-/// Whether a quoted operator follows a placeholder, as in `gzip -c {} '>' {}.gz`. Before one it may be a
-/// pattern, as in `grep '>' {}`.
+/// Whether a quoted shell operator follows a placeholder, as in `gzip -c {} '>' {}.gz`. Before the first placeholder,
+/// such a word may be a pattern, as in `grep '>' {}`.
 fn has_operator(command: &CommandArgs) -> bool {
     let Some((_, words)) = command.words().split_last() else {
         return false;
     };
     let pairs = words.windows(2);
     let pairs = pairs.skip_while(|pair| !command.has_placeholder(&pair[0]));
-    // An option before it shows that it is a value, as in `cut {} -d '|' -f 1`.
+    // A word that follows an option is that option's value, as in `cut {} -d '|' -f 1`.
     let mut candidates = pairs.filter(|pair| !pair[0].as_encoded_bytes().starts_with(b"-"));
     candidates.any(|pair| [">", ">>", "2>", "|", "&&"].iter().any(|it| pair[1] == *it))
 }
 
-/// The exported functions that `line` names, and those that they name in turn, each with its variable and its body.
+/// Returns the exported functions that `line` names, directly or through other functions. Each name maps to the
+/// function's environment variable and its body.
 pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
     let mut functions = BTreeMap::new();
     let mut texts = vec![line];

@@ -43,7 +43,7 @@ pub fn print_commands(
         };
         let text = display.line(input).map_err(unfit)?;
         for line in text.split(|byte| *byte == b'\n') {
-            // A list of commands may hold control characters, which only a shell may get as they are.
+            // Control characters are escaped on a terminal. Elsewhere they stay, because a shell may run this output.
             let written = if is_terminal {
                 writeln!(io::stdout(), "{}", escape(line))
             } else {

@@ -17,8 +17,9 @@ pub enum Form {
     Long,
 }
 
-/// Decides whether the word after `--resume` is the job's name, and otherwise puts `--` before it. `parse` returns
-/// the options of a run, or whether the arguments are a usage error. Fails with a usage error.
+/// Returns `arguments`, with `--` inserted before the word after `--resume` if that word begins the command instead of
+/// naming a job. `parse` parses the arguments of a run, and its error says whether the failure is a usage error. Fails
+/// with a usage error.
 pub fn disambiguate(
     arguments: &[OsString],
     is_job: impl Fn(&QueueName) -> bool,
@@ -31,7 +32,7 @@ pub fn disambiguate(
     let Some(word) = word.filter(|word| at.is_some() && !word.starts_with('-')) else {
         return Ok(arguments);
     };
-    // The option may be one of the command's own.
+    // This `--resume` may be an option of the user's command.
     let Some(options) = parse(before).ok().filter(RunArgs::resumes_unnamed_job) else {
         return Ok(arguments);
     };
@@ -65,7 +66,7 @@ pub fn disambiguate(
     Ok(arguments)
 }
 
-/// The advice for a `word` after `--resume` that is no job's name.
+/// Returns the advice for a `word` after `--resume` that is no job's name.
 pub fn as_command(word: &str) -> String {
     let word = quoted(word.as_bytes());
     format!("if it is the command, write: worker run --resume -- {word}")

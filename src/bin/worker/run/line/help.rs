@@ -1,10 +1,10 @@
-//! The help of `worker run`, which describes the options that it borrows in its own terms.
+//! The help of `worker run`, which has its own descriptions for the options that it shares with other commands.
 
 use clap::builder::Styles;
 use clap::{Arg, Command};
 
-/// The headings, each with its options. `*` marks those that `-h` shows too. Indented lines replace an option's
-/// own text: the first is the summary, and any other a paragraph for `--help`.
+/// The help headings, each followed by its options. `*` marks the options that `-h` also shows. Indented lines replace
+/// an option's own help: the first line is the summary, and each further line is a paragraph for `--help`.
 const OPTIONS: &str = include_str!("help.txt");
 
 const TEMPLATE: &str = "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}";
@@ -17,7 +17,7 @@ const PLACEHOLDERS: &str =
     "  {} the input    {.} without extension    {/} file name    {//} directory
   {/.} both       {#} its number           {%} the slot     {1} {2} columns";
 
-/// Arranges the options of `run`, and hides those that [`OPTIONS`] lacks.
+/// Arranges the options of `run` under headings, and hides the options that [`OPTIONS`] does not list.
 pub fn describe(run: Command) -> Command {
     let style = *Styles::default().get_header();
     let opening = format!(
@@ -84,7 +84,7 @@ mod tests {
     use crate::run::RunArgs;
     use clap::Args as _;
 
-    /// These change nothing in a run.
+    /// The options that the help omits, because they change nothing in a run.
     const UNLISTED: &str = "no-run-if-empty bar until-done fail history generate generate-to";
 
     #[test]

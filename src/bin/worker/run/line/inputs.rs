@@ -7,7 +7,8 @@ use std::ffi::{OsStr, OsString};
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
 
-/// A broker that blocks the sender for a while, as during a memory alarm, must not cut the list short.
+/// The sender's confirm timeout. It is very long, because a broker that blocks the sender, as during a memory alarm,
+/// must not cut the list short.
 const CONFIRM_TIMEOUT: &str = "1year";
 
 pub fn is_separator(word: &OsStr) -> bool {
@@ -16,7 +17,7 @@ pub fn is_separator(word: &OsStr) -> bool {
         .any(|it| word == *it)
 }
 
-/// The command, and the lists of `-a`, `:::` and `::::` in parallel's order.
+/// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
 pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), String> {
     let mut parts = request.words.split(|it| is_separator(it));
     let command = parts.next().unwrap_or_default();
@@ -49,7 +50,7 @@ pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), Stri
     Ok((command, lists.collect()))
 }
 
-/// The sender's command line, without the broker and the queue. `None` if no word follows a `:::`.
+/// Builds the sender's arguments, without the broker and the queue. Returns `None` if no word follows a `:::`.
 pub fn sender(
     given: &[GivenOption],
     lists: &[CombinedList],
@@ -84,7 +85,7 @@ pub fn sender(
     Ok(Some(args))
 }
 
-/// Words are taken as they are. Only a group needs them as lines.
+/// Adds `words` to the sender's `options` as literal inputs. They are treated as lines only if `-n` groups them.
 fn add_words(words: &[OsString], options: &mut Vec<GivenOption>) {
     let are_lines = Name::Group.is_in(options) && !Name::Null.is_in(options);
     options.retain(|option| !is_one_of(option, &[Name::Null, Name::KeepEmpty]));

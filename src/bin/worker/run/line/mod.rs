@@ -1,12 +1,13 @@
-//! What the user typed.
+//! Parses the command line that the user typed, and turns it into a plan.
 //!
-//! - `args` has the command lines, `spellings` adds those of GNU parallel, and each option has a `scope`
-//!   and a place in the `help`.
+//! - `args` defines the arguments, and `spellings` adds GNU parallel's names for them. Each option has a `scope` and a
+//!   place in the `help`.
 //! - The `request` is what a line asks for. Its `form` is a new job, or one of the two forms of `--resume`.
 //! - `name` finds an option among the words of a line or of a record.
 //! - `options` has what only a run offers: halting, tags and live output.
-//! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. A job records its `work`.
-//! - `advice` says what to write instead of what is refused, and `warnings` what may surprise.
+//! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `work` is the command with the
+//!   options that a job records.
+//! - `advice` suggests alternatives to refused options, and `warnings` points out behaviour that may surprise.
 
 pub(super) mod advice;
 pub(super) mod args;

@@ -58,7 +58,7 @@ impl Name {
         option.name == self.as_str()
     }
 
-    /// The value of the first of the `options` that has this name. The value of a flag is empty.
+    /// Returns the value of the first of the `options` that has this name. The value of a flag is empty.
     pub fn value(self, options: &[GivenOption]) -> Option<&OsStr> {
         let found = options.iter().find(|option| self.matches(option));
         found.map(GivenOption::value)
@@ -91,7 +91,7 @@ pub fn is_internal(option: &GivenOption) -> bool {
     option.name.starts_with("internal-")
 }
 
-/// Whether one of the `options` has the name of `option`.
+/// Whether any of the `options` has the same name as `option`.
 pub fn is_among(option: &GivenOption, options: &[GivenOption]) -> bool {
     options.iter().any(|other| other.name == option.name)
 }

@@ -1,4 +1,4 @@
-//! Turns the command line of `worker run` into those of the sender and the worker.
+//! Turns the command line of `worker run` into the command lines of the sender and the worker.
 
 use super::args::RunArgs;
 use super::form::Form;
@@ -12,7 +12,7 @@ use crate::ssh::HOST_LIST_TIP;
 use std::ffi::OsString;
 use work_queue::new_task::NewTaskArgs;
 
-/// The options with which the command gets a body as a whole, or by names.
+/// The options that pass an input to the command on stdin or as named fields.
 const BODY_OPTIONS: [Name; 5] = [
     Name::Stdin,
     Name::Lines,
@@ -23,10 +23,10 @@ const BODY_OPTIONS: [Name; 5] = [
 
 const NO_COMMAND: &str = "COMMAND is missing, as in: worker run gzip -k ::: *.log";
 
-/// A new job.
+/// The plan for a new job: what to send, and how to run it.
 pub struct Plan {
     pub work: Work,
-    /// `None` if no word follows `:::`.
+    /// The sender's arguments, or `None` if no word follows `:::`.
     pub list: Option<NewTaskArgs>,
     /// The worker's command line, without the broker and the queue.
     pub worker: WorkerArgs,
@@ -34,7 +34,7 @@ pub struct Plan {
 }
 
 impl RunArgs {
-    /// A usage error that clap cannot detect.
+    /// Returns a usage error that clap cannot detect, if there is one.
     pub fn mistake(&self) -> Option<String> {
         let mut names = self.given.iter().map(|option| format!("--{}", option.name));
         let refused = names.find_map(|name| Some(format!("{name}: {}", advice::tip(&name)?)));
@@ -51,7 +51,7 @@ impl RunArgs {
 }
 
 impl Plan {
-    /// Fails with a usage error.
+    /// Builds the plan for `request`. Fails with a usage error.
     pub fn new(request: &Request) -> Result<Self, String> {
         let (command, lists) = inputs::split(request)?;
         check_options(request, command, lists.len())?;
@@ -72,7 +72,7 @@ impl Plan {
             work.options.push(Name::Null.flag());
         }
         if !work.has_hosts() {
-            // Commands on this machine have all variables.
+            // Local commands inherit the whole environment, so `--env` is not needed.
             Name::Env.remove_from(&mut work.options);
             work.settle_workdir()?;
         }
@@ -83,7 +83,7 @@ impl Plan {
             return Err(HOST_LIST_TIP.to_owned());
         }
         let names_program = spellings::names_program(&request.given, &program);
-        // With the program gone, the inputs would run in its place.
+        // If `-q` has consumed the program's name, the inputs would be run as programs.
         if names_program && worker.command.has_placeholder(&program) {
             return Err(spellings::QUOTE_TIP.to_owned());
         }

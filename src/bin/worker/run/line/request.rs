@@ -34,11 +34,11 @@ pub struct Request {
 pub struct ListRequest {
     /// The files of `-a`.
     pub files: Vec<PathBuf>,
-    /// `--link`.
+    /// Whether `--link` was given.
     pub is_linked: bool,
-    /// `-r`.
+    /// Whether `-r` was given.
     pub expects_no_empty_input: bool,
-    /// The inputs would have to be typed.
+    /// No list was given, and stdin is a terminal or, after `--resume NAME`, any character device.
     pub is_missing: bool,
 }
 
@@ -59,7 +59,7 @@ impl Request {
             || [Name::File, Name::Csv, Name::ArgFile]
                 .iter()
                 .any(|name| name.is_in(&args.given));
-        // After `--resume NAME`, the /dev/null of `nohup` is no list either.
+        // After `--resume NAME`, a device on stdin, such as the /dev/null of `nohup`, does not count as a list.
         let lacks_stdin = io::stdin().is_terminal() || (resumed.is_some() && is_stdin_device());
         Self {
             form: match args.resume {
@@ -91,7 +91,7 @@ impl Request {
         self.words.first().is_some_and(|word| !is_separator(word))
     }
 
-    /// The queue of the job `name`, for declaring it.
+    /// Describes the queue to declare for the job `name`.
     pub fn work_queue(&self, name: &QueueName) -> WorkQueue {
         WorkQueue {
             name: name.clone(),

@@ -1,8 +1,9 @@
-//! What each option of `worker run` applies to, and so whether a job records it, passes it on or fixes it.
+//! The scope of each option of `worker run`. The scope decides whether a job records the option, whether workers get
+//! it, and whether it can change when the job is resumed.
 
 use work_queue::cli::GivenOption;
 
-/// The long names of all options, by their scope. Moving one changes what jobs store.
+/// The long names of all options, by scope. Moving an option to another scope can change what jobs store.
 const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::List,
@@ -49,13 +50,13 @@ pub enum Scope {
     Format,
     /// Which hosts run the tasks.
     Hosts,
-    /// How else the tasks are run.
+    /// How the tasks are run, apart from the choice of hosts.
     Tasks,
     /// What the run does with outputs and outcomes.
     Run,
     /// A file with which this call reaches the broker.
     Credentials,
-    /// How else this call reaches the broker, and what it prints.
+    /// How this call reaches the broker, apart from credentials, and what it prints.
     Call,
     /// The option needs neither to be passed on nor recorded.
     Nothing,
@@ -79,7 +80,7 @@ impl Scope {
     }
 }
 
-/// The `options` that have one of these `scopes`.
+/// Returns the `options` that have one of these `scopes`.
 pub fn within(options: &[GivenOption], scopes: &[Scope]) -> Vec<GivenOption> {
     let chosen = options
         .iter()

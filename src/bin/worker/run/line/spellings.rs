@@ -7,7 +7,7 @@ use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
 use work_queue::cli::GivenOption;
 
-/// The slots of `-j 0`. GNU parallel gets about as many from the usual limit on open files.
+/// The number of slots for `-j 0`. GNU parallel gets about as many from the usual limit on open files.
 const MANY_SLOTS: &str = "250";
 
 pub const QUOTE_TIP: &str = "-q has taken a program's name as the name of the job; it is not parallel's --quote, so leave it out or choose another name";
@@ -29,13 +29,13 @@ pub fn extended(arg: Arg) -> Arg {
             .value_parser(value_parser!(u32)),
         "colsep" => arg.short_alias('C').alias("col-sep"),
         "workdir" => arg.alias("work-dir"),
-        // The error for `-u -j 4` is then about the URL.
+        // `-u -j 4` then fails with an error about the URL, which explains that `-u` is not `--ungroup`.
         "url" => arg.allow_hyphen_values(true),
         _ => arg,
     }
 }
 
-/// Replaces the values that only [`extended`] accepts, and drops those that change nothing.
+/// Rewrites the option values that only [`extended`] accepts, and removes the options that change nothing.
 pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
     let has = |name: Name| name.is_in(&options);
     let (has_stdin, has_colsep) = (has(Name::Stdin), has(Name::Colsep));
@@ -52,19 +52,21 @@ pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
     options
 }
 
-/// Whether the job is named after a program other than its own, as when `-q` has taken the command's first word.
+/// Whether the job's name is a program other than `own`, the job's program. This happens when `-q` consumes the
+/// command's first word.
 pub fn names_program(options: &[GivenOption], own: &OsStr) -> bool {
     Name::Queue
         .value(options)
         .is_some_and(|name| name != own && is_program(name))
 }
 
-/// Whether the value of `--url` is not even meant as a URL.
+/// Whether `--url` has a value without a colon, which cannot be meant as a URL.
 pub fn lacks_url(options: &[GivenOption]) -> bool {
     Name::Url.value(options).is_some_and(is_no_url)
 }
 
-/// The advice for the unknown `option`. If `-q` or `-u` has taken the program, the option is that program's.
+/// Returns advice for the unknown `option`. If `-q` or `-u` has consumed the program's name in `arguments`, the option
+/// was meant for that program.
 pub fn tip(option: &str, arguments: &[OsString]) -> Option<&'static str> {
     let mut pairs = arguments.windows(2).take_while(|pair| pair[0] != option);
     let taken = pairs.find_map(|pair| match pair[0].to_str()? {

@@ -42,7 +42,7 @@ pub fn about_lists(lists: &[CombinedList]) -> Option<String> {
         .then(|| SEVERAL_LINES.to_owned())
 }
 
-/// The warning for `-r`.
+/// Returns the warning that `-r` does not skip an empty word after `:::`, if `lists` has such a word.
 pub fn about_empty_words(lists: &[CombinedList]) -> Option<String> {
     let has_empty = |list: &CombinedList| match &list.source {
         ValueSource::Words(words) => words.iter().any(|word| word.is_empty()),
@@ -52,7 +52,7 @@ pub fn about_empty_words(lists: &[CombinedList]) -> Option<String> {
     lists.iter().any(has_empty).then(|| text.to_owned())
 }
 
-/// The warning for what only GNU parallel fills in.
+/// Returns a warning if the command or the tag has text that only GNU parallel expands.
 pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
     let line = work.command.join(" ".as_ref());
     let bodies = functions_in(line.clone())
@@ -92,7 +92,7 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
         .then(|| "`{= =}` in a tag is printed as it is".to_owned())
 }
 
-/// A line for the shell, in which each quoted string is empty.
+/// Returns the shell command `line` without the content of its quoted strings.
 fn without_quoted_text(line: &str) -> String {
     let (mut rest, mut open_quote) = (String::new(), None);
     let mut characters = line.chars();
@@ -113,7 +113,7 @@ fn without_quoted_text(line: &str) -> String {
     rest
 }
 
-/// The warning for placeholders of GNU parallel that `-I` or `--colsep` changes.
+/// Returns the warning for placeholders of GNU parallel that `-I` or `--colsep` changes.
 pub fn about_placeholders(command: &CommandArgs) -> Option<String> {
     let text = command.words().join(" ".as_ref());
     let text = text.to_string_lossy();
@@ -130,7 +130,7 @@ pub fn about_placeholders(command: &CommandArgs) -> Option<String> {
     ))
 }
 
-/// The first warning for a command that runs without a shell.
+/// Returns the first warning for a command that runs without a shell.
 pub fn about_arguments(command: &CommandArgs) -> Option<String> {
     let (program, arguments) = command.words().split_first()?;
     let name = program.to_string_lossy();
@@ -155,7 +155,7 @@ pub fn about_arguments(command: &CommandArgs) -> Option<String> {
 }
 
 impl Direct<'_> {
-    /// The warning for `bash -c f`, whose script never reads the arguments after it.
+    /// Returns a warning for a command such as `bash -c f {}`, whose script never reads the arguments after it.
     fn script_without_input(&self) -> Option<String> {
         let at = (0..self.arguments.len()).find(|at| self.is_script(*at))?;
         let (script, rest) = self.arguments[at..].split_first()?;
@@ -192,7 +192,7 @@ impl Direct<'_> {
         ))
     }
 
-    /// Whether this argument follows the `-c` of a shell.
+    /// Whether the argument at index `at` follows the `-c` of a shell.
     fn is_script(&self, at: usize) -> bool {
         let before = &self.arguments[..at];
         let is_option =

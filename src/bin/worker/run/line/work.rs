@@ -24,7 +24,8 @@ impl Work {
         !within(&self.options, &[Scope::Hosts]).is_empty()
     }
 
-    /// Makes `--workdir` work without hosts: `-S :` then runs the tasks there.
+    /// Makes `--workdir` work for a job without hosts, by adding `-S :` and making the path absolute. Drops the option
+    /// if it names the current directory.
     pub(super) fn settle_workdir(&mut self) -> Result<(), String> {
         let Some(typed) = Name::Workdir.value(&self.options) else {
             return Ok(());
@@ -45,7 +46,8 @@ impl Work {
         Ok(())
     }
 
-    /// Replaces the options that are among `given` too.
+    /// Applies the `given` options that a job records, replacing any options of the same name. New hosts replace all
+    /// earlier hosts.
     pub fn override_with(&mut self, given: &[GivenOption]) {
         let given = within(given, &Scope::RECORDED);
         self.options.retain(|old| !is_among(old, &given));
@@ -63,11 +65,11 @@ impl Work {
         RunOptions::parse(&within(&self.options, &[Scope::Run]))
     }
 
-    /// The worker's command line, with the `further` options of this call. Fails with a usage error.
+    /// Builds the worker's arguments, including the `further` options of this call. Fails with a usage error.
     pub fn worker(&self, further: &[GivenOption]) -> Result<WorkerArgs, String> {
         let own = within(&self.options, &Scope::OF_WORKERS);
         let mut options = [&own, further, &self.shell_options()].concat();
-        // Whoever asks to halt wants to know early.
+        // With `--halt`, the user wants to learn of a failure early, so retries are off by default.
         if self.run_options()?.may_halt() && !self.has(Name::Retries) {
             options.push(Name::Retries.with_value("0"));
         }

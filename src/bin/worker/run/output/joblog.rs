@@ -19,10 +19,11 @@ pub struct JobLog {
     command: CommandDisplay,
 }
 
-/// The path for the job's record. Fails if it cannot be written, but leaves its content alone.
+/// Returns the absolute form of `path` for the job's record. Fails if the log cannot be written, and never changes its
+/// content.
 pub fn checked(path: &Path) -> Result<Word, Fault> {
     let check = || -> io::Result<PathBuf> {
-        // The reader of a named pipe would take the close for the end.
+        // A named pipe is not opened here, because its reader would take the close as the end of the file.
         if !path.exists() || path.is_file() || path.is_dir() {
             OpenOptions::new().append(true).create(true).open(path)?;
         }
@@ -35,8 +36,8 @@ pub fn checked(path: &Path) -> Result<Word, Fault> {
     Ok(absolute.into_os_string().into())
 }
 
-/// The log that a session of the job with this `record` writes: the `given` log, or else the job's own. A log that
-/// was not asked for must not keep the job from running.
+/// Returns the job log for a session: the `given` path, or else the path in `record`. If the recorded log cannot be
+/// written, this only warns, because this call did not ask for that log.
 pub fn for_session(
     given: Option<&Path>,
     record: &Record,
@@ -90,8 +91,9 @@ impl JobLog {
         })
     }
 
-    /// The task's command, unless that would not show the input. `parallel --retry-failed` runs this column, so
-    /// backslashes stay single, tabs stay, and a NUL stands for a newline.
+    /// Returns the task's command for the log, or `None` if it would not show the whole input.
+    /// `parallel --retry-failed` runs this column, so backslashes and tabs are not escaped, and a NUL stands for a
+    /// newline.
     fn command_line(&self, position: u64, attempt: &Attempt, body: &TaskBody) -> Option<String> {
         if !body.is_whole() || !self.command.contains_body() {
             return None;

@@ -7,7 +7,7 @@ use work_queue::output::{Report, SpillBuffer, stdout_file};
 
 /// Writes without a buffer, so that nothing of a failed output appears later.
 struct Stdout {
-    /// The bytes of the current output that are written.
+    /// The number of bytes of the current output that have been written.
     written: u64,
 }
 
@@ -23,7 +23,8 @@ impl Write for Stdout {
     }
 }
 
-/// Prints what `write` writes, above the progress display. The line of a meter takes the display's place.
+/// Prints what `write` writes, above the progress display. If `is_meter`, the output is a command's own progress line,
+/// and takes the display's place.
 pub fn print(
     report: &Report,
     is_meter: bool,
@@ -43,7 +44,7 @@ pub fn print(
     result
 }
 
-/// Prints a command's stderr. A failure cannot be reported anywhere.
+/// Prints a command's stderr. Write errors are ignored, because there is nowhere to report them.
 pub fn print_stderr(report: &Report, text: &SpillBuffer) {
     if !text.is_empty() {
         let (bar, is_meter) = (report.bar(), text.ends_with_return());
@@ -51,7 +52,7 @@ pub fn print_stderr(report: &Report, text: &SpillBuffer) {
     }
 }
 
-/// Prints both streams of held output, which `output` has one after the other.
+/// Prints held output to stdout and stderr. `output` yields the stdout bytes first, and then the stderr bytes.
 pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Result<()> {
     if let length @ 1.. = size.total - size.stderr {
         print(report, false, |to| {
@@ -66,18 +67,19 @@ pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Re
     Ok(())
 }
 
-/// Like [`print_held`], without stdout.
+/// Like [`print_held`], but prints only the stderr part.
 pub fn print_held_stderr(report: &Report, output: &mut impl Read, size: Size) {
     let _ = io::copy(&mut output.take(size.total - size.stderr), &mut io::sink());
     let total = size.stderr;
     let _ = print_held(report, output, Size { total, ..size });
 }
 
-/// Removes the start of an output from the end of a full file, so that `--resume >> FILE` completes the file.
+/// Removes the `written` bytes of a partial output from the end of `file`, so that `--resume >> FILE` can complete the
+/// file.
 fn take_back(mut file: File, written: u64) -> io::Result<()> {
     let end = file.stream_position()?;
     if let Some(start) = end.checked_sub(written).filter(|_| written > 0) {
-        // Otherwise another process has appended since.
+        // A different length means that another process has appended, and its data must stay.
         if file.metadata()?.len() == end {
             file.set_len(start)?;
             file.seek(SeekFrom::Start(start))?;

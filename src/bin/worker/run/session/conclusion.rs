@@ -1,4 +1,4 @@
-//! The end of a session: finds out how the job stands, records that, and chooses the exit code.
+//! The end of a session: determines the job's state, records it, and chooses the exit code.
 
 use super::halting::Halted;
 use super::sink::LedgerSink;
@@ -18,16 +18,16 @@ use std::time::Instant;
 use work_queue::base::{ExitCode, Fault, Kind};
 use work_queue::output::{Report, Verbosity};
 
-/// Why a job is known to be finished.
+/// The evidence that a job is finished.
 #[derive(Clone, Copy, Default)]
 pub struct Verdict {
-    /// The counts that have confirmed the ledger, or `None` if the workers have found the end.
+    /// The broker's counts that confirmed the ledger, or `None` if the workers detected the end of the job.
     pub leftovers: Option<Leftovers>,
     /// A persistent command may have given wrong replies.
     pub is_doubtful: bool,
 }
 
-/// What a session has come to.
+/// The results of a session, from which the summary and the exit code follow.
 pub struct Conclusion<'a> {
     pub job: Job,
     pub lock: Lock,
@@ -44,12 +44,12 @@ pub struct Conclusion<'a> {
     pub is_mistyped: bool,
     /// The options to go back to, because no worker could start with the new options.
     pub earlier_options: Option<Vec<Word>>,
-    /// The errors of the worker and of the sender. The first decides the exit code.
+    /// The errors of the worker and of the sender. The first error decides the exit code.
     pub errors: Vec<anyhow::Error>,
 }
 
 impl<'a> Conclusion<'a> {
-    /// The conclusion of a call that has found every input of its list done, without asking the broker.
+    /// Builds the conclusion of a call that found every input of its list done, and so did not contact the broker.
     pub fn without_work(
         job: Job,
         lock: Lock,
@@ -73,7 +73,8 @@ impl<'a> Conclusion<'a> {
         }
     }
 
-    /// `config` reaches the broker. A call whose list had nothing left to run has none.
+    /// Records the session's result, prints the summary, and returns the exit code. `config` reaches the broker, and is
+    /// `None` if the list had nothing left to run.
     pub fn finish(
         mut self,
         config: Option<&admin::Config>,
@@ -101,7 +102,7 @@ impl<'a> Conclusion<'a> {
                 return self.discard(report);
             }
         }
-        // The record must not say more than the ledger on disk.
+        // The ledger is closed first, because the record must not claim results that are not on disk.
         let failure = self.sink.close();
         let mut end = None;
         if let (Ok(figures), Some(verdict), None) = (&mut figures, self.verdict, &failure) {
@@ -165,7 +166,8 @@ impl<'a> Conclusion<'a> {
         self.is_empty && admin::delete_if_empty(config, &mut silent).unwrap_or(false)
     }
 
-    /// The text of an error is not recorded, because it may have an input or an address.
+    /// Returns the reason to record if the session stopped early. The text of an error is not recorded, because it may
+    /// contain an input or an address.
     fn stop_reason(&self, failure: Option<&Fault>, halted: Option<&Halted>) -> Option<String> {
         let kind = |error: &anyhow::Error| {
             error
@@ -188,7 +190,7 @@ impl<'a> Conclusion<'a> {
         signal.or(error).map(str::to_owned).or(halt).or(other)
     }
 
-    /// Ends a job in which nothing has run, and whose queue is deleted.
+    /// Removes a job in which nothing has run and whose queue is already deleted, and returns the run's result.
     fn discard(self, report: &Report) -> anyhow::Result<ExitCode> {
         self.job.remove(self.lock);
         match self.errors.into_iter().next() {
@@ -206,7 +208,7 @@ impl<'a> Conclusion<'a> {
 
     fn figures(&self, config: Option<&admin::Config>, report: &Report) -> Result<Figures, Fault> {
         let record = &self.job.record;
-        // Another worker may have run a dead letter that is missing.
+        // If a dead letter is missing, another worker may have run it, so the broker is counted again.
         let has_all_letters = |it: &Leftovers| it.dead >= self.sink.totals().inputs.dead;
         let confirmed = self
             .verdict
@@ -251,7 +253,8 @@ impl<'a> Conclusion<'a> {
         Ok(Figures::new(record, totals, leftovers, Progress::Stopped))
     }
 
-    /// Call this only when the broker has no task left that could still deliver a missing output.
+    /// Adds the outcomes of other workers to the ledger. Call this only when the broker has no task left that could
+    /// still deliver a missing output.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
         let others = Others::read(&self.job.record, config, report)?;
         let before = self.sink.totals().inputs.done;

@@ -15,7 +15,7 @@ use work_queue::base::{Fault, Kind};
 use work_queue::new_task::{Filter, List, NewTaskArgs, Record};
 use work_queue::output::{Report, Verbosity};
 
-/// So many inputs, or so many bytes of them, show which job a list belongs to.
+/// The limits, in inputs and in bytes, of the sample that decides which job a list belongs to.
 const SAMPLE_SIZE: usize = 10_000;
 const SAMPLE_BYTES: usize = 1 << 20;
 
@@ -47,7 +47,7 @@ pub struct Feed {
 }
 
 impl OpenList {
-    /// Blocks on a named pipe, and while a CSV file is validated.
+    /// Opens the list that `args` describes. Blocks on a named pipe, and while a CSV file is validated.
     pub fn open(args: &NewTaskArgs, keep_order: bool, report: &Report) -> Result<Self, Fault> {
         let mut list = List::open(args, report)?;
         if list.is_typed() {
@@ -60,7 +60,7 @@ impl OpenList {
         Ok(Self { list, peeked })
     }
 
-    /// The first inputs, and whether they are the whole list. This waits only for the first records of a pipe.
+    /// Returns the first inputs, and whether they are the whole list. On a pipe, this waits only for the first records.
     pub fn sample(&mut self, report: &Report) -> Result<(&VecDeque<Record>, bool), Fault> {
         let wanted = if self.list.may_stall() {
             1
@@ -78,7 +78,8 @@ impl OpenList {
         Ok((&self.peeked, false))
     }
 
-    /// Unless [`Feed::read_ahead`] or [`Feed::into_work`] follows, the list must not have been sampled.
+    /// Turns the list into a feed. If the list has been sampled, call [`Feed::read_ahead`] or [`Feed::into_work`] next,
+    /// because only they process the sampled records.
     pub fn into_feed(self, matcher: Matcher, review: Review) -> Feed {
         Feed {
             list: self.list,
@@ -96,7 +97,7 @@ impl Feed {
         self.review.clone()
     }
 
-    /// The number of inputs that the job has with those that are read so far.
+    /// Returns the number of inputs in the job, including the new inputs read so far.
     pub fn inputs(&self) -> u64 {
         self.matcher.inputs()
     }
@@ -109,7 +110,8 @@ impl Feed {
         self.list.is_typed()
     }
 
-    /// Reads until an input must run, and the list can no longer be refused.
+    /// Reads until the list ends, or until an input must run and the list can no longer be refused. Returns what was
+    /// found.
     pub fn read_ahead(&mut self, ledger: &Ledger, report: &Report) -> Result<Content, Fault> {
         let mut content = Content::Empty;
         while content != Content::Work || self.matcher.may_refuse() {
@@ -117,7 +119,7 @@ impl Feed {
                 break;
             };
             let must_run = |record: &Record| !ledger.has_succeeded(record.number);
-            // The sender reports a record that is too large.
+            // A record that was skipped as too large counts as work, so that the sender reports it.
             if records.iter().any(must_run) || self.list.has_skipped_record() {
                 content = Content::Work;
             } else if count > 0 && content == Content::Empty {
@@ -128,7 +130,7 @@ impl Feed {
         Ok(content)
     }
 
-    /// The records that would run.
+    /// Returns the records that would run, for a dry run.
     pub fn into_work(
         mut self,
         ledger: &Ledger,
@@ -148,7 +150,8 @@ impl Feed {
         })
     }
 
-    /// How many records were read, and those with something left to do or to print.
+    /// Reads and numbers the next records. Returns how many were read, and the records that must still run or print
+    /// their output. Returns `None` at the end of the list.
     fn read(&mut self, report: &Report) -> Result<Option<(usize, VecDeque<Record>)>, Fault> {
         let records = if self.peeked.is_empty() {
             self.list.read(report)?
@@ -183,8 +186,8 @@ impl Feed {
         self.review.finish(job);
     }
 
-    /// The rest of the list, the filter for its sender, and the number of inputs that the job has so far.
-    /// `sink` is needed for any list but the first, which has all inputs in their order.
+    /// Returns the rest of the list, the filter for its sender, and a counter of the job's inputs. `sink` is needed for
+    /// every list but the job's first, whose inputs are simply numbered in order.
     pub fn into_parts(
         self,
         job: &Job,

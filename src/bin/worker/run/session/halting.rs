@@ -8,7 +8,7 @@ use work_queue::new_task::{self, HaltMode, ResultCounts};
 pub struct Halting {
     policy: new_task::Halt,
     counts: ResultCounts,
-    /// The counts that have reached the threshold.
+    /// The counts at the moment when the threshold was reached.
     decisive: Option<ResultCounts>,
 }
 
@@ -34,7 +34,8 @@ impl Halting {
         }
     }
 
-    /// Returns a halt once. A percentage needs the `length` of the list.
+    /// Returns how to halt when the threshold is first reached, and `None` otherwise. A threshold in percent needs the
+    /// `length` of the list.
     pub fn check(&mut self, length: Option<u64>) -> Option<Halt> {
         let is_due = self.counts.total() > 0 && self.policy.is_due(self.counts, length);
         if !is_due || self.decisive.is_some() {

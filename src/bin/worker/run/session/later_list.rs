@@ -1,5 +1,5 @@
-//! Gives a job a further list. The ledger decides what is left, and whatever the broker has of the earlier list is
-//! replaced.
+//! Gives an existing job a new list. The ledger decides which inputs are left to run, and their tasks replace whatever
+//! the broker still has of the earlier list.
 
 use super::conclusion::Conclusion;
 use super::feed::Feed;
@@ -25,7 +25,8 @@ use work_queue::base::{ExitCode, Fault, Kind, interrupt_handle, sleep_until};
 use work_queue::cli::Common;
 use work_queue::output::{Report, Verbosity};
 
-/// By then, the hosts of a killed `-S` have suspended their commands, and their connections are closed.
+/// How long to wait for the remote workers (`-S`) of a killed run. By then, they have suspended their commands, and
+/// their connections are closed.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(45);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -36,7 +37,7 @@ pub struct LaterList {
     /// The record that a new job would get from this command line.
     pub line: Record,
     pub feed: Feed,
-    /// What newer jobs of the line have changed about this job's inputs.
+    /// The ledger entries for inputs whose result a newer job of the same command line has changed.
     pub amendments: Vec<Entry>,
     /// Keeps other calls from choosing among the line's jobs until this job is the latest.
     pub line_lock: Option<LineLock>,
@@ -118,7 +119,8 @@ impl LaterList {
         Session::new(self.job, self.lock, &broker, &signals).run(origin, report)
     }
 
-    /// Brings the job to `broker`, and declares its queue if that is missing. Returns what was there.
+    /// Moves the job to `broker`, and declares its queue if the queue is missing. Returns whether workers were
+    /// connected, and the counts of the queue if it existed.
     fn arrive(
         &mut self,
         request: &Request,
@@ -200,8 +202,8 @@ fn check_name_is_free(
     Err(Fault::new(Kind::Queue, text).with_commands(vec![discard]))
 }
 
-/// Applies `entries` to the job's ledger. This must precede the record's change: once the job is the line's
-/// latest, its own ledger decides.
+/// Applies `entries` to the job's ledger. Call this before the record changes, because a job's own ledger decides what
+/// is done once the job is the latest of its command line.
 fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
     if entries.is_empty() {
         return Ok(());
@@ -214,8 +216,8 @@ fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
     written.map_err(|error| job.cannot_write(&error))
 }
 
-/// Adds the successes of `others` to the job's ledger, and begins a list after so many `inputs`. Returns how many
-/// of those have not succeeded.
+/// Adds the successes of `others` to the job's ledger, and begins a new list. `inputs` is the number of inputs that the
+/// job had before. Returns how many of those inputs have not succeeded.
 fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Result<u64, Fault> {
     let (mut ledger, mut journal) = job.open_ledger()?;
     ledger.set_length(inputs);
@@ -229,8 +231,8 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     Ok(ledger.totals().inputs.unlisted)
 }
 
-/// Keeps other workers from running an input while its new task runs too. They know no ledger, so the earlier
-/// list is cancelled for them.
+/// Keeps other workers from running an input's old task while its new task runs too. Those workers cannot consult the
+/// ledger, so the earlier list's batch is cancelled. If the job has hosts, this first waits for their workers to exit.
 fn stop_earlier_tasks(
     record: &Record,
     config: &admin::Config,
@@ -274,7 +276,7 @@ fn stop_earlier_tasks(
     Ok(())
 }
 
-/// Whether every worker replies that no run has started it. Such workers do not end with the earlier run.
+/// Whether every worker replies that it was not started by `worker run`. Such workers do not end with the earlier run.
 fn has_only_independent_workers(client: &mut Client) -> bool {
     let survey = client.broadcast(&requests::Request::Status, REPLY_TIMEOUT);
     survey.is_ok_and(|survey| {

@@ -1,10 +1,10 @@
 //! Works on a job until it is finished or interrupted.
 //!
-//! - `start` prepares the session of a new job, and `resume` that of the short form of `--resume`.
+//! - `start` prepares the session of a new job, and `resume` prepares a session for the short form of `--resume`.
 //! - `long_form` finds the job of a whole line, and `later_list` gives it the list.
 //! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
-//! - In a session, the worker runs beside the `sending` of a `feed`. `sink` carries out the ledger's decisions, and
-//!   `halting` those of `--halt`. The `conclusion` chooses the exit code.
+//! - In a session, the worker runs while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
+//!   `halting` decides when `--halt` applies. The `conclusion` chooses the exit code.
 
 mod conclusion;
 mod feed;
@@ -53,7 +53,8 @@ pub enum Origin {
         feed: Box<Feed>,
         is_first_call: bool,
     },
-    /// The job gets its earlier options back if no worker starts with the new ones.
+    /// The short form of `--resume` continues the job. The job gets its `earlier_options` back if no worker can start
+    /// with the new options.
     Resumed {
         earlier_options: Vec<Word>,
     },
@@ -61,7 +62,7 @@ pub enum Origin {
 
 enum Look {
     HasTasks,
-    /// The counts are those that have confirmed the ledger, if it has ended the job.
+    /// The job is finished. If the ledger decided that, the value holds the broker's counts that confirmed it.
     Finished(Option<Leftovers>),
 }
 
@@ -169,7 +170,7 @@ impl<'a> Session<'a> {
         let mut connector = self
             .broker
             .connector(admin::RETRY_FOR, &self.signals.next()?, None)?;
-        // Whoever has stopped the job does not want to wait for a broker that is down.
+        // If the job was stopped early, do not make the user wait for a broker that is down.
         if verdict.is_none() {
             connector = connector.without_retries();
         }
@@ -191,7 +192,8 @@ impl<'a> Session<'a> {
         conclusion.finish(Some(&config), report)
     }
 
-    /// These fields only serve messages, so a failure stops nothing. The conclusion replaces the reason.
+    /// Records that the session has started, and where it prints. Errors are ignored, because only messages use these
+    /// fields. The conclusion replaces the provisional stop reason.
     fn record_start(&mut self) {
         let stdout = stdout_path().map(|path| path.as_path().into());
         let _ = self.job.advance(Transition::Started { stdout });
@@ -199,9 +201,9 @@ impl<'a> Session<'a> {
 
     /// Works until the job is finished. Returns `None` if the workers have stopped before that.
     ///
-    /// The ledger ends a job that has only its own inputs. Otherwise the workers find the end, as with
-    /// `--until-done`. They learn from the history that the list is still being sent. Where they cannot, they
-    /// exit too early, and are started again.
+    /// If the job has only the inputs of its list, the ledger decides when it is finished. Otherwise the workers detect
+    /// the end, as with `--until-done`. They learn from the history that the list is still being sent. If they cannot
+    /// learn that, they exit too early and are started again.
     fn work(
         &self,
         worker: &WorkerArgs,
@@ -255,7 +257,7 @@ impl<'a> Session<'a> {
             report.detail("every input has an outcome; counting what is left in the queue");
             let count = |connection: &mut _| count_with_workers(connection, &self.job.name);
             let (has_workers, leftovers) = with_connection(connector, report, count)?;
-            // The retry of an earlier list would only be skipped, however long its delay is.
+            // Delayed retries of an earlier list are not waited for, because they would only be skipped.
             let has_stale = self.job.record.queues.has_stale_tasks;
             let has_task = |it: Leftovers| it.tasks > if has_stale { it.delayed } else { 0 };
             if !has_workers && !leftovers.is_some_and(has_task) {
@@ -289,7 +291,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// Whether any worker is connected, and what the queue has if it exists.
+/// Returns whether any worker is connected to the queue `name`, and the queue's counts if it exists.
 fn count_with_workers(
     connection: &mut Connection,
     name: &QueueName,

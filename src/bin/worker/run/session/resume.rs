@@ -25,7 +25,7 @@ use work_queue::base::{ExitCode, Fault, Kind, counted, interrupt_handle, working
 use work_queue::cli::{Common, GivenOption};
 use work_queue::output::{Report, Verbosity};
 
-/// Any command in `request` replaces the job's.
+/// Continues the job that `request` selects. If `request` has a command, it replaces the job's command.
 pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     let select = |name| select_job(name, common, &request.given, report);
     let selected = request.selected_job.as_ref().map(select).transpose()?;
@@ -118,7 +118,7 @@ fn take_options(
     shown.set_work(work.clone());
     let line = [shown.typed_options(), shown.command].concat();
     report.note(&format!("resuming job {}: {}", job.name, display(&line)));
-    // Dead letters keep their causes unless they can run.
+    // Check the program before dead letters are replayed, so that they keep their causes if it cannot run.
     worker.check_program()?;
     let joblog = joblog::for_session(request.output.joblog.as_deref(), &job.record, report)?;
     job.advance(Transition::Resumed {
@@ -140,7 +140,7 @@ fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
     }
 }
 
-/// Warns if the rest of the list is about to run in another directory than its start, because a link has changed.
+/// Warns if a symbolic link has changed, so that the rest of the list would run in a different directory than before.
 fn warn_about_changed_link(job: &Job, report: &Report) {
     let record = &job.record;
     let (place, path) = match record.workdir_place().zip(record.workdir()) {

@@ -17,24 +17,25 @@ use work_queue::base::{
 use work_queue::new_task::{Filter, List};
 use work_queue::output::{Report, Verbosity};
 
-/// How long the list may outlast the worker. Then a pipe is given up, and the wait for a file is explained.
+/// How long to wait for the sender after the worker has ended. After that, a pipe is abandoned, whereas a file is sent
+/// on with a note to the user.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// How long an interrupted run waits for a memory alarm to pass. A broker needs a few seconds to page tasks out.
 const MEMORY_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The number of published tasks, and that of the job's inputs if the whole list is sent.
+/// The number of published tasks, and either the number of the job's inputs or the error that cut the list short.
 pub type Sent = (u64, Result<u64, Fault>);
 
 pub struct Sending {
     result: Receiver<Sent>,
-    /// One message gives up a pipe, and two give up any list.
+    /// Requests a stop. One message abandons a pipe, and two messages abandon any list.
     stop: Sender<()>,
     is_pipe: bool,
 }
 
 impl Sending {
-    /// Records in the job when the whole list has been sent.
+    /// Starts the thread that sends `list`. The thread updates the job's record when the whole list has been sent.
     ///
     /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
     /// unless there is a second signal or the private broker keeps refusing it, because the short form of
@@ -99,7 +100,8 @@ impl Sending {
         !self.result.is_empty()
     }
 
-    /// Waits for the thread, after the worker has ended. A job that `has_result` needs no further input.
+    /// Waits for the sending thread, after the worker has ended. If `has_result`, `--halt` has ended the job
+    /// successfully, so the rest of the list is abandoned.
     pub fn finish(self, has_result: bool, report: &Report) -> Sent {
         let result = self.result.recv_timeout(GRACE).or_else(|_| {
             if self.is_pipe || has_result {
@@ -116,7 +118,8 @@ impl Sending {
     }
 }
 
-/// Returns at the next request, or as soon as the list would wait for a broker that does not recover by itself.
+/// Waits for the next stop request. Returns early if the private broker needs the user's help, or if its memory alarm
+/// lasts too long.
 fn await_second_request(requests: &Receiver<()>, watch: Option<&Watch>) {
     let mut had_memory_at = Instant::now();
     while !watch.is_some_and(Watch::needs_user) && had_memory_at.elapsed() < MEMORY_ALARM_TIMEOUT {

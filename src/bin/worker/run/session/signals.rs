@@ -31,7 +31,7 @@ impl Signals {
         Ok(Self { first, all, latest })
     }
 
-    /// What the latest signal means to a user.
+    /// Describes the latest signal as a reason why the job has stopped.
     pub fn reason(&self) -> Option<&'static str> {
         match i32::try_from(self.latest.load(Ordering::Relaxed)) {
             Ok(SIGHUP) => Some("its terminal was closed"),
@@ -41,7 +41,7 @@ impl Signals {
         }
     }
 
-    /// Disconnects at the next signal.
+    /// Returns a channel that disconnects at the next signal.
     pub fn next(&self) -> Result<WhenInterrupted, Fault> {
         let (all, (handle, interrupt)) = (self.all.clone(), interrupt_handle());
         all.try_iter().for_each(drop);

@@ -40,34 +40,34 @@ struct State {
     ledger: Ledger,
     journal: Journal,
     joblog: Option<JobLog>,
-    /// The lines of running tasks that are not due yet.
+    /// The output lines of running tasks that cannot be printed yet, by position.
     unprinted: HashMap<Option<u64>, Output>,
     /// The inputs that have failed in this session, and whose stderr is held.
     held_errors: BTreeSet<u64>,
     failures: Failures,
     observed: Observed,
-    /// Absent where no command can find half a file.
+    /// Tracks restarted inputs. `None` with `--output` or a persistent command, and if its file cannot be opened.
     restarts: Option<Restarts>,
     halting: Halting,
-    /// What the session has had of a list that is not the job's first.
+    /// The counts of this session's list, if it is not the job's first list.
     later: Option<Later>,
-    /// Stdout has had output in this session.
+    /// This session has begun to write output to stdout.
     has_printed: bool,
     report: Report,
     signal: WhenInterrupted,
     subscriber: Option<(Sender<Notice>, Waker)>,
     /// The ledger may end the job, because it seems to know all tasks.
     may_end_job: bool,
-    /// The subscriber has been told so.
+    /// The subscriber has been notified that the job is complete.
     was_complete: bool,
     halt: Option<Halt>,
     /// The journal may end in a torn entry, so nothing may follow.
     is_closed: bool,
     /// Why the job was halted.
     fault: Option<Fault>,
-    /// The long form of `--resume` has its first call on this job.
+    /// This is the first call of the long form of `--resume` on this job, so it warns about a `>` redirection.
     warns_about_overwriting: bool,
-    /// The number of retries, until the user has been told about them.
+    /// The maximum number of retries per input, until a note has announced it.
     unannounced_retries: Option<u32>,
 }
 
@@ -142,13 +142,13 @@ impl LedgerSink {
         self.state().warns_about_overwriting = true;
     }
 
-    /// Explains the first retry, of which each input may have so many.
+    /// Arranges for a note at the first retry, which says that an input may be retried up to `retries` times.
     pub fn announce_retries(&self, retries: u32) {
         self.state().unannounced_retries = Some(retries);
     }
 
-    /// Enters the next `records` of a later list, and removes those that have succeeded. Others have been
-    /// `removed` already.
+    /// Enters the next `records` of a later list in the ledger, and removes the records that have succeeded. `removed`
+    /// describes the records that the matcher has already removed.
     pub fn admit(&self, records: &mut VecDeque<Record>, removed: &Removed) {
         let state = &mut *self.state();
         let before = state.ledger.totals().inputs;
@@ -173,7 +173,8 @@ impl LedgerSink {
         });
     }
 
-    /// Waits until the disk has what [`Self::admit`] has entered. Inputs that it lacks would count as unlisted.
+    /// Waits until the entries from [`Self::admit`] are on disk. After a crash, inputs without an entry would count as
+    /// unlisted.
     pub fn sync_list(&self) -> Result<(), Fault> {
         let state = self.state();
         match &state.fault {
@@ -186,12 +187,12 @@ impl LedgerSink {
         }
     }
 
-    /// What had succeeded before a later list.
+    /// Returns what had succeeded before this session's list, or `None` unless the session has a later list.
     pub fn earlier(&self) -> Option<Earlier> {
         self.state().later.as_ref().map(|later| later.earlier)
     }
 
-    /// Records that the whole list has been sent, and that the job now has so many inputs.
+    /// Records that the whole list has been sent, and that the job now has `length` inputs.
     pub fn set_length(&self, length: u64) {
         let mut state = self.state();
         state.ledger.set_length(length);
@@ -216,12 +217,13 @@ impl LedgerSink {
         self.state().halt.is_some()
     }
 
-    /// Leaves the end of the job to the workers' general rule.
+    /// Makes the workers decide when the job is finished, because the queue may have tasks that the ledger does not
+    /// know.
     pub fn expect_other_tasks(&self) {
         self.state().may_end_job = false;
     }
 
-    /// Why `--halt` has applied, if it has.
+    /// Returns the reason and the exit code if `--halt` has applied.
     pub fn halted(&self) -> Option<Halted> {
         self.state().halting.halted()
     }
@@ -230,7 +232,8 @@ impl LedgerSink {
         self.state().failures.clone()
     }
 
-    /// What the summary says beyond the ledger's totals. Call this once.
+    /// Returns the facts for the summary that the ledger's totals lack. Call this only once, because it marks the
+    /// restarted inputs as reported.
     pub fn observed(&self) -> Observed {
         let state = self.state();
         Observed {
@@ -262,7 +265,7 @@ impl LedgerSink {
         });
     }
 
-    /// Waits for the disk, and returns what has gone wrong during the session.
+    /// Prints any remaining stderr and syncs the ledger. Returns the first error of the session, if there was one.
     pub fn close(&self) -> Option<Fault> {
         let state = &mut *self.state();
         state.print_remaining_errors();
@@ -319,7 +322,8 @@ impl OutcomeSink for LedgerSink {
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke(positions)),
             Progress::Retry(input, failure) => {
-                // Such lines would pile up for all inputs that wait for a retry.
+                // The failed attempt's lines are released now, or they would pile up for all inputs that wait for a
+                // retry.
                 let earlier = failure.as_ref().and_then(|_| state.unprinted.remove(input));
                 for output in earlier.iter().chain([output]) {
                     stdout::print_stderr(&state.report, &output.stderr);

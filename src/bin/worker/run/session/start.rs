@@ -31,10 +31,10 @@ use work_queue::output::{Report, Verbosity};
 use work_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly, lock};
 use work_queue::task::new_batch;
 
-/// How many characters of the program's name a job's name has.
+/// The maximum number of characters of the program's name that a job's name includes.
 const MAX_NAME_LENGTH: usize = 16;
 
-/// How many random names are tried. Each is taken with a probability of less than one in a hundred.
+/// How many random names are tried. The probability that a name is already in use is less than one in a hundred.
 const MAX_NAMES: usize = 20;
 
 pub const NO_INPUT: &str = "no input follows `:::`";
@@ -146,7 +146,7 @@ impl NewJob<'_> {
     }
 }
 
-/// Points to the latest job with the same command line, if that has not finished.
+/// Prints a note about the latest job with the same command and working directory, if that job has not finished.
 fn note_unfinished(
     earlier: &[Job],
     new: &Record,
@@ -192,7 +192,7 @@ fn create(
     if inspect_briefly(connection, name.as_str())?.is_some() {
         return Ok(None);
     }
-    // These may have outlived their work queue, and would bring its tasks or its pause into this job.
+    // These queues may have outlived their work queue, and would bring its tasks or its pause into this job.
     let leftovers = [
         Auxiliary::DeadLetters,
         Auxiliary::DelayIndex,
@@ -202,12 +202,12 @@ fn create(
     for object in leftovers {
         match inspect_briefly(connection, &object.name(name)) {
             Ok(Some(_)) => return Ok(None),
-            // The job will do without what its user may not access.
+            // A refusal is ignored, because the job runs without the queues that its user may not access.
             Err(fault) if fault.kind != Kind::Refused => return Err(fault),
             _ => {}
         }
     }
-    // The record comes first, so that no queue is ever without one.
+    // The record is created first, so that no queue is ever without a record.
     let Some((job, lock)) = broker.store.create(name, record.clone())? else {
         return Ok(None);
     };
@@ -218,7 +218,7 @@ fn create(
     Ok(Some((job, lock)))
 }
 
-/// A name such as `gzip-3f2a`.
+/// Returns a random job name that begins with the name of `program`, such as `gzip-3f2a`.
 fn random_name(program: &OsStr) -> Option<QueueName> {
     let stem = Path::new(program)
         .file_stem()

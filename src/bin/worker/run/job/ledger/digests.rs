@@ -8,8 +8,8 @@ use std::path::Path;
 
 pub(super) const FILE: &str = "digests";
 
-/// The most inputs of a job that can be matched. An endless pipe would otherwise fill the disk. The file takes
-/// one digest more, which shows that others are missing.
+/// The maximum number of a job's inputs that can be matched. An endless pipe would otherwise fill the disk. The file
+/// stores one extra digest to show that the limit was exceeded.
 pub const MAX_DIGESTS: u64 = 10_000_000;
 
 const SIZE: u64 = size_of::<Digest>() as u64;
@@ -20,7 +20,7 @@ pub struct DigestFile {
 }
 
 impl DigestFile {
-    /// The number of digests in `directory`.
+    /// Returns the number of digests in `directory`.
     pub fn count(directory: &Path) -> io::Result<u64> {
         match directory.join(FILE).metadata() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
@@ -46,7 +46,8 @@ impl DigestFile {
         result.map(|()| taken)
     }
 
-    /// Opens the file of a job that has had so many `inputs`. Zeros replace the digests that a power cut has lost.
+    /// Opens the digest file in `directory` for appending, and sets its length for a job with `inputs` inputs. Zeros
+    /// replace any digests that were lost in a power cut.
     pub fn open(directory: &Path, inputs: u64) -> io::Result<Self> {
         let mut options = File::options();
         options.append(true).create(true).mode(0o600);

@@ -16,23 +16,24 @@ use super::{Entry, MAX_DIGESTS, MAX_RANGE};
 use crate::sink::Ending;
 use std::io::{self, BufRead, Read as _, Seek, SeekFrom};
 
-/// More than the first line of any entry.
+/// An upper bound on the length of an entry's first line, in bytes.
 const MAX_LINE: u64 = 100;
 
 const UNKNOWN: &str = "unknown";
 
-/// Follows held output. A power cut may leave zeros in place of the last bytes of a file.
+/// The terminator after held output. It reveals a torn entry, because a power cut may leave zeros in place of the last
+/// bytes of a file.
 pub const END_OF_OUTPUT: &[u8] = b"\n";
 
 /// The size of held output in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
     pub total: u64,
-    /// These follow those of stdout.
+    /// The number of stderr bytes, which are stored after the stdout bytes.
     pub stderr: u64,
 }
 
-/// The first line of `entry`. `size` is that of its output, if it is held.
+/// Formats the first line of `entry`. `size` is the size of the output, and is used only for a held entry.
 pub fn line(entry: &Entry, size: Size) -> String {
     match entry {
         Entry::Settled(range, ending) => {
@@ -56,7 +57,7 @@ pub fn read_line(from: &mut impl BufRead) -> io::Result<Option<(Entry, Size)>> {
     Ok(read_text(from)?.as_deref().and_then(parse))
 }
 
-/// Reads a short, whole line of text.
+/// Reads a line without its newline. Returns `None` if the line is incomplete, too long or not UTF-8.
 pub(super) fn read_text(from: &mut impl BufRead) -> io::Result<Option<String>> {
     let mut line = Vec::new();
     from.take(MAX_LINE).read_until(b'\n', &mut line)?;
@@ -91,8 +92,8 @@ fn parse(line: &str) -> Option<(Entry, Size)> {
     }
 }
 
-/// Passes the entries to `restore`, each with its offset. Stops at an entry that a
-/// crash or a full disk has torn, and returns the size of those before it.
+/// Passes each entry in `from` to `restore`, with its offset. Stops at an entry that a crash or a full disk has left
+/// incomplete, and returns the total size of the complete entries.
 pub fn replay(
     from: &mut (impl BufRead + Seek),
     mut restore: impl FnMut(&Entry, u64),

@@ -17,7 +17,7 @@ use tempfile::NamedTempFile;
 
 const FILE: &str = "ledger";
 
-/// The file is rewritten when it has this many bytes more than twice of what is needed.
+/// The file is rewritten when it exceeds twice its necessary size by this many bytes.
 const SLACK: u64 = 1024 * 1024;
 
 /// How many bytes are allocated ahead, at least. When the disk is full, that is room for the entries of about
@@ -34,13 +34,13 @@ pub enum Room {
 pub struct Journal {
     directory: PathBuf,
     file: Arc<File>,
-    /// The size of the whole entries.
+    /// The offset at which the last complete entry ends.
     end: u64,
     /// The size up to which the disk has allocated the file.
     allocated: u64,
     /// The size at which the file is next considered for rewriting.
     limit: u64,
-    /// One more than the offset of each held entry.
+    /// The offset of each held entry plus one, by position. Zero means that there is no entry.
     offsets: Table<u64>,
     /// The size of the outputs that are still held.
     held_bytes: u64,
@@ -111,7 +111,7 @@ impl Journal {
         Ok(journal)
     }
 
-    /// When the ledger in `directory` was last written, by the clock of its file system.
+    /// Returns when the ledger in `directory` was last written, by the clock of its file system.
     pub fn modified(directory: &Path) -> io::Result<SystemTime> {
         directory.join(FILE).metadata()?.modified()
     }
@@ -155,7 +155,7 @@ impl Journal {
         Ok(())
     }
 
-    /// The output that is held for `position`, and its size.
+    /// Returns a reader for the output that is held for `position`, and the size of that output.
     pub fn held(&self, position: u64) -> io::Result<(impl Read + use<'_>, Size)> {
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "held output is missing");
         let offset = self.offsets.get(position).checked_sub(1);
@@ -186,12 +186,12 @@ impl Journal {
         self.syncer.take_error().map_or(Room::Enough, Room::Low)
     }
 
-    /// Waits for the disk.
+    /// Waits until all entries are on disk.
     pub fn sync(&self) -> io::Result<()> {
         self.syncer.sync()
     }
 
-    /// Frees the reserve, and waits for the disk.
+    /// Compacts the file, frees the reserved space, and waits until all entries are on disk.
     pub fn close(&mut self, ledger: &Ledger) -> io::Result<()> {
         self.compact(ledger, RESERVE);
         self.file.set_len(self.end)?;
@@ -226,7 +226,8 @@ impl Journal {
         self.index()
     }
 
-    /// Finds the held outputs of a rewritten file. A second table of offsets would double the memory.
+    /// Rebuilds the offsets of the held outputs by reading the rewritten file. Collecting them during the rewrite would
+    /// need a second table, and so twice the memory.
     fn index(&mut self) -> io::Result<()> {
         (self.offsets, self.held_bytes) = (Table::default(), 0);
         let (mut reader, mut offset) = (BufReader::new(&*self.file), 0);

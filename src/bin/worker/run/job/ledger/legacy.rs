@@ -1,4 +1,4 @@
-//! Reads the two files in which release 0.4.0 kept what a ledger holds.
+//! Reads the two files that release 0.4.0 used instead of a ledger.
 //!
 //! `succeeded` has a task ID per line. Under `--keep-order`, `spool` has these entries:
 //!
@@ -60,7 +60,7 @@ pub(super) fn read(
     })
 }
 
-/// The offset and the size of each output that is held and not printed.
+/// Returns the offset and the size of each output that is held and not printed.
 fn unprinted(spool: &mut BufReader<File>) -> io::Result<Table<(u64, u64)>> {
     let (length, mut held) = (spool.get_ref().metadata()?.len(), Table::default());
     while let Some(line) = read_text(spool)? {

@@ -9,10 +9,10 @@ use work_queue::new_task::Record;
 /// The first 128 bits of an input's SHA-256.
 pub type Digest = [u8; 16];
 
-/// Stands for a digest that a power cut has lost. It matches no input.
+/// The placeholder for a digest that was lost in a power cut. It matches no input.
 pub const LOST: Digest = [0; 16];
 
-/// The list does not have the lines of the group at this position.
+/// The error that a list's lines differ from the job's earlier group (`-n`) at this position.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch(pub u64);
 
@@ -23,11 +23,12 @@ pub enum Match {
     /// The job has the input, which has not succeeded.
     Unfinished,
     Done,
-    /// The input is new to the job, and the line's job with this number has done it.
+    /// The input is new to this job, but another job of the same command line has done it. The value is that job's
+    /// number.
     Inherited(u32),
 }
 
-/// How far an earlier input has come.
+/// The state of an input that the job had before this list.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
     Unfinished,
@@ -40,7 +41,7 @@ enum Standing {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Removed {
     pub count: u64,
-    /// The new positions of those that another job has done.
+    /// The positions given to the new inputs that another job has done.
     pub inherited: Vec<u64>,
 }
 
@@ -48,9 +49,9 @@ pub struct Removed {
 #[derive(Default)]
 pub struct Matcher {
     known: Known,
-    /// The successes of the line's other jobs. Each has the number of its job in place of a position.
+    /// The successes of other jobs with the same command line. Each holds its job's number in place of a position.
     inherited: Values,
-    /// By position.
+    /// The state of each earlier input, indexed by position.
     standings: Vec<Standing>,
     /// The digests of the inputs that are new to the job, until they are taken.
     new: Vec<Digest>,
@@ -71,7 +72,8 @@ impl Default for Known {
 }
 
 impl Matcher {
-    /// `digests` are those of the positions from 1 on. With `group`, an input has up to that many lines.
+    /// Builds a matcher from the job's `digests`, which are in order of position from 1. `group` is the value of `-n`,
+    /// the maximum number of lines in an input.
     pub fn new(digests: impl Iterator<Item = Digest>, group: Option<u32>, ledger: &Ledger) -> Self {
         let mut recorded = 0;
         let numbered = (1..).zip(digests.inspect(|_| recorded += 1));
@@ -96,7 +98,7 @@ impl Matcher {
         }
     }
 
-    /// Also counts these inputs as done, each with the number of the job that has done it.
+    /// Adds the `successes` of other jobs, so that they count as done. Each digest comes with its job's number.
     pub fn inherit(&mut self, successes: Vec<(Digest, u32)>) {
         let value = |(digest, job)| Value {
             digest,
@@ -107,7 +109,8 @@ impl Matcher {
         self.inherited.all = successes.into_iter().map(value).collect();
     }
 
-    /// Numbers the next `records` of the list, shows each to `observe`, and removes those that are done and printed.
+    /// Gives each of the `records` its position in the job, and passes it to `observe`. Removes the records that have
+    /// succeeded and whose output is printed.
     pub fn assign(
         &mut self,
         records: &mut VecDeque<Record>,
@@ -183,12 +186,12 @@ impl Matcher {
         None
     }
 
-    /// Whether the rest of the list may still be refused.
+    /// Whether the rest of the list could still cause a mismatch, because earlier groups remain to be found.
     pub fn may_refuse(&self) -> bool {
         matches!(&self.known, Known::Groups(groups) if !groups.expected.is_empty())
     }
 
-    /// Fails if the list must not end here.
+    /// Fails if the list has ended in the middle of an earlier group.
     pub fn check_end(&self) -> Result<(), Mismatch> {
         match &self.known {
             Known::Groups(groups) if groups.lines > 0 => Err(groups.mismatch()),
@@ -200,12 +203,12 @@ impl Matcher {
         self.inputs
     }
 
-    /// The digests of the inputs that have got a new position since the last call.
+    /// Returns the digests of the inputs that have been given a new position since the last call.
     pub fn take_new(&mut self) -> Vec<Digest> {
         mem::take(&mut self.new)
     }
 
-    /// The records that were removed since the last call.
+    /// Returns a summary of the records that were removed since the last call.
     pub fn take_removed(&mut self) -> Removed {
         mem::take(&mut self.removed)
     }
@@ -215,9 +218,10 @@ impl Matcher {
 #[derive(Default)]
 struct Values {
     all: Vec<Value>,
-    /// So many were found in that way.
+    /// The number of leading inputs that were found in their old order.
     in_order: usize,
-    /// The others are sorted by their digest. Among equal ones, those that have succeeded come first.
+    /// Whether the inputs after the first `in_order` have been sorted by digest. Among equal digests, successes come
+    /// first.
     is_sorted: bool,
 }
 
@@ -225,7 +229,7 @@ struct Value {
     digest: Digest,
     position: u32,
     has_succeeded: bool,
-    /// In the first of equal inputs: how many of them the list has had.
+    /// How many inputs with this digest have been matched. Only the first of several equal inputs keeps the count.
     taken: u32,
 }
 
@@ -243,7 +247,7 @@ impl Values {
         }
     }
 
-    /// The position of an earlier input with this digest. Each is returned once.
+    /// Returns the position of an earlier input with this `digest`. Each position is returned only once.
     fn take(&mut self, digest: &Digest) -> Option<u64> {
         let rest = &mut self.all[self.in_order..];
         if !self.is_sorted {
@@ -268,7 +272,7 @@ impl Values {
 struct Groups {
     expected: VecDeque<(u32, Digest)>,
     size: u32,
-    /// The lines that have not completed a group yet, with their hash and their number.
+    /// The lines read so far of an incomplete group. `hash` is their hash, and `lines` is their count.
     body: Vec<u8>,
     hash: Context,
     lines: u32,
@@ -321,7 +325,7 @@ fn truncated(digest: ring::digest::Digest) -> Digest {
     digest.as_ref().first_chunk().copied().unwrap_or(LOST)
 }
 
-/// Numbers compare faster than bytes.
+/// Converts `digest` to a sort key, because numbers compare faster than bytes.
 fn key(digest: &Digest) -> u128 {
     u128::from_le_bytes(*digest)
 }

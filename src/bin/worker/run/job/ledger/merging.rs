@@ -1,17 +1,17 @@
 //! Combines the jobs of one line: the latest job that has an input decides whether that input is done. No I/O.
 //!
-//! Equal inputs are counted, so the rule applies to each occurrence of a value. The successes of a job are its first
-//! occurrences.
+//! A list may contain the same value several times, so the rule applies to each occurrence separately. Within a job,
+//! the occurrences that succeeded are numbered first.
 
 use super::matching::{Digest, LOST};
 use super::{Entry, Ledger};
 use crate::sink::Ending;
 use std::collections::HashMap;
 
-/// Takes the jobs from the latest to the oldest. They are numbered from 0 in that order.
+/// Merges jobs that are added from the latest to the oldest. The jobs are numbered from 0 in that order.
 #[derive(Default)]
 pub struct Merger {
-    /// Sorted by value and occurrence.
+    /// The inputs of all jobs added so far, sorted by digest and occurrence.
     inputs: Vec<Input>,
     jobs: u32,
     verdicts: Verdicts,
@@ -21,7 +21,7 @@ pub struct Merger {
 struct Input {
     digest: Digest,
     occurrence: u32,
-    /// The job that decides.
+    /// The number of the latest job that has this input. That job decides whether the input is done.
     job: u32,
     is_done: bool,
     /// The input's position in the job from which it was read.
@@ -30,19 +30,19 @@ struct Input {
     is_own: bool,
 }
 
-/// What the other jobs of a line mean for the job that is continued.
+/// The effect that the other jobs of a command line have on the job that is continued.
 #[derive(Debug, Default)]
 pub struct Verdicts {
-    /// The changes to its ledger, where a newer job has come to another result.
+    /// The entries to apply to the continued job's ledger, for inputs where a newer job has a different result.
     pub entries: Vec<Entry>,
-    /// The newer job that has done the input at each of these positions.
+    /// For each position whose input a newer job has done, the number of that job.
     pub done_by: HashMap<u64, u32>,
-    /// The finished inputs that it does not have, each with the job that has done it.
+    /// The finished inputs that the continued job lacks, each with the number of the job that has done it.
     pub inherited: Vec<(Digest, u32)>,
 }
 
 impl Merger {
-    /// Adds the next job, whose `digests` are those of the positions from 1 on.
+    /// Adds the next older job. Its `digests` are in order of position from 1.
     pub fn add(
         &mut self,
         digests: impl Iterator<Item = Digest>,

@@ -4,8 +4,8 @@
 //! chooses, stores the resulting [`Entry`], and applies it. Only then may the task be acknowledged. Applying
 //! the stored entries to a new ledger restores the old one, so a crash repeats at most the step in progress.
 //!
-//! An input has one position for the whole job. A later list keeps the successes, and names the other inputs that it
-//! still has.
+//! An input keeps the same position for the life of the job. When the job gets a later list, the ledger keeps the
+//! successes and records which of the other inputs the new list contains.
 //!
 //! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
 //! - [`merging`] adds what the other jobs of the same line have done.
@@ -31,7 +31,8 @@ use crate::table::Table;
 use std::ops::Range;
 use turns::Turns;
 
-/// The tasks that others have added get positions from here on, in the order of their outcomes.
+/// The first position for tasks that others have added to the job. Such tasks are numbered in the order of their
+/// outcomes.
 const FIRST_ADDED: u64 = 1 << 48;
 
 /// The most positions in one entry, which bounds the memory that a damaged line can claim.
@@ -44,19 +45,19 @@ pub enum Order {
     OfList,
 }
 
-/// A fact that outlasts the session.
+/// A fact that the ledger stores, so that it outlasts the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Entry {
     /// The tasks have ended, and their output is written.
     Settled(Range<u64>, Ending),
-    /// The task's output is stored in the job's directory. Without an ending, the task was either dropped or
-    /// will run again, which release 0.4.0 did not record.
+    /// The task's output is stored in the job's state directory. If the ending is `None`, the task was either dropped
+    /// or will run again; release 0.4.0 did not record which.
     Held(u64, Option<Ending>),
-    /// The tasks have failed in an earlier session, and may run again. This also takes back a success.
+    /// The tasks have failed in an earlier session, and may run again. This entry also revokes a success.
     Failed(Range<u64>),
-    /// A further list begins, when the job has had this many inputs.
+    /// A later list begins. The value is the number of inputs that the job had before that list.
     NewList(u64),
-    /// These inputs come next in that list.
+    /// The inputs at these positions come next in the latest list.
     Listed(Range<u64>),
 }
 
@@ -65,7 +66,7 @@ impl Entry {
         Self::Settled(position..position.saturating_add(1), ending)
     }
 
-    /// The fewest entries that list these inputs, in this order.
+    /// Returns the fewest entries that list the inputs at `positions`, in that order.
     pub fn listed(positions: impl Iterator<Item = u64>) -> Vec<Self> {
         let mut turns = Turns::default();
         positions.for_each(|position| turns.push(position..position + 1));
@@ -76,7 +77,7 @@ impl Entry {
 /// What to do with the output of a task that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The input has finished before.
+    /// The output is discarded, because the input had already finished.
     Discard,
     Print,
     Hold,
@@ -86,12 +87,12 @@ pub enum Step {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub done: u64,
-    /// These are among the done ones.
+    /// The tasks that succeeded after a retry. They are also counted in `done`.
     pub retried: u64,
     pub discarded: u64,
-    /// Only those of this session, because the next one replays them.
+    /// The dead letters of this session only, because the next session replays dead letters.
     pub dead: u64,
-    /// These have not succeeded, and the latest list does not have them.
+    /// The inputs that have not succeeded and are missing from the latest list.
     pub unlisted: u64,
 }
 
@@ -115,9 +116,9 @@ impl Counts {
 pub struct Totals {
     pub inputs: Counts,
     pub added: Counts,
-    /// The number of outputs that wait in the job's directory.
+    /// The number of outputs that are held in the job's state directory until they can be printed.
     pub held: u64,
-    /// Those of inputs that have succeeded.
+    /// The number of held outputs that belong to successful inputs.
     pub held_successes: u64,
     /// Somebody has added tasks to the job.
     pub is_shared: bool,
@@ -150,12 +151,12 @@ pub struct Ledger {
     /// The number of inputs in all lists, once the latest is sent.
     length: Option<u64>,
     order: Order,
-    /// Stands at the first input whose output is not written.
+    /// The printing order. Its current position is the first input whose output is not written yet.
     turns: Turns,
-    /// The number of inputs before the latest list, unless that is the first.
+    /// The number of inputs before the latest list, or `None` if the job has had only one list.
     before_list: Option<u64>,
     next_added: u64,
-    /// Held outputs from here on are due whatever their order.
+    /// Held outputs at this position or later may be printed without waiting for their turn.
     due_from: u64,
     has_stdout: bool,
 }
@@ -186,7 +187,7 @@ impl Ledger {
         self.length
     }
 
-    /// The highest position of an input that the ledger knows of.
+    /// Returns the highest position of an input that the ledger knows of.
     pub fn last_input(&self) -> u64 {
         let inputs = self.states.iter_from(0).map(|(position, _)| position);
         let last = inputs.take_while(|position| *position < FIRST_ADDED).last();
@@ -242,7 +243,8 @@ impl Ledger {
         ending.is_some_and(Ending::is_final)
     }
 
-    /// The position under which to record an outcome. `input` is the task's own, if it has one.
+    /// Returns the position under which to record an outcome. `input` is the task's position in the list, if it has
+    /// one. Any other task gets the next position for added tasks.
     pub fn position(&self, input: Option<u64>) -> u64 {
         let list = 1..=self.length.unwrap_or(FIRST_ADDED - 1);
         let own = input.filter(|position| list.contains(position));
@@ -263,7 +265,7 @@ impl Ledger {
         }
     }
 
-    /// The held output to print next, and how its task has ended.
+    /// Returns the position of the held output to print next, and how its task has ended.
     pub fn next_due(&mut self) -> Option<(u64, Ending)> {
         if !self.has_stdout || self.totals.held == 0 {
             return None;
@@ -324,7 +326,8 @@ impl Ledger {
         }
     }
 
-    /// Keeps only the successes among the `inputs`, and the held output of added tasks.
+    /// Resets the ledger for a later list. Of the first `inputs` positions, all but the successes become unlisted.
+    /// Added tasks are forgotten unless their output is held.
     fn begin_list(&mut self, inputs: u64) {
         for position in 1..=inputs {
             let state = self.states.get(position);
@@ -362,7 +365,7 @@ impl Ledger {
         counts.add(old, -1);
     }
 
-    /// The fewest entries that restore this ledger.
+    /// Returns the fewest entries that restore this ledger.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
         let list = self.before_list.into_iter().flat_map(|inputs| {
             let listed = self.turns.all().map(Entry::Listed);
@@ -388,12 +391,12 @@ impl Ledger {
         }))
     }
 
-    /// The positions of the inputs that must not run again.
+    /// Returns the positions of the inputs that must not run again.
     pub fn finished(&self) -> Vec<Range<u64>> {
         self.inputs_where(|state| state.ending.is_some_and(Ending::is_final))
     }
 
-    /// The positions of the inputs that have failed in an earlier session.
+    /// Returns the positions of the inputs that have failed in an earlier session.
     pub fn failed_earlier(&self) -> Vec<Range<u64>> {
         self.inputs_where(|state| state.has_failed)
     }

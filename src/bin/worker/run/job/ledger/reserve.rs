@@ -1,12 +1,12 @@
-//! Disk space that a file can still use when the disk is full. Only Linux offers that.
+//! Reserves disk space that a file can still use when the disk is full. This is implemented only on Linux.
 
 #[cfg(target_os = "linux")]
 use rustix::fs::{FallocateFlags, IFlags, fallocate, ioctl_getflags, ioctl_setflags};
 use rustix::io::Errno;
 use std::fs::File;
 
-/// Turns off copy-on-write for an empty file on btrfs. A block that was synced would otherwise need new space for
-/// its next entry. Other file systems refuse this.
+/// Turns off copy-on-write for an empty `file` on btrfs. A block that was synced would otherwise need new space for its
+/// next entry. Other file systems refuse the flag, and the error is ignored.
 #[cfg(target_os = "linux")]
 pub(super) fn write_in_place(file: &File) {
     let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));

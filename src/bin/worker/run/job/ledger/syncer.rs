@@ -11,8 +11,8 @@ use std::time::Duration;
 use work_queue::base::spawn;
 use work_queue::output::stdout_file;
 
-/// The pause after a sync, in which entries form the next group. This leaves a slow disk most of the second
-/// that is promised.
+/// The pause after a sync, during which entries accumulate for the next sync. Entries should reach the disk within a
+/// second, and this leaves most of that second to a slow disk.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 struct Files {
@@ -27,7 +27,8 @@ pub(super) struct Syncer {
 }
 
 impl Syncer {
-    /// `directory` holds the file, whose name must reach the disk too.
+    /// Starts the thread that syncs `file`. The thread also syncs `directory` once, so that the file's name reaches the
+    /// disk.
     pub fn start(file: Arc<File>, directory: &Path) -> io::Result<Self> {
         let files = Arc::new(Files {
             journal: Mutex::new(file),
@@ -76,7 +77,8 @@ impl Syncer {
     }
 }
 
-/// A redirected stdout comes first: after a power cut, the ledger must not claim output that the file has lost.
+/// Syncs a redirected stdout, the digests and the journal, in that order. After a power cut, the ledger must not claim
+/// output that the output file has lost.
 fn sync(files: &Files) -> io::Result<()> {
     if let Some(stdout) = stdout_file() {
         // A failure of stdout is reported by the next write.

@@ -3,10 +3,10 @@
 use super::MAX_RANGE;
 use std::ops::Range;
 
-/// A sequence of positions, and a place in it.
+/// A sequence of positions, with a cursor at the position whose turn it is.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
-    /// None of them is empty.
+    /// The sequence, as non-empty ranges.
     ranges: Vec<Range<u64>>,
     index: usize,
     offset: u64,
@@ -21,7 +21,7 @@ impl From<Range<u64>> for Turns {
 }
 
 impl Turns {
-    /// `None` until further positions are pushed.
+    /// Returns the position whose turn it is, or `None` if the cursor has passed all positions pushed so far.
     pub fn current(&self) -> Option<u64> {
         Some(self.ranges.get(self.index)?.start + self.offset)
     }
@@ -45,7 +45,7 @@ impl Turns {
         }
     }
 
-    /// All positions, also the past ones.
+    /// Returns all positions, including those that the cursor has passed.
     pub fn all(&self) -> impl Iterator<Item = Range<u64>> {
         self.ranges.iter().cloned()
     }

@@ -9,7 +9,8 @@ use work_queue::cli::Common;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-/// Leaves out what cannot be read, because the broker's error follows in any case.
+/// Prints the table of jobs from their ledgers. Unreadable jobs are left out silently, because the caller reports the
+/// broker's error next.
 pub(super) fn print_from_ledgers(only: Option<&QueueName>, common: &Common, report: &mut Report) {
     let jobs = store(common, report).map(|store| store.jobs());
     let mut jobs = jobs.unwrap_or_default();

@@ -103,7 +103,8 @@ impl Call<'_> {
         }
     }
 
-    /// Says how the line differs from that of `job`, and chooses the job log.
+    /// Compares this command line with the recorded line of a named `job`, warns about doubtful earlier results, and
+    /// chooses the job log.
     fn check_line(&mut self, job: &Job, step: Step, report: &Report) -> Result<(), Fault> {
         if self.name.is_some() {
             line::compare_lines(job, &self.line, step == Step::Send, report)?;
@@ -118,8 +119,8 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Whether a broker that is already running has something left of `job`. A list without work must neither
-    /// start a broker, nor wait for one, nor depend on hosts.
+    /// Whether a broker that is already running has tasks or dead letters of `job`. Returns `false` if that is not
+    /// quick to find out, because a list without work must not start a broker, wait for a broker, or depend on hosts.
     fn has_leftovers(&self, job: &Job, report: &Report) -> bool {
         let runs = |directory: PathBuf| private_broker::is_running(&directory).unwrap_or(false);
         let is_stopped = self.broker.is_private && !private::directory(report).is_ok_and(runs);

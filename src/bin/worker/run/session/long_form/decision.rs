@@ -1,13 +1,14 @@
-//! Decides which job a line means, what it refuses, and which other jobs it may repeat. No I/O.
+//! Decides which job a command line continues, whether the line is refused, and which other jobs' work it may repeat.
+//! No I/O.
 
 use crate::run::job::record::Kinship;
 use crate::run::session::feed::Content;
 use std::cmp::Reverse;
 
-/// So many jobs with another line are compared with a list.
+/// The maximum number of hidden jobs, and of jobs with a different command line, that are compared with a list.
 const MAX_SIMILAR: usize = 8;
 
-/// What is known before a call acts. An index refers to `jobs`.
+/// The facts from which a call's action is decided. Every job index in this module refers to `jobs`.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     pub line: LineFacts,
@@ -30,16 +31,17 @@ pub struct LineFacts {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct JobFacts {
-    /// For a line that names its job, only that job has the same line.
+    /// How the job relates to the command line. If the line names a job, only that job counts as having the same line.
     pub kinship: Option<Kinship>,
     /// When the job got its latest list.
     pub started_ms: u64,
-    /// The line's jobs from before this time no longer count.
+    /// This job hides the jobs of the same command line that started before this time, so their results no longer
+    /// count.
     pub hides_before_ms: Option<u64>,
     /// How many of the list's first inputs the job has. This is known only if the line has several jobs.
     pub listed: usize,
     pub holds_output: bool,
-    /// A command in this directory may mean the job.
+    /// The job belongs to the call's working directory.
     pub is_here: bool,
     pub has_same_command: bool,
     pub memory: Memory,
@@ -65,7 +67,7 @@ pub enum Memory {
 pub enum Action {
     Refuse(Refusal),
     Start {
-        /// The line may be meant to correct this job, which has another line.
+        /// An unfinished job with a different command line, which the user may have meant to correct.
         unfinished: Option<usize>,
         similar: Vec<(usize, Similarity)>,
     },
@@ -80,7 +82,7 @@ pub enum Action {
 /// Why an input that a job has done may run again. The first such input gets a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Similarity {
-    /// The job is consulted, but may have the input under another name.
+    /// The job's results count, but the job may have the input under another spelling.
     Spelling,
     /// A newer job of the line has started over.
     StartedOver,
@@ -100,9 +102,9 @@ pub enum Refusal {
     NoDigests(usize),
     /// The job has another `-n`.
     OtherGroups(usize),
-    /// The list is probably meant for this job, and is no list of commands.
+    /// The line has no command, and its list is probably meant for this job instead of being a list of commands.
     MissingCommand(usize),
-    /// The job log is from this other job, or from no job.
+    /// The file of `--joblog` belongs to this other job or, with `None`, to no job.
     ForeignJoblog(Option<usize>),
 }
 
@@ -127,7 +129,7 @@ pub struct ListFacts {
 }
 
 pub fn decide(facts: &Facts) -> Action {
-    // Such a job has nothing left, and cannot tell what it has done.
+    // A job of an earlier release that has ended has no work left, and does not record which inputs it has done.
     let is_obsolete = |job: &JobFacts| job.memory == Memory::EarlierRelease && job.has_ended;
     let action = match facts.find(JobFacts::is_of_line) {
         Some(latest) if facts.line.is_named || !is_obsolete(&facts.jobs[latest]) => {
@@ -162,7 +164,7 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
 fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     check_job(facts, latest)?;
     let (consulted, hidden) = jobs_of_line(facts);
-    // Its inputs could run twice at once.
+    // A running job that may share inputs with this list blocks the call, or those inputs could run twice at once.
     let is_in_the_way = |index: &&usize| {
         let job = &facts.jobs[**index];
         job.is_running && (job.listed > 0 || facts.line.has_unseen_inputs)
@@ -171,8 +173,8 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
         return Err(Refusal::Running(*running));
     }
     check_joblog(facts, &[&consulted[..], &hidden].concat())?;
-    // The job with most of the list keeps its name and the numbers of its inputs. Only a job that is continued can
-    // print the output that it holds.
+    // Prefer a job with held output, because only the continued job can print that output. Next, prefer the job that
+    // has most of the list, so that its name and the numbers of its inputs stay in use.
     let rank = |index: &usize| {
         let job = &facts.jobs[*index];
         (
@@ -211,7 +213,7 @@ fn check_job(facts: &Facts, index: usize) -> Result<(), Refusal> {
     }
 }
 
-/// The line's jobs that count, and those that a newer job hides.
+/// Returns the indexes of the line's jobs whose results count, and of the jobs that a newer job hides.
 fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
     let (mut consulted, mut hidden, mut since_ms) = (Vec::new(), Vec::new(), 0);
     for (index, job) in facts
@@ -221,7 +223,7 @@ fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
         .filter(|(_, job)| job.is_of_line())
     {
         if job.memory != Memory::Digests {
-            // Nobody knows which inputs this job has had.
+            // This job's inputs are unknown, so it hides all older jobs.
             since_ms = u64::MAX;
         } else if job.started_ms >= since_ms {
             consulted.push(index);
@@ -233,7 +235,7 @@ fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
     (consulted, hidden)
 }
 
-/// The latest jobs that have the line's command, but not its line.
+/// Returns the latest jobs that have the same command, but another directory, quoting or way of reading inputs.
 fn of_other_lines(facts: &Facts) -> impl Iterator<Item = (usize, Similarity)> {
     let similar = facts.jobs.iter().enumerate().filter_map(|(index, job)| {
         let similarity = match job.kinship? {
@@ -247,7 +249,7 @@ fn of_other_lines(facts: &Facts) -> impl Iterator<Item = (usize, Similarity)> {
     similar.take(MAX_SIMILAR)
 }
 
-/// Fails if `--joblog` names a file that none of the `own` jobs has written.
+/// Fails if `--joblog` names a non-empty file that none of the `own` jobs has written.
 fn check_joblog(facts: &Facts, own: &[usize]) -> Result<(), Refusal> {
     if !facts.line.has_used_joblog || own.iter().any(|index| facts.jobs[*index].owns_joblog) {
         return Ok(());
@@ -266,7 +268,7 @@ pub fn next_step(facts: ListFacts) -> Step {
 }
 
 impl Facts {
-    /// The index of the latest job that meets the `condition`.
+    /// Returns the index of the latest job that meets the `condition`.
     fn find(&self, condition: impl Fn(&JobFacts) -> bool) -> Option<usize> {
         self.jobs.iter().position(condition)
     }

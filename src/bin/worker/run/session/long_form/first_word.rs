@@ -1,4 +1,5 @@
-//! Before a list or a placeholder, the word after `--resume` begins the command. Users may mean it as the job's name.
+//! Detects a job name that was typed where the command begins. If a list or a placeholder follows, the word after
+//! `--resume` is read as the command, although the user may mean it as the job's name.
 
 use crate::run::job::lookup;
 use crate::run::job::word::{Word, display};
@@ -15,7 +16,7 @@ const LAUNCHERS: &str = "bash bun chronic command dash deno doas env exec flock 
     mpirun nice node nohup perl php python Rscript ruby setsid sh source srun strace sudo time tclsh unbuffer valgrind \
     xargs xvfb-run zsh";
 
-/// Fails if the command begins with the name of a job, and that is no program.
+/// Fails if the command's first word is the name of a job and not of a program.
 pub fn check(request: &Request) -> Result<(), Fault> {
     let word = request.words.first().cloned().unwrap_or_default();
     let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
@@ -29,7 +30,8 @@ pub fn check(request: &Request) -> Result<(), Fault> {
     Err(Fault::new(Kind::Config, text))
 }
 
-/// Adds the line with `-q` to the `fault` of a command whose first word is no program, if that word may be a name.
+/// Adds a suggested command line with `-q` to `fault`, if the command's first word is not a program and may be a job
+/// name.
 pub fn with_advice(fault: Fault, request: &Request) -> Fault {
     let has_further_word = request.words.get(1).is_some_and(|word| !is_separator(word));
     match line_with_name(request) {
@@ -44,7 +46,7 @@ pub fn with_advice(fault: Fault, request: &Request) -> Fault {
     }
 }
 
-/// The warning for a new job whose program gets the path of another program as its first argument.
+/// Returns the warning for a new job whose program gets the path of another program as its first argument.
 pub fn warning(request: &Request) -> Option<String> {
     let is_path = |word: &&OsString| word.as_encoded_bytes().contains(&b'/');
     let second = request
@@ -63,7 +65,7 @@ pub fn warning(request: &Request) -> Option<String> {
     ))
 }
 
-/// The word that directly follows `--resume`, and this call's line with `-q` before that word.
+/// Returns the word that directly follows `--resume`, and this call's command line with `-q` before that word.
 fn line_with_name(request: &Request) -> Option<(QueueName, String)> {
     let first = request.words.first().filter(|_| request.name.is_none())?;
     let is_plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
@@ -78,7 +80,7 @@ fn line_with_name(request: &Request) -> Option<(QueueName, String)> {
         return None;
     }
     typed.insert(at, "-q".into());
-    // A glob may have given thousands of inputs.
+    // The inputs are left out, because a glob may have produced thousands.
     let lists = typed.iter().position(|word| word == OsStr::new(":::"));
     typed.truncate(lists.unwrap_or(typed.len()));
     let words: Vec<Word> = typed.into_iter().map(Word::from).collect();

@@ -22,9 +22,9 @@ pub struct Gathered {
     pub facts: Facts,
     /// The jobs that the facts describe, in the same order.
     pub jobs: Vec<Job>,
-    /// The directories of the jobs whose record cannot be read.
+    /// The state directories of the jobs whose record cannot be read.
     pub damaged: Vec<PathBuf>,
-    /// The line's latest job and its lock, unless that job is running or this is a dry run.
+    /// The index and the lock of the line's latest job. `None` if that job is running or this is a dry run.
     lock: Option<(usize, Lock)>,
     /// The list, if it has been opened to tell the line's jobs apart.
     list: Option<OpenList>,
@@ -84,7 +84,8 @@ impl Gathered {
         self.lock = None;
     }
 
-    /// A line that names its job needs the other jobs only to find the owner of a used `joblog`.
+    /// Collects the stored jobs that may concern `call`. If the call names its job, other jobs are needed only to find
+    /// the owner of a non-empty `joblog`.
     fn find_jobs(&mut self, call: &Call, joblog: Option<&Path>) -> Result<(), Fault> {
         let mut found = Vec::new();
         if let Some(name) = call.name {
@@ -148,7 +149,8 @@ impl Gathered {
     }
 }
 
-/// How many groups of `job` the `sample` begins with. The groups of a list that has grown have different sizes.
+/// Returns how many groups of `job` the `sample` begins with. This needs a matcher, because the groups of a list that
+/// has grown have different sizes.
 fn count_groups(job: &Job, mut sample: VecDeque<Input>) -> Result<usize, Fault> {
     let (mut matcher, mut count) = (job.matcher(&Ledger::new(Order::AsFinished))?, 0);
     let assigned = matcher.assign(&mut sample, &mut |_, found| {
@@ -157,7 +159,8 @@ fn count_groups(job: &Job, mut sample: VecDeque<Input>) -> Result<usize, Fault> 
     Ok(if assigned.is_ok() { count } else { 0 })
 }
 
-/// Only its lock tells whether a job of the line is running, so that fact is added later.
+/// Collects the facts about `job`. For a job of the same command line, the caller sets `is_running` later, because only
+/// taking the lock gives a reliable answer.
 fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Path>) -> JobFacts {
     let record = &job.record;
     let has_ended = record.end.is_some();
@@ -185,8 +188,8 @@ pub fn group(record: &Record) -> Option<u32> {
     record.source.as_ref().and_then(Source::group)
 }
 
-/// A log with the same file name has moved with the job if the `line` runs in another real directory, as it does after
-/// a rename or a deployment.
+/// Whether the job of `record` has written the job log at `path`. If `line` runs in another real directory, as after a
+/// rename or a deployment, a log with the same file name is assumed to have moved with the job.
 fn owns_joblog(record: &Record, path: &Path, line: &Record) -> bool {
     let has_moved = record.place().latest() != line.place().latest();
     let is_own = |log: PathBuf| {

@@ -1,4 +1,4 @@
-//! The words for the decisions of the long form.
+//! The errors, warnings and notes that the long form of `--resume` prints.
 
 use super::Call;
 use super::decision::{Refusal, Similarity};
@@ -13,7 +13,7 @@ use crate::run::session::review::Explanation;
 use std::path::Path;
 use work_queue::base::{Fault, Kind, counted};
 
-/// `jobs` are those that the refusal's index refers to.
+/// Builds the error for `refusal`, whose index refers to `jobs`.
 pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
     let text = match refusal {
         Refusal::Running(index) => return call.broker.is_running(&jobs[index]),
@@ -66,7 +66,7 @@ fn foreign_joblog(path: &Path, owner: Option<&Job>) -> String {
     }
 }
 
-/// Why an input that `job` has done runs again, and how to avoid that.
+/// Explains why an input that `job` has done runs again, and how to avoid that.
 pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explanation {
     let name = &job.name;
     let add_name = format!("add {}", name.as_option("-q"));
@@ -137,12 +137,12 @@ pub fn damaged_ledger(job: &Job, lost: u64) -> String {
     )
 }
 
-/// `job` has failed without a failed input, and is about to get more work.
+/// Returns the warning for a `job` that is about to get more work although its earlier results are doubtful.
 pub fn earlier_doubt(job: &Job) -> String {
     format!("job {}: {DOUBTFUL}", job.name)
 }
 
-/// The user may have corrected a command, and expect its `job` to go on.
+/// Returns the note that a new job starts, for a user who may have meant to correct the command of `job`.
 pub fn may_correct(job: &Job) -> String {
     format!(
         "starting a new job; if this line corrects job {} ({}), give {} to skip what that has done",
@@ -152,7 +152,7 @@ pub fn may_correct(job: &Job) -> String {
     )
 }
 
-/// `job` has had so many `inputs`.
+/// Returns the note that an empty list leaves `job` unchanged. `inputs` is the number of inputs that the job has had.
 pub fn empty_list(job: &Job, inputs: u64, totals: Totals) -> String {
     let left = inputs.saturating_sub(totals.inputs.done + totals.inputs.unlisted);
     let left = (left > 0).then(|| format!(", with {} left", counted(left, "input")));

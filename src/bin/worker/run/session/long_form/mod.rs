@@ -1,8 +1,8 @@
 //! `--resume COMMAND`: finds the job of the line, and runs what is left of the list.
 //!
-//! `gather` collects the facts about the stored jobs, `decision` chooses the action without I/O, and this module
-//! or the `continuation` of a job carries it out. `messages` has the words for each decision, and `line` completes a line that names its job.
-//! The `first_word` of a command may be meant as a name.
+//! `gather` collects the facts about the stored jobs, and `decision` chooses the action without I/O. This module starts
+//! a new job, and `continuation` continues an existing job. `messages` has the text for each decision, and `line`
+//! completes a command line that names its job. `first_word` detects a job name that was read as the command.
 
 mod continuation;
 mod decision;
@@ -31,12 +31,12 @@ use work_queue::new_task::NewTaskArgs;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-/// One call of a line.
+/// One invocation of the long form of `--resume`.
 struct Call<'a> {
     request: &'a Request,
     name: Option<&'a QueueName>,
     common: &'a Common,
-    /// This broker has not been started or asked.
+    /// The chosen broker, which has been neither started nor contacted.
     broker: &'a Broker,
     plan: Plan,
     list: NewTaskArgs,
@@ -138,7 +138,8 @@ impl Call<'_> {
         new.run(self.request, self.common, report)
     }
 
-    /// Prepares the warning for an input that a `similar` or a damaged job has done.
+    /// Prepares the warning about repeated inputs, which a `similar` job or a job with a damaged record has already
+    /// done.
     fn repeats(
         &self,
         gathered: &Gathered,
@@ -160,7 +161,7 @@ impl Call<'_> {
                 repeats.compare_with(job.path(), explanation);
             }
         }
-        // An earlier call of such a job has had the chance to warn.
+        // If the job was resumed before, that earlier call has already had the chance to warn about damaged records.
         let was_resumed = continued.is_some_and(|index| gathered.jobs[index].record.keeps_ledger);
         for path in gathered.damaged.iter().filter(|_| !was_resumed) {
             repeats.compare_with(path, messages::damaged_record(path));

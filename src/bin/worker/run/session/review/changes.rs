@@ -20,18 +20,19 @@ use work_queue::new_task::Record;
 use work_queue::output::Report;
 use work_queue::task::line;
 
-/// So many skipped inputs are all checked. A system call for each of a million inputs would take longer than the
-/// rest of the call, so the distance between further checks doubles after every [`CHECKS_PER_STEP`].
+/// The number of skipped inputs up to which every input is checked. A system call for each of a million inputs would
+/// take longer than the rest of the call, so the distance between further checks doubles after every
+/// [`CHECKS_PER_STEP`] checks.
 const FULLY_CHECKED: u64 = 20_000;
 const CHECKS_PER_STEP: u64 = 1_000;
 
-/// The file in the job's directory that lists the changed files, one per line.
+/// The file in the job's state directory that lists the changed files, one per line.
 const LISTING: &str = "changed";
 
-/// So many inputs are named in the warning.
+/// The maximum number of files that the warning names.
 const MAX_NAMED: usize = 3;
 
-/// So many columns of an input, or lines of a group, are looked at.
+/// The maximum number of file names that are checked among the columns of an input or the lines of a group.
 const MAX_NAMES_PER_INPUT: usize = 8;
 
 pub struct Changes {
@@ -45,7 +46,7 @@ pub struct Changes {
     previous_calls: Vec<Option<Previous>>,
     /// The index of the continued job among those jobs.
     continued: usize,
-    /// The index of the newer job that has done the input at a position.
+    /// For each position whose input a newer job has done, the index of that job.
     done_by: HashMap<u64, u32>,
     inputs: u64,
     sample: Sample,
@@ -53,7 +54,7 @@ pub struct Changes {
     is_listed: Vec<bool>,
     /// A changed file of each skipped input, until the warning is printed.
     changed: Vec<PathBuf>,
-    /// Gets all those names if the warning cannot show them.
+    /// The file that receives all names in `changed` if there are too many for the warning.
     listing: Option<PathBuf>,
 }
 
@@ -67,7 +68,8 @@ struct Sample {
 }
 
 impl Changes {
-    /// For a call of this `line`, which has no previous call until [`Self::compare_with`] is called.
+    /// Creates the check for a call with the record `line`. It knows no previous call until [`Self::compare_with`] is
+    /// called.
     pub fn new(line: &JobRecord) -> Self {
         let (workdir, command) = (line.workdir(), line.work().command_args());
         let base = workdir.map_or(Some(".".into()), |it| it.is_absolute().then_some(it));
@@ -87,8 +89,9 @@ impl Changes {
         }
     }
 
-    /// Call this before the ledger of the `continued` job is written. That job has had so many `inputs`. The other
-    /// numbers are indexes of `jobs`.
+    /// Loads what the previous calls of `jobs` have seen. Call this before the ledger of the continued job is written.
+    /// `inputs` is the number of inputs that this job has had. `continued` and the values of `done_by` are indexes into
+    /// `jobs`.
     pub fn compare_with(
         &mut self,
         jobs: &[&Job],
@@ -147,7 +150,7 @@ impl Changes {
         }
     }
 
-    /// Names the first `files`, and writes the list of all if there are more.
+    /// Formats the first `files` for the warning. If there are more, writes all their names to the listing file.
     fn describe(&self, files: &[PathBuf]) -> String {
         let names: Vec<_> = files.iter().map(|it| it.as_os_str().as_bytes()).collect();
         let shown = names
@@ -186,7 +189,7 @@ impl Changes {
         }
     }
 
-    /// The files that an input or one of its columns may name.
+    /// Returns the files that an input or one of its columns may name.
     fn files(&self, body: &[u8]) -> Vec<PathBuf> {
         let (terminator, files) = (
             body.last().filter(|_| self.has_groups),
@@ -235,8 +238,8 @@ impl Sample {
     }
 }
 
-/// When a file was last created, moved or modified. Unlike the time of modification, no copy can preserve it.
-/// A directory changes with each of its entries, so only its creation counts.
+/// Returns when a file was last created, moved or modified. This uses the ctime, because a copy can preserve the
+/// modification time. A directory changes with each of its entries, so only its creation counts.
 fn change_time(metadata: &Metadata) -> Option<SystemTime> {
     if metadata.is_dir() {
         return metadata.created().ok();
@@ -246,7 +249,7 @@ fn change_time(metadata: &Metadata) -> Option<SystemTime> {
         seconds,
         metadata.ctime_nsec().try_into().ok()?,
     ));
-    // A backup with hard links changes the time of every file.
+    // A backup with hard links changes the ctime of every file, so such a file is also judged by its other times.
     if metadata.nlink() > 1 {
         return changed.min(metadata.modified().ok().max(metadata.created().ok()));
     }

@@ -1,4 +1,4 @@
-//! Looks where the directories of a list lead, to notice a changed link or a directory that was swapped.
+//! Fingerprints the directories of a list's files, to detect a changed link or a replaced directory.
 
 use super::previous::Seen;
 use crate::run::job::place::Identity;
@@ -6,15 +6,15 @@ use crate::run::job::store::file_name;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// A call looks at so many directories, and a job remembers twice as many. A file in any other directory is judged
-/// by the closest directory above it that is remembered.
+/// The maximum number of directories that a call inspects. A job remembers twice as many. A file in any other directory
+/// is judged by the closest remembered directory above it.
 const MAX_DIRECTORIES: usize = 64;
 
 /// The directories as they are during this call.
 pub struct Directories {
     /// The commands' working directory.
     base: PathBuf,
-    /// A name that is no directory has no fingerprint.
+    /// Each inspected path with its fingerprint, which is `None` if the path cannot be read.
     seen: Vec<(PathBuf, Option<String>)>,
     /// The fingerprints of remembered directories, by the digests of their names.
     fingerprints: HashMap<String, Option<String>>,
@@ -29,7 +29,7 @@ impl Directories {
         }
     }
 
-    /// Looks at the directories above `file`, from the top.
+    /// Fingerprints the directories above `file`, from the top down.
     pub fn add(&mut self, file: &Path) {
         let is_seen = |seen: &[(PathBuf, _)], path: &Path| seen.iter().any(|(it, _)| it == path);
         if self.seen.len() >= MAX_DIRECTORIES {
@@ -50,7 +50,8 @@ impl Directories {
         }
     }
 
-    /// Whether `file` lies in another directory than a file of this name did `earlier`.
+    /// Whether the closest directory above `file` that was seen `earlier` has since been replaced by a different
+    /// directory.
     pub fn has_changed(&mut self, file: &Path, earlier: &Seen) -> bool {
         let closest = file.ancestors().skip(1).find_map(|directory| {
             let key = key(directory);
@@ -65,7 +66,8 @@ impl Directories {
         })
     }
 
-    /// The directories to remember: those of this call, and then older ones. Also returns whether any has changed.
+    /// Returns the directories to remember, with this call's directories before the `earlier` ones, and whether any has
+    /// changed.
     pub fn after(&self, earlier: &Seen) -> (Vec<(String, String)>, bool) {
         let seen = self.seen.iter();
         let seen = seen.filter_map(|(path, fingerprint)| Some((key(path), fingerprint.clone()?)));
@@ -91,8 +93,8 @@ fn key(directory: &Path) -> String {
     file_name(&directory.to_string_lossy())
 }
 
-/// Stays the same when the directory is renamed, if its time of creation is known. An inode number alone would not do,
-/// because some network file systems make them up.
+/// Returns a fingerprint of `directory`. It survives a rename if the creation time is known. An inode number alone is
+/// not enough, because some network file systems invent inode numbers.
 fn fingerprint(directory: &Path) -> Option<String> {
     let Identity { inode, created, .. } = Identity::of(directory)?;
     Some(file_name(&match created {

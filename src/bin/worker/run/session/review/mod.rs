@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use work_queue::new_task::Record;
 use work_queue::output::{Report, Verbosity};
 
-/// The thread that reads the list has a clone.
+/// The checks on the inputs of one list. Clones share their state, and the thread that reads the list has a clone.
 #[derive(Clone)]
 pub struct Review(Arc<Mutex<State>>);
 
@@ -40,7 +40,7 @@ impl Review {
         })))
     }
 
-    /// Returns the function that takes the next records.
+    /// Returns a function that checks each record passed to it. The review stays locked until that function is dropped.
     pub fn observer(&self) -> impl FnMut(&Record, Match) {
         let mut state = self.state();
         move |record, found| {
@@ -57,7 +57,8 @@ impl Review {
         state.changes.warn(&state.report);
     }
 
-    /// Call this when the list has ended, or has been given up. `job` has got the list.
+    /// Prints any remaining warning, and stores what this call has seen in `job`. Call this when the list has ended or
+    /// has been abandoned.
     pub fn finish(&self, job: &Job) {
         self.warn_about_changes();
         self.state().changes.remember(job);

@@ -1,4 +1,4 @@
-//! What the previous calls of a job have seen of its files. It only serves a warning, so errors are ignored.
+//! What the previous calls of a job have seen of its files. Only a warning uses this data, so errors are ignored.
 
 use crate::run::job::ledger::Journal;
 use crate::run::job::store::Job;
@@ -12,15 +12,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const FILE: &str = "seen.json";
 
-/// A job remembers so many ranges of inputs that its latest list did not have. Any older range counts as listed.
+/// The maximum number of remembered ranges of inputs that the latest list did not have. Inputs in any earlier range
+/// count as listed.
 const MAX_ABSENCES: usize = 1000;
 
-/// Stored data.
+/// What a call has seen of the job's files, as stored for the next call.
 #[derive(Clone, Default, Deserialize, PartialEq, Serialize)]
 pub struct Seen {
-    /// For each directory as an input names it, a digest of that name and a digest of what it has led to.
+    /// For each directory named in an input, a digest of its name and the fingerprint of the directory that the name
+    /// led to.
     pub directories: Vec<(String, String)>,
-    /// The positions that the latest list did not have, in order, each with the end of the last call that had them.
+    /// The ranges of positions that the latest list did not have, in order. Each comes with the end time of the last
+    /// call that listed it.
     absences: Vec<(Range<u64>, SystemTime)>,
 }
 
@@ -31,8 +34,9 @@ pub struct Previous {
 }
 
 impl Previous {
-    /// Call this before the job's ledger is written. The ledger's last write follows every success, even in a call
-    /// that was killed. Its time comes from the clock of a file system, as the times of the inputs do.
+    /// Loads the previous call of `job`. Call this before the job's ledger is written, because the ledger's
+    /// modification time serves as the end of that call. That time follows every success, even in a call that was
+    /// killed, and it comes from a file system's clock, as the times of the inputs do.
     pub fn of(job: &Job) -> Option<Self> {
         let written = Journal::modified(job.path()).ok()?;
         // A file system that keeps only whole seconds has rounded the time down.
@@ -44,7 +48,8 @@ impl Previous {
         })
     }
 
-    /// When the last call has ended whose list had the input at `position`. Without a position, that is the previous call.
+    /// Returns the end time of the last call whose list had the input at `position`. Without a position, returns the
+    /// end time of the previous call.
     pub fn listed_at(&self, position: Option<u64>) -> SystemTime {
         let absences = &self.seen.absences;
         let absence = position.and_then(|position| {
@@ -56,8 +61,9 @@ impl Previous {
 }
 
 impl Seen {
-    /// What a call leaves to the next call. `is_listed` says for each earlier position, from 1 on, whether its list had
-    /// that input. If `has_moved`, a directory leads elsewhere now, so every file that was not listed counts as new.
+    /// Builds the data to store for the next call. `is_listed` says for each earlier position, from 1 on, whether this
+    /// call's list had that input. If `has_moved`, a directory name leads elsewhere now, so every file that was not
+    /// listed counts as new.
     pub fn after_call(
         directories: Vec<(String, String)>,
         previous: Option<&Previous>,

@@ -1,4 +1,4 @@
-//! Says once that a call repeats what a similar job has done.
+//! Warns once if a call repeats an input that a similar job has done.
 
 use super::spellings::Spellings;
 use crate::run::job::ledger::matching::{Digest, Match, digest_of};
@@ -9,7 +9,8 @@ use work_queue::task::line;
 
 /// What follows the name of a repeated input in the warning.
 pub struct Explanation {
-    /// `None` if the job's successes are skipped anyway, unless the list has an input more often.
+    /// The text for an input that the job has under the same spelling. `None` if the job's successes are skipped
+    /// anyway, so that an input runs again only if the list has it more often.
     pub same_spelling: Option<String>,
     pub other_spelling: String,
 }
@@ -26,7 +27,7 @@ struct Source {
     /// The directory with the job's ledger.
     path: PathBuf,
     explanation: Explanation,
-    /// The sorted starts of the digests. They are read only when an input is about to run.
+    /// The first 64 bits of the digest of each success, sorted. They are read only when an input is about to run.
     successes: Option<Vec<u64>>,
 }
 
@@ -85,7 +86,7 @@ impl Repeats {
 
 impl Source {
     fn has(&mut self, key: u64) -> bool {
-        // A job that cannot be read has nothing to show.
+        // A job that cannot be read counts as having no successes.
         let read = || successes(&self.path).unwrap_or_default();
         let successes = self.successes.get_or_insert_with(read);
         successes.binary_search(&key).is_ok()
@@ -105,7 +106,7 @@ fn successes(path: &Path) -> io::Result<Vec<u64>> {
     Ok(keys)
 }
 
-/// Half a digest is enough for a warning.
+/// Returns the first half of `digest`, which is precise enough for a warning.
 fn key(digest: &Digest) -> u64 {
     u64::from_le_bytes(digest.first_chunk().copied().unwrap_or_default())
 }

@@ -24,7 +24,8 @@ impl Spellings {
         }
     }
 
-    /// Records that the working directory was at `old`. A directory above it may be the one that was renamed.
+    /// Records that the working directory used to be at `old`. The directory that was renamed may be one of its
+    /// ancestors.
     pub fn add_move(&mut self, old: &Path) {
         let Some(new) = self.directories.last() else {
             return;
@@ -35,7 +36,8 @@ impl Spellings {
             .extend(renamed.map(|(new, old)| (new.to_owned(), old.to_owned())));
     }
 
-    /// The names that a glob, `find .` or `find "$PWD"` would give to the file `name`, apart from `name` itself.
+    /// Returns the names that a glob, `find .` or `find "$PWD"` would give to the file `name`, apart from `name`
+    /// itself.
     pub fn of(&self, name: &[u8]) -> Vec<Vec<u8>> {
         let Some(directory) = self
             .directories
@@ -69,7 +71,7 @@ impl Spellings {
     }
 }
 
-/// `path` without `.`, `..` and doubled slashes. Only `..` needs the file system, because it may follow a link.
+/// Returns `path` without `.`, `..` and doubled slashes. Only `..` needs the file system, because it may follow a link.
 fn without_detours(path: &Path) -> PathBuf {
     let detour = path.ancestors().find(|it| it.ends_with(".."));
     let resolved =

@@ -11,11 +11,13 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, sleep_until};
 use work_queue::output::stdout_fault;
 
-/// Ctrl+C also ends the other programs of a pipeline, and may reach this one so much later.
+/// How long to wait for a signal after a pipe has closed. Ctrl+C also ends the other programs of a pipeline, and may
+/// reach this process slightly later.
 pub const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
 impl State {
-    /// Runs `change`, whose errors are those of the journal, and halts the job if the disk is full.
+    /// Runs `change`, and then maintains the journal. Halts the job if `change` cannot write the journal, or if the
+    /// disk is nearly full.
     pub(super) fn update(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) {
         if self.is_closed {
             return;
@@ -51,7 +53,7 @@ impl State {
         self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
         self.on_verdict(position);
-        // An error must not wait for a next session, which may never come. That one prints it again.
+        // Print stderr now, because a next session may never come. If it does come, it prints the text again.
         if !self.ledger.has_stdout() {
             stdout::print_stderr(&self.report, &output.stderr);
         } else if let (Entry::Held(..), Some(failure)) = (&entry, &outcome.failure) {
@@ -105,14 +107,15 @@ impl State {
         match self.ledger.step(self.ledger.position(input)) {
             Step::Discard => {}
             Step::Print if self.print(lines) => {}
-            // Only reading the temporary file can fail, which would also have kept them from stdout.
+            // Appending fails only if the temporary file cannot be read, and then the lines could not be printed
+            // either.
             Step::Print | Step::Hold => {
                 drop(self.unprinted.entry(input).or_default().append(lines));
             }
         }
     }
 
-    /// Catches up with a running task whose turn has come.
+    /// Prints the buffered lines of a running task whose turn has come.
     fn print_due_lines(&mut self) {
         let is_due =
             |input: &&Option<u64>| self.ledger.step(self.ledger.position(**input)) == Step::Print;
@@ -122,7 +125,7 @@ impl State {
         }
     }
 
-    /// A job that is complete ends as any other does.
+    /// Halts the job if the threshold of `--halt` is reached, unless the job is already complete.
     pub(super) fn check_halting(&mut self) {
         let listed = |all| self.later.as_ref().map_or(all, |later| later.length);
         let halt = self.halting.check(self.ledger.length().map(listed));
@@ -131,7 +134,8 @@ impl State {
         }
     }
 
-    /// Precedes the ledger's entry, so that a crash may repeat a line of the job log, but never skips one.
+    /// Adds the outcome to the job log. Call this before the ledger's entry is written, so that a crash may repeat a
+    /// line of the log but never skips a line.
     fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &Output) {
         let Some((joblog, attempt)) = self.joblog.as_mut().zip(outcome.attempt.as_ref()) else {
             return;
@@ -141,7 +145,7 @@ impl State {
         }
     }
 
-    /// Returns whether the output is written.
+    /// Prints `output`, and returns whether its stdout was written.
     fn print(&mut self, output: &Output) -> bool {
         if !output.stdout.is_empty() {
             self.before_output();
@@ -179,7 +183,8 @@ impl State {
         Ok(())
     }
 
-    /// Prints the stderr whose turn will never come, because the next session runs those inputs again.
+    /// Prints the stderr of failed and unfinished inputs that is still waiting for its turn. That turn will never come,
+    /// because the next session runs those inputs again.
     pub(super) fn print_remaining_errors(&mut self) {
         for position in std::mem::take(&mut self.held_errors) {
             if let Ok((mut output, size)) = self.journal.held(position) {
@@ -200,8 +205,9 @@ impl State {
         }
     }
 
-    /// A closed terminal stops nothing: SIGHUP decides that. A closed pipe ends the run at once, unless the
-    /// same Ctrl+C has asked for a drain.
+    /// Handles a write `error` on stdout, after which all output is held. A closed terminal does not stop the run,
+    /// because SIGHUP decides that. A closed pipe ends the run at once, unless a Ctrl+C has closed it and has requested
+    /// a drain. Any other error drains the run.
     fn lose_stdout(&mut self, error: &io::Error) {
         self.ledger.on_stdout_lost();
         let fault = stdout_fault(error);
@@ -216,7 +222,7 @@ impl State {
     }
 
     fn fail(&mut self, halt: Halt, fault: Fault) {
-        // The error itself comes only after the running tasks.
+        // Warn now, because the error itself is printed only after the running tasks have ended.
         if halt == Halt::Drain && self.halt.is_none() {
             let text = format!("{fault}; starting no further input");
             self.report.warn_always(&text);
