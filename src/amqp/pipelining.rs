@@ -1,31 +1,34 @@
-//! Lets independent requests to a distant broker travel together.
+//! Sends independent requests to a distant broker concurrently, to save round trips.
 //!
 //! A request that the broker may refuse needs a channel of its own, and so takes three round trips. On
 //! a pipelined connection it takes one: the channel opens with the request (`wire::early_replies`), and
 //! closes in the background. Independent requests each get a thread, and share that round trip.
 //!
-//! Pipelining takes dozens of channels instead of one. So near the broker, and once it has refused a channel,
-//! requests go one by one, unless the route is [`super::Route::eager`].
+//! Pipelining takes dozens of channels instead of a single channel. Requests are therefore sent one at a time if the
+//! broker is near, unless the route is [`super::Route::eager`]. New connections are not pipelined once the broker has
+//! refused a channel.
 
 use super::Connection;
 use crate::base::concurrently;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Below this round trip, the further channels would save little.
+/// The shortest round-trip time at which requests are pipelined. Below this time, the additional channels would save
+/// little.
 const MIN_ROUND_TRIP: Duration = Duration::from_millis(10);
 
 /// The most requests of one batch that are under way at once.
 const MAX_BATCH: usize = 32;
 
-/// The lowest `channel_max` with room for two batches, and for the closing channels of those before.
+/// The lowest `channel_max` at which requests are pipelined. It leaves room for two batches, and for the channels of
+/// earlier batches that are still closing.
 const MIN_CHANNELS: u16 = 128;
 
 impl Connection {
-    /// Starts to pipeline requests if the broker is distant. Returns whether that is in force.
+    /// Starts to pipeline requests if the broker is distant. Returns whether requests are now sent concurrently.
     ///
-    /// A limit on channels may then cost the connection, and [`super::Route::within_channel_limit`]
-    /// tells the caller to start again.
+    /// If the pipelined requests exceed a limit on channels, the broker may close the connection.
+    /// [`super::Route::within_channel_limit`] then tells the caller to repeat the requests.
     pub fn hide_latency(&self) -> bool {
         let wire = &self.kill_switch.wire;
         let is_limited = (1..MIN_CHANNELS).contains(&wire.channel_max.load(Ordering::Relaxed));
@@ -35,7 +38,8 @@ impl Connection {
         self.sends_together()
     }
 
-    /// A slow login makes a nearby broker seem distant, until the first reply to a request.
+    /// Whether requests are sent concurrently. The round-trip time is checked again here, because a slow login makes a
+    /// nearby broker seem distant until the first reply to a request arrives.
     pub(super) fn sends_together(&self) -> bool {
         self.is_pipelined() && self.is_worth_pipelining()
     }
@@ -48,7 +52,8 @@ impl Connection {
         self.kill_switch.wire.pipelined.get().is_some()
     }
 
-    /// Makes a `request` for each item, together or else in order. Returns the results in order.
+    /// Calls `request` for each of `items`: concurrently if the connection is pipelined, and otherwise in order.
+    /// Returns the results in the order of `items`.
     pub fn batch<T: Send, R: Send>(
         &self,
         items: impl IntoIterator<Item = T>,
@@ -57,7 +62,8 @@ impl Connection {
         let mut items = items.into_iter().peekable();
         let mut results = Vec::new();
         while items.peek().is_some() {
-            // While a node is down, each request has only a moment, and would spend it behind the others.
+            // While a node is down, each request has a short timeout, which could expire while the request waits behind
+            // the rest of a batch.
             let is_batch = self.sends_together() && !self.has_stalls();
             let size = if is_batch { MAX_BATCH } else { 1 };
             let batch = items.by_ref().take(size).collect();
@@ -66,7 +72,8 @@ impl Connection {
         results
     }
 
-    /// Makes two independent series of requests, together or else in order.
+    /// Runs `first` and `second`, which are independent series of requests: concurrently if the connection is
+    /// pipelined, and otherwise in order.
     pub fn overlap<A: Send, B>(
         &self,
         first: impl FnOnce(&mut Self) -> A + Send,
@@ -101,7 +108,7 @@ impl Connection {
         results
     }
 
-    /// A handle whose requests have the timeouts of this one's.
+    /// Returns another handle to this connection, with the same request timeouts.
     fn twin(&self) -> Self {
         let mut twin = self.share();
         twin.is_background = self.is_background;

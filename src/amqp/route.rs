@@ -1,4 +1,5 @@
-//! What the connections of one connector have learned about the way to the broker.
+//! The facts that the connections of one connector share about the broker: the time to connect, and any limit on
+//! channels.
 
 use crate::base::milliseconds;
 use std::sync::Arc;
@@ -22,8 +23,8 @@ struct Measured {
 }
 
 impl Route {
-    /// A route whose connections pipeline their requests however near the broker is. That takes many channels, so it
-    /// suits only a broker without a limit on them.
+    /// Creates a route whose connections pipeline their requests even if the broker is near. Pipelining takes many
+    /// channels, so this route suits only a broker without a limit on channels.
     pub fn eager() -> Self {
         Self(Arc::new(Measured {
             is_eager: true,
@@ -35,7 +36,8 @@ impl Route {
         self.0.is_eager
     }
 
-    /// How long the latest connection took to open, with TLS and the login; zero before the first.
+    /// Returns how long the latest connection took to open, including TLS and the login. Returns zero before the first
+    /// connection.
     pub fn connect_time(&self) -> Duration {
         Duration::from_millis(self.0.connect_ms.load(Ordering::Relaxed))
     }
@@ -45,7 +47,8 @@ impl Route {
         self.connect_time() >= SLOW_CONNECT
     }
 
-    /// What a timeout must allow for work that opens a connection and then takes `round_trips`.
+    /// Estimates the time that it takes to open a connection and then make `round_trips` round trips, for use in
+    /// timeouts.
     pub fn time_for(&self, round_trips: u32) -> Duration {
         self.connect_time() * (ROUND_TRIPS_TO_CONNECT + round_trips) / ROUND_TRIPS_TO_CONNECT
     }
@@ -61,8 +64,8 @@ impl Route {
         self.0.lacks_channels.load(Ordering::Relaxed)
     }
 
-    /// Runs `requests`. Returns `None` if they were the first to meet a limit on channels: they must then
-    /// be repeated on a new connection, which is not pipelined.
+    /// Runs `requests` and returns their result. Returns `None` if the broker refused a channel for the first time
+    /// during the call. The caller must then repeat the requests on a new connection, which is not pipelined.
     pub fn within_channel_limit<T>(&self, requests: impl FnOnce() -> T) -> Option<T> {
         let was_known = self.lacks_channels();
         let result = requests();

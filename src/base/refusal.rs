@@ -42,7 +42,7 @@ pub fn is_missing(reply: &Reply, queue: &str) -> bool {
     after_missing_queue(reply).is_some() && names_queue(reply, queue)
 }
 
-/// The rest of a reply that reports a missing queue, from the queue's name on.
+/// If `reply` reports a missing queue, returns its text from the queue's name on.
 fn after_missing_queue(reply: &Reply) -> Option<&str> {
     // RabbitMQ's wording, then LavinMQ's.
     const PREFIXES: [&str; 3] = ["no queue '", "No queue '", "Queue '"];
@@ -73,9 +73,9 @@ pub fn is_failed_consumer(reply: &Reply) -> bool {
         .any(|rest| rest.starts_with(" consuming from quorum queue"))
 }
 
-/// Whether a 404 is temporary. The code alone cannot tell: RabbitMQ also uses it for a queue that
-/// timed out, or whose node is down, starting or stopping. Taking such a queue for missing would
-/// count its tasks as none, so an unknown text is temporary.
+/// Whether `reply` is a 404 for a queue that is only temporarily unavailable. RabbitMQ also uses that code for a queue
+/// that timed out, or whose node is down, starting or stopping. An unknown text counts as temporary, because treating
+/// such a queue as missing would count its tasks as zero.
 fn is_temporarily_unavailable(reply: &Reply) -> bool {
     // RabbitMQ's wording for a missing object, then LavinMQ's.
     const PREFIXES: [&str; 4] = ["no ", "No ", "Queue '", "Exchange '"];
@@ -93,11 +93,11 @@ pub fn is_unexplained_mismatch(reply: &Reply) -> bool {
 /// the replica is starting.
 fn lacks_replica(reply: &Reply) -> bool {
     let detail = reply.detail();
-    // A long name displaces the end of the text.
+    // With a long stream name, the broker truncates the end of the text, so the start is checked too.
     detail.ends_with("replica on the local node") || detail.starts_with("stream queue '")
 }
 
-/// The name of the queue that `reply` reports as missing, if any.
+/// Returns the name of the queue that `reply` reports as missing, if any.
 pub fn missing_queue(reply: &Reply) -> Option<&str> {
     let rest = after_missing_queue(reply)?;
     let (queue, _) = rest

@@ -21,13 +21,13 @@ impl SpillBuffer {
         self.file.is_none() && self.memory.is_empty()
     }
 
-    /// The number of bytes.
+    /// Returns the number of buffered bytes.
     pub fn size(&self) -> io::Result<u64> {
         let spilled = self.file.as_ref().map(File::metadata).transpose()?;
         Ok(spilled.map_or(0, |file| file.len()) + self.memory.len() as u64)
     }
 
-    /// Whether the text ends as a line of a meter does.
+    /// Whether the bytes in memory end with a carriage return, as the line of a progress meter does.
     pub fn ends_with_return(&self) -> bool {
         self.memory.ends_with(b"\r")
     }
@@ -44,7 +44,8 @@ impl SpillBuffer {
         }
     }
 
-    /// Fails if the memory limit is reached and the file still cannot be written.
+    /// Moves the bytes in memory to the file if they have reached the memory limit. Fails if the file cannot be
+    /// written.
     pub fn make_room(&mut self) -> io::Result<()> {
         if self.memory.len() < MEMORY_LIMIT {
             return Ok(());

@@ -1,7 +1,8 @@
-//! Tells a worker's own messages from the output of its commands, for `worker -S`.
+//! Lets `worker -S` distinguish a worker's own messages from the output of the worker's commands.
 //!
-//! The launcher gives each worker a random mark, which commands do not inherit. The worker prints a message
-//! as the mark, its [`Tag`], a space, its text and a newline. That may follow a command's unterminated line.
+//! The launcher gives each worker a random string, the mark, which commands do not inherit. The worker prints a message
+//! as the mark, a [`Tag`], a space, the text and a newline. A message may start in the middle of a line, if a command
+//! has left its last line unterminated.
 
 use memchr::{memchr, memmem};
 use strum::{AsRefStr, EnumString};
@@ -19,19 +20,19 @@ pub enum Tag {
     Note,
     Warning,
     Error,
-    /// The error that follows is about the command's program.
+    /// The next error message is about the program that the command runs.
     NoProgram,
     /// The line that says that the worker waits for tasks.
     Waiting,
-    /// The numbers of the worker's last line, as JSON.
+    /// The totals that the worker prints when it stops, as JSON.
     Totals,
     /// A task has failed for good, in the sense of `--fail`.
     GaveUp,
     /// An attempt has failed.
     Failed,
-    /// A warning about a consumer that does not reply, which may be a silent host's.
+    /// A warning about a consumer that does not reply. The consumer may be on a host that has stopped responding.
     SilentConsumer,
-    /// The worker's number of slots has changed to that in the text.
+    /// The worker's number of slots has changed. The text is the new number.
     Slots,
     /// The worker stops. The text is the `reason` of the JSON event `stopped`.
     Stopped,
@@ -39,7 +40,7 @@ pub enum Tag {
     Begin,
     /// Stdout from here to [`Self::End`] is output of a task, which the text describes as JSON.
     Task,
-    /// The rest of that output is what the task wrote to stderr.
+    /// The rest of the task's output, up to the `End` tag, is what the task wrote to stderr.
     Stderr,
     End,
 }
@@ -51,10 +52,10 @@ pub enum Piece {
     Message(Tag, String),
 }
 
-/// Splits a stream that arrives in chunks.
+/// Splits a worker's stdout or stderr, which arrives in chunks, into output and marked messages.
 pub struct Splitter {
     mark: String,
-    /// What may be the start of a message.
+    /// The bytes that are held back because they may be the start of a message.
     undecided: Vec<u8>,
 }
 
@@ -66,7 +67,7 @@ impl Splitter {
         }
     }
 
-    /// The pieces that `chunk` completes.
+    /// Adds `chunk`, and returns the pieces that are now complete.
     pub fn push(&mut self, chunk: &[u8]) -> Vec<Piece> {
         let bytes = [&self.undecided, chunk].concat();
         let mut rest = &bytes[..];
@@ -85,12 +86,13 @@ impl Splitter {
         }
     }
 
-    /// The end of the stream, which only looked like the start of a message.
+    /// Returns the bytes that are still held back at the end of the stream. They did not become a complete message.
     pub fn finish(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.undecided)
     }
 
-    /// The position of the first mark, or of an end that may become one, or else the length.
+    /// Returns the position of the first mark in `bytes`, or else of a suffix that may be the start of a mark. Returns
+    /// the length of `bytes` if there is neither.
     fn find_mark(&self, bytes: &[u8]) -> usize {
         let mark = self.mark.as_bytes();
         let mut ends = bytes.len().saturating_sub(mark.len())..bytes.len();

@@ -50,7 +50,7 @@ pub struct Report {
     worker_id: String,
     /// The `(secret, replacement)` pairs to redact in diagnostics.
     secrets: Vec<(String, String)>,
-    /// Precedes the messages of a worker that `worker -S` has started.
+    /// The string that precedes each message if `worker -S` has started this worker.
     mark: Option<String>,
     pending: Vec<u8>,
     failure: Option<Fault>,
@@ -83,7 +83,8 @@ impl Report {
         }
     }
 
-    /// A report in the text format for another thread, which prints no more than `verbosity` allows.
+    /// Creates a report in the text format for another thread. The new report is no more verbose than `verbosity` or
+    /// than this report.
     pub fn for_thread(&self, verbosity: Verbosity) -> Self {
         let verbosity = self.verbosity.min(verbosity);
         Self {
@@ -92,7 +93,7 @@ impl Report {
         }
     }
 
-    /// The progress display of a whole job. All output of this report goes above it.
+    /// Returns the progress display of the whole job. This report prints all of its output above that display.
     pub fn bar(&self) -> &JobBar {
         &self.bar
     }
@@ -110,12 +111,12 @@ impl Report {
         }
     }
 
-    /// The name of this machine.
+    /// Returns the name of this machine.
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// `host:pid` of this process, as in JSON events.
+    /// Returns `host:pid` of this process, as it appears in JSON events.
     pub fn worker_id(&self) -> &str {
         &self.worker_id
     }
@@ -157,7 +158,7 @@ impl Report {
         self.is_terminal
     }
 
-    /// The highlight style for stdout, which is plain if colours are off.
+    /// Returns the highlight style for stdout, which is plain if colours are off.
     pub fn highlight_style(&self) -> Style {
         style_of(self.color, AnsiColor::Red, self.is_terminal)
     }
@@ -197,7 +198,7 @@ impl Report {
         }
     }
 
-    /// `line`, which is marked if `worker -S` has started this worker.
+    /// Returns `line`, preceded by the mark and `tag` if `worker -S` has started this worker.
     pub fn tagged(&self, tag: Tag, line: &str) -> String {
         match &self.mark {
             Some(mark) => format!("{mark}{} {line}", tag.as_ref()),
@@ -205,20 +206,21 @@ impl Report {
         }
     }
 
-    /// Tells `worker -S` a fact that users do not see, if it has started this worker.
+    /// Sends the launcher of `worker -S` a message that users do not see. Does nothing unless a launcher has started
+    /// this worker.
     pub fn tell_launcher(&self, tag: Tag, text: &str) {
         if self.mark.is_some() {
             self.write_to_stderr(self.tagged(tag, text));
         }
     }
 
-    /// Calls `write`, and makes `worker -S` print no other host's lines within its output.
+    /// Calls `write`, and prevents `worker -S` from printing lines of other hosts in the middle of that output.
     pub fn keep_together<T>(&self, write: impl FnOnce() -> T) -> T {
         if self.mark.is_none() {
             return self.bar.suspend(write);
         }
         let announce = |tag| {
-            // `write` reports a failure of stdout.
+            // An error is ignored here, because `write` reports a failure of stdout itself.
             let _ = writeln!(io::stdout(), "{}", self.tagged(tag, ""));
             self.tell_launcher(tag, "");
         };
@@ -258,13 +260,13 @@ impl Report {
         !self.pending.is_empty()
     }
 
-    /// The first error from writing to stdout, if any.
+    /// Returns the first error from writing to stdout, if any.
     pub fn failure(&self) -> Option<&Fault> {
         self.failure.as_ref()
     }
 
-    /// Why the output of tasks is being lost. A closed terminal does not count: no program relied on the
-    /// output, and SIGHUP decides what happens.
+    /// Returns the error because of which the output of tasks is being lost. An error on a terminal does not count,
+    /// because no program relies on that output, and SIGHUP decides what happens when a terminal closes.
     pub fn output_loss(&self) -> Option<&Fault> {
         self.failure().filter(|_| !self.is_terminal)
     }
@@ -294,7 +296,8 @@ impl Report {
         self.message(Verbosity::Verbose, Tag::Note, AnsiColor::Cyan, text);
     }
 
-    /// Prints the error that ends the command. A reader that has closed stdout needs none.
+    /// Prints the error that ends the command. Prints nothing if the error is only that the reader of stdout has closed
+    /// it.
     pub fn error(&self, error: &anyhow::Error) {
         let fault = error.downcast_ref::<Fault>();
         if fault.is_some_and(|fault| fault.kind == Kind::StdoutClosed) {
@@ -313,8 +316,8 @@ impl Report {
             return;
         }
         let style = style_of(self.color, color, io::stderr().is_terminal());
-        // Callers escape the untrusted text that they quote. Escaping is idempotent, and repeating
-        // it here covers file names and any omission.
+        // Callers escape the untrusted text that they quote. Escaping twice does no harm, so the whole text is escaped
+        // again here, which covers file names and any text that a caller has missed.
         let text = escape(redact(text.to_owned(), &self.secrets).as_bytes());
         let line = match self.mark {
             Some(_) => self.tagged(tag, &text),
@@ -323,7 +326,7 @@ impl Report {
         self.write_to_stderr(line);
     }
 
-    /// Writes a line at once, so that no other process's output lands inside it.
+    /// Writes `line` to stderr in a single call, so that no other process's output lands inside the line.
     fn write_to_stderr(&self, line: String) {
         // A failure to write to stderr cannot be reported.
         let write = || drop(io::stderr().write_all((line + "\n").as_bytes()));

@@ -1,4 +1,4 @@
-//! What stdout is, and what a failed write to it means.
+//! Finds out what kind of file stdout is, and classifies errors from writing to it.
 
 use crate::base::{Fault, Kind};
 use rustix::fs::{FileType, fstat};
@@ -15,7 +15,7 @@ pub fn stdout_fault(error: &io::Error) -> Fault {
     Fault::new(kind, format!("cannot write to stdout: {error}"))
 }
 
-/// Stdout, if it is redirected to a regular file.
+/// Returns a handle to stdout if stdout is redirected to a regular file.
 pub fn stdout_file() -> Option<File> {
     let file = File::from(io::stdout().as_fd().try_clone_to_owned().ok()?);
     file.metadata().ok()?.is_file().then_some(file)

@@ -6,14 +6,14 @@ use std::io::{self, Write};
 #[derive(Clone, Debug)]
 pub struct Tagger {
     prefix: String,
-    /// A carriage return also ends a line.
+    /// Whether a carriage return also ends a line, as it does in progress meters.
     has_meters: bool,
     /// The last byte so far.
     last: u8,
 }
 
 impl Tagger {
-    /// `tag` must be escaped already.
+    /// Creates a tagger for `tag`, which the caller must have escaped.
     pub fn new(tag: &str) -> Self {
         Self {
             prefix: format!("{tag}\t"),
@@ -38,7 +38,7 @@ impl Tagger {
         Ok(())
     }
 
-    /// Completes the last line, because another tag follows.
+    /// Ends the last line with a newline if it has none, so that the next tag starts on a new line.
     pub fn finish(self, to: &mut impl Write) -> io::Result<()> {
         to.write_all(if self.last == b'\n' { b"" } else { b"\n" })
     }

@@ -1,4 +1,4 @@
-//! A worker's last line, which `worker -S` adds up for its hosts.
+//! The totals that a worker prints when it stops. `worker -S` adds up the totals of its hosts.
 
 use crate::base::counted;
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,7 @@ impl Totals {
     }
 }
 
-/// The done tasks, and every other outcome that occurred.
+/// Formats the number of done tasks, followed by every other count that is not zero.
 impl fmt::Display for Totals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "stopped: {} done", self.done)?;

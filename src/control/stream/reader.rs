@@ -1,4 +1,4 @@
-//! Reads the stream from its beginning.
+//! Reads the stream of cancellations and pauses. Some functions here read any RabbitMQ stream.
 
 use super::record::{Pause, Record};
 use crate::amqp::{Channel, Connection, ConsumerEvent, Consuming, Delivery};
@@ -16,7 +16,7 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 const EMPTY_CHECKS: u32 = 5;
 const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A search from the end first reads so many messages, and then each time so many times more.
+/// The number of messages that a search from the end reads first, and the factor by which each further read grows.
 const FIRST_WINDOW: u64 = 16;
 const WINDOW_GROWTH: u64 = 8;
 
@@ -73,8 +73,8 @@ pub fn pause_state(connection: &mut Connection, work: &QueueName) -> Result<Opti
     Ok(pause)
 }
 
-/// Passes the offset and body of each message of any stream to `on_message`, from `start` or the
-/// oldest one to the present end.
+/// Reads the stream `name` up to its current end, and passes the offset and body of each message to `on_message`.
+/// Reading begins at the offset `start`, or at the oldest message if `start` is `None`.
 pub fn read_from(
     connection: &mut Connection,
     name: &str,
@@ -101,8 +101,8 @@ pub fn read_from(
     }
 }
 
-/// The offset of the latest message of any stream whose body `is_wanted`. The cost grows with its distance from the
-/// end, and not with the length of the stream.
+/// Returns the offset of the latest message in the stream `name` for whose body `is_wanted` returns true. The cost
+/// grows with that message's distance from the end, and not with the length of the stream.
 pub fn find_latest(
     connection: &mut Connection,
     name: &str,
@@ -128,7 +128,7 @@ pub fn find_latest(
     Ok(found)
 }
 
-/// Passes the body of each message that any stream has received within `period` to `on_message`.
+/// Passes to `on_message` the body of each message that the stream `name` has received within the last `period`.
 pub fn read_recent(
     connection: &mut Connection,
     name: &str,
@@ -154,7 +154,7 @@ pub fn read_recent(
     Ok(())
 }
 
-/// The offset of the last message, or `None` if the stream is empty.
+/// Returns the offset of the last message in the stream `name`, or `None` if the stream is empty.
 fn end_offset(
     connection: &Connection,
     channel: &Channel,

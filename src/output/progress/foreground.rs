@@ -1,5 +1,5 @@
-//! The rule of every live display: nothing is drawn or erased from the background, where the terminal's last lines
-//! are another program's.
+//! Keeps live displays from drawing or erasing while this process is in the background, because the terminal's last
+//! lines then belong to another program.
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use rustix::process::getpgrp;
@@ -13,7 +13,7 @@ pub fn is_in_background(terminal: impl AsFd) -> bool {
     tcgetpgrp(terminal).is_ok_and(|foreground| foreground != getpgrp())
 }
 
-/// A bar that reaches stderr only from the foreground.
+/// A progress bar that is drawn on stderr only while this process is in the foreground.
 pub(super) struct ForegroundBar {
     bar: ProgressBar,
     is_on_screen: Cell<bool>,
@@ -27,7 +27,7 @@ impl ForegroundBar {
         }
     }
 
-    /// The bar for a redraw, unless this process is in the background.
+    /// Returns the bar for a redraw, or `None` if this process is in the background.
     pub fn for_drawing(&self) -> Option<&ProgressBar> {
         if self.on_screen().is_none() {
             if is_in_background(io::stderr()) {
@@ -39,7 +39,8 @@ impl ForegroundBar {
         Some(&self.bar)
     }
 
-    /// The bar, if it has lines to erase. Lines that were drawn before a move to the background are forgotten.
+    /// Returns the bar if it has lines on the screen. Lines that were drawn before this process moved to the background
+    /// are forgotten, so that they are never erased.
     pub fn on_screen(&self) -> Option<&ProgressBar> {
         if self.is_on_screen.get() && is_in_background(io::stderr()) {
             self.forget();

@@ -7,7 +7,8 @@ use console::Term;
 use std::io::{self, Write as _};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-/// The next program of a pipeline may have its own display under the cursor.
+/// Whether stdout is piped while stderr is a terminal. The next program of the pipeline may then have its own display
+/// on the cursor's line.
 static SHARES_TERMINAL: LazyLock<bool> = LazyLock::new(|| is_stdout_piped() && is_drawn(false));
 
 /// A handle to the display. The default is hidden.
@@ -17,14 +18,16 @@ pub struct JobBar(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     rows: Option<Rows>,
-    /// Another program prints the job's output, and the rows cannot be cleared for that.
+    /// Whether the display is disabled for good. That happens when another program prints the job's output, because the
+    /// rows cannot be cleared before that program writes.
     is_ruled_out: bool,
-    /// A command's meter has the line, and redraws it.
+    /// Whether the cursor's line holds a command's progress meter, which the command redraws itself.
     has_meter: bool,
 }
 
 impl JobBar {
-    /// Makes the display visible, unless `quiet` is set or stderr is not a terminal. Returns whether it is.
+    /// Makes the display visible, unless `quiet` is set, stderr is not a capable terminal, or the display was ruled
+    /// out. Returns whether the display is visible.
     pub fn enable(&self, quiet: bool) -> bool {
         let mut state = self.state();
         let is_visible = is_drawn(quiet) && !is_dumb() && !state.is_ruled_out;
@@ -32,7 +35,7 @@ impl JobBar {
         is_visible
     }
 
-    /// Shows what `render` returns for the terminal's rows and columns.
+    /// Draws the lines that `render` returns. `render` receives the terminal's height and width.
     pub fn draw(&self, render: impl FnOnce((usize, usize)) -> Vec<String>) {
         let mut state = self.state();
         let has_meter = state.has_meter;
@@ -41,7 +44,8 @@ impl JobBar {
         }
     }
 
-    /// Hides the display while `print` writes to the terminal, and erases a meter. `print` must not use this display.
+    /// Hides the display while `print` writes to the terminal, and first erases any progress meter of a command.
+    /// `print` must not use this display.
     pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
         self.make_way(|has_meter| {
             if has_meter {
@@ -51,8 +55,9 @@ impl JobBar {
         })
     }
 
-    /// Like [`Self::suspend`], for a command's output, which `print` writes through `to`. If that output `is_meter`, it
-    /// ends with a carriage return, and the display stays hidden until other text follows.
+    /// Works like [`Self::suspend`] for a command's output, which `print` writes through `to`. `is_meter` means that
+    /// the output is a progress meter, which ends with a carriage return. The display then stays hidden until other
+    /// text is printed.
     pub fn print_output<W, T>(
         &self,
         to: W,

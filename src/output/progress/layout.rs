@@ -17,15 +17,15 @@ pub(super) struct StartedTask {
     pub(super) expected: Option<Duration>,
 }
 
-/// Renders the display for a terminal of the given size. Each slot keeps its row, and slots that do
-/// not fit are summarized in one.
+/// Renders the display for a terminal of the given size. Each slot keeps its row, and the slots that do not fit are
+/// summarized in a single row.
 pub(super) fn rows(
     (rows, columns): (usize, usize),
     slots: &[Option<StartedTask>],
     now: Instant,
     status: &str,
 ) -> Vec<String> {
-    // A full row would leave the cursor on the next one in some terminals.
+    // The last column stays empty, because a full row moves the cursor to the next row in some terminals.
     let columns = columns.saturating_sub(1);
     let available = rows.saturating_sub(RESERVED_ROWS).max(1);
     let visible = if slots.len() <= available {

@@ -1,9 +1,11 @@
-//! Output that follows a command's meter, whose line ends with a carriage return and stays under the cursor.
+//! Writes the output that follows a command's progress meter. A meter's line ends with a carriage return, so the cursor
+//! stays on that line.
 
 use super::erase_line;
 use std::io::{self, Write};
 
-/// Erases the meter before any text is written over it. A line feed completes the meter's line instead.
+/// A writer that erases a progress meter before text is written over it. If the text starts with a line feed, the
+/// meter's line is kept.
 pub struct AfterMeter<W> {
     pub(super) to: W,
     pub(super) has_meter: bool,

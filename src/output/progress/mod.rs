@@ -78,7 +78,7 @@ impl SendBar {
         });
     }
 
-    /// Shows that `done` of `total` things are dealt with. `what` names them.
+    /// Shows that `done` of `total` items have been processed. `what` is the plural noun for the items.
     pub fn count(&mut self, done: u64, total: u64, what: &str) {
         self.tick(Some((done, total)), || {
             format!("{} of {} {what}", HumanCount(done), HumanCount(total))
@@ -159,14 +159,14 @@ fn is_due(last_draw: &mut Option<Instant>) -> bool {
     is_due
 }
 
-/// Moves the cursor to the first column. indicatif leaves it after the last one, where the echo of
-/// Ctrl+C would wrap into a row that is never cleared.
+/// Moves the cursor to the first column. indicatif leaves the cursor after the last column, where the echo of Ctrl+C
+/// would wrap into a row that is never cleared.
 fn park_cursor() {
     let _ = io::stderr().write_all(b"\r");
 }
 
-/// The bytes that start a new line on `terminal`, unless its cursor is in the first column. They are a
-/// full row of spaces, which wraps only in that case.
+/// Returns bytes that start a new line on `terminal` only if its cursor is not in the first column. The bytes begin
+/// with a full row of spaces, which wraps only if the cursor has left the first column.
 pub(super) fn fresh_line(terminal: &Term) -> Vec<u8> {
     let size = terminal.size_checked();
     let mut blanks = vec![b' '; size.map_or(0, |(_, columns)| columns.into())];

@@ -24,7 +24,7 @@ impl Rows {
         }
     }
 
-    /// Replaces the rows by those that `render` returns for the terminal's rows and columns.
+    /// Replaces the rows with the lines that `render` returns. `render` receives the terminal's height and width.
     pub fn draw(&mut self, render: impl FnOnce((usize, usize)) -> Vec<String>) {
         if self.bar.on_screen().is_none() {
             self.widths.clear();

@@ -19,7 +19,7 @@ use work_queue::task;
 /// The tasks that the user wants to cancel.
 #[derive(Clone, Debug)]
 pub enum CancelTarget {
-    /// `-` stands for the lines of stdin.
+    /// Task IDs. The entry `-` stands for the lines of stdin.
     Ids(Vec<String>),
     Batch(String),
     Bodies(Vec<Vec<u8>>),
@@ -117,14 +117,15 @@ pub(super) fn run(
     Ok(())
 }
 
-/// An interrupted cancellation may have been stored. It would match a task that is sent in the same
-/// second, because timestamps count whole seconds.
+/// Sleeps until the clock's next full second. An interrupted cancellation may have been stored, and timestamps count
+/// whole seconds, so the cancellation would also match a task that is sent later in the same second.
 fn sleep_until_next_second() {
     let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
     thread::sleep(Duration::from_secs(1).saturating_sub(Duration::from_nanos(elapsed.into())));
 }
 
-/// Names running tasks that only contain one of `bodies`, as a CSV row contains a file name.
+/// Warns about running tasks whose body contains one of `bodies` without being equal to it, such as a CSV row that
+/// contains a given file name.
 fn suggest_partial_matches(survey: &Survey, bodies: &[Vec<u8>], report: &Report) {
     const MAX_SUGGESTIONS: usize = 3;
     let running = survey.workers().flat_map(|worker| &worker.tasks);
@@ -141,7 +142,7 @@ fn suggest_partial_matches(survey: &Survey, bodies: &[Vec<u8>], report: &Report)
     }
 }
 
-/// The IDs among `arguments`, and those on stdin if one argument is `-`.
+/// Returns the IDs in `arguments`. If an argument is `-`, the IDs on stdin are included.
 fn collect_ids(config: &Config, mut arguments: Vec<String>) -> Result<IdList, Fault> {
     let mut ids = IdList::default();
     if arguments.iter().any(|argument| argument == "-") {

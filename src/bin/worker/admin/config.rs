@@ -25,14 +25,16 @@ pub struct Config {
     pub retry_delays: Vec<Duration>,
     pub connector: Connector,
     pub management: Option<Management>,
-    /// For a job of `worker run`: where the output is, if there is no log file.
+    /// For a job of `worker run`: the advice that `worker logs` prints when a task has no log file.
     pub instead_of_log: Option<String>,
-    /// Deletes a stream that does not respond, which AMQP cannot do. Only the private broker has such a means.
+    /// A function that deletes an unresponsive stream, which AMQP cannot do. It is available only for the private
+    /// broker.
     pub delete_stream: Option<fn(&str, &Report) -> anyhow::Result<()>>,
 }
 
 impl Config {
-    /// `management` is the address of the management API, if that is to be used.
+    /// Builds the settings for `queue`. `management` is the address of the management API, or `None` if the API is not
+    /// used.
     pub fn new(
         queue: WorkQueue,
         queues: JobQueues,
@@ -75,8 +77,8 @@ impl Config {
         self.connector.connect_with(None, first_step, retrying)
     }
 
-    /// A connector whose connections stay usable for `grace` after a signal. The first login is
-    /// interrupted at once.
+    /// Returns a connector whose connections stay usable for `grace` after a signal. A signal that arrives before the
+    /// first successful login takes effect at once.
     pub(super) fn connector_with_grace(&self, grace: Duration) -> Result<Connector, Fault> {
         let signal = self.interrupt().clone();
         let (handle, when_interrupted) = interrupt_handle();
@@ -93,7 +95,7 @@ impl Config {
         Ok(connector)
     }
 
-    /// The counts of the work queue.
+    /// Returns the message and consumer counts of the work queue.
     ///
     /// # Errors
     /// [`Kind::Queue`] if the queue does not exist, which usually means a mistyped name.
@@ -103,14 +105,15 @@ impl Config {
         found.ok_or_else(|| Fault::new(Kind::Queue, format!("there is no queue `{name}`")))
     }
 
-    /// Whether `fault`, which has outlasted the retries, says that only the history does not respond.
+    /// Whether `fault` is a transient error whose reply names the history stream, which means that this stream does not
+    /// respond.
     pub fn is_history_lost(&self, fault: &Fault) -> bool {
         let history = Auxiliary::History.name(&self.queue.name);
         let names_history = |reply| refusal::names_queue(reply, &history);
         fault.is_transient() && fault.reply().is_some_and(names_history)
     }
 
-    /// A channel that disconnects at the first INT, TERM or HUP.
+    /// Returns a channel that disconnects at the first INT, TERM or HUP signal.
     pub(super) fn interrupt(&self) -> &WhenInterrupted {
         &self.connector.options.when_interrupted
     }
@@ -129,7 +132,8 @@ pub enum Consent {
 }
 
 impl Consent {
-    /// Fails without consent, naming `what` would be discarded, unless its `count` is 0.
+    /// Fails if consent is missing and `count` is not 0. `what` describes the messages that would be discarded from
+    /// `queue`.
     pub(super) fn require(self, count: u32, what: &str, queue: &QueueName) -> Result<(), Fault> {
         if self == Self::Given || count == 0 {
             return Ok(());

@@ -15,7 +15,7 @@ use work_queue::queues::{Auxiliary, ObjectType, QueueName};
 /// Deletes the queues and exchanges. Without consent, only lists them.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let history = Auxiliary::History.name(&config.queue.name);
-    // A stream that can be deleted by force is not worth waiting for.
+    // If the history stream can be deleted by force, the command does not wait for that stream to respond.
     let found = match config.delete_stream {
         Some(_) => config.connect(report, |connection| {
             match find_queues(config, &connection, None, report) {
@@ -65,8 +65,8 @@ fn delete_with_lost_history(
     Ok(())
 }
 
-/// Deletes the queues and exchanges, unless they hold a task, a dead letter or a result. Returns whether
-/// they are gone. Fails while the history does not respond, as in the first moments after a restart.
+/// Deletes the queues and exchanges, unless a queue holds a task, a dead letter or a result. Returns whether they were
+/// deleted. Fails while the history stream does not respond, as in the first moments after a broker restart.
 pub fn delete_if_empty(config: &Config, report: &mut Report) -> Result<bool, Fault> {
     let (queues, connection) = find(config, None, report)?;
     let is_empty =
@@ -109,7 +109,8 @@ fn delete_all(
     if consent == Consent::Given {
         unused.clone()?;
     }
-    // The exchanges go with the bookkeeping that follows the last of the user's messages.
+    // The exchanges are deleted after the last queue that holds the user's messages, and before the remaining
+    // bookkeeping queues.
     let users = queues
         .iter()
         .rposition(|queue| queue.contents != Contents::Bookkeeping);

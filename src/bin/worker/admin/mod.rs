@@ -53,7 +53,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Whether this only shows something. A wait does not count, because a script acts on its end.
+    /// Whether this action only displays information. A wait does not count, because scripts act when the wait ends.
     pub fn only_shows(&self) -> bool {
         matches!(
             self,

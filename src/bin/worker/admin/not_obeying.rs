@@ -5,7 +5,8 @@ use crate::requests::WorkerStatus;
 /// How many workers are named; the rest are counted.
 const MAX_NAMES: usize = 3;
 
-/// One sentence about all such workers, with the first one's reason. The text is not escaped.
+/// Returns one warning about all `workers` that cannot read pauses and cancellations, with the reason of the first such
+/// worker. Returns `None` if no worker is affected. The text is not escaped.
 pub(super) fn warning<'a>(workers: impl IntoIterator<Item = &'a WorkerStatus>) -> Option<String> {
     let affected: Vec<_> = workers
         .into_iter()

@@ -10,7 +10,7 @@ use work_queue::queues::verify_zeros;
 /// Purges the work queue. Tasks that workers hold and delayed tasks are not affected.
 ///
 /// # Errors
-/// Without consent, the number of tasks that would be discarded.
+/// Fails if consent is missing and tasks are waiting. The message gives the number of tasks that would be discarded.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let queue = &config.queue.name;
     let count = config.connect(report, |mut connection| {
@@ -41,7 +41,8 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
     Ok(())
 }
 
-/// Purges at most once: a retry would also discard tasks that were sent in the meantime.
+/// Purges `queue` and returns the number of discarded tasks. A failure is never reported as transient, because a retry
+/// would also discard tasks that were sent in the meantime.
 fn purge(connection: &mut Connection, queue: &str) -> Result<u32, Fault> {
     connection.channel()?.purge(queue).map_err(|fault| {
         if !fault.is_transient() {

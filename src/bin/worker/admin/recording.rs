@@ -76,12 +76,12 @@ fn append_making_room(
     append(connection, queue, change.clone())
 }
 
-/// How many consumers did not reply, could not read the record, or ignore it.
+/// Returns how many consumers did not reply, could not read the record, or ignore the record.
 pub(super) fn unconfirmed(survey: &Survey) -> u64 {
     survey.unreached() + survey.replies.iter().filter(|reply| !reply.applied).count() as u64
 }
 
-/// `HOST:PID`, escaped.
+/// Returns the worker's name as `HOST:PID`, escaped.
 pub(super) fn worker_name(worker: &WorkerStatus) -> String {
     format!("{}:{}", escape(worker.host.as_bytes()), worker.pid)
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 use work_queue::output::Report;
 
-/// How long a failing API is left alone, since each request may last until its timeout.
+/// How long to send no requests after a failure. Each request to a failing API may block until its timeout.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -17,7 +17,8 @@ pub struct StatsPoller {
 }
 
 impl StatsPoller {
-    /// The API's counts, if it is configured and replies. Warns once per outage.
+    /// Returns the counts from the management API, or `None` if the API is not configured or is failing. Warns once per
+    /// outage.
     pub fn fetch(&self, config: &Config, report: &Report) -> Result<Option<QueueStats>, Fault> {
         let is_due = self
             .failed_at

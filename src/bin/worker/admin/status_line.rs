@@ -41,7 +41,8 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     })
 }
 
-/// Counts the delayed tasks. `--status` does not require permission to read the index.
+/// Counts the delayed tasks. An unreadable index of delay queues is not an error, because `--status` must work without
+/// permission to read that index.
 fn count_delayed(
     finder: &mut DelayFinder,
     connection: &mut Connection,
@@ -59,7 +60,8 @@ fn count_delayed(
     queues.count_fault.map_or(Ok(tasks), Err)
 }
 
-/// Counts the dead letters. The line's format has no room for a lower bound, so that is a warning.
+/// Counts the dead letters. If the count may be too low, prints a warning, because the line's format cannot express a
+/// lower bound.
 fn count_dead(connection: &Connection, queue: &QueueName, report: &Report) -> Result<u32, Fault> {
     let counts = inspect_briefly(connection, queue.as_str())?.unwrap_or_default();
     if readers(connection, queue.as_str(), counts) > 0 {
@@ -86,7 +88,8 @@ impl Counts {
         change / (self.at - previous.at).as_secs_f64()
     }
 
-    /// The label and the number of delayed tasks. The management API sees new ones seconds late.
+    /// Returns the label and the number of delayed tasks. The management API sees new tasks seconds late, so the larger
+    /// of its count and the AMQP count is used.
     fn delayed(&self) -> (&'static str, u64) {
         match self.stats.and_then(|stats| stats.delayed) {
             Some(listed) => ("delayed", listed.max(self.in_delay_queues)),

@@ -10,7 +10,7 @@ use work_queue::control::stream::Change;
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, inspect};
 
-/// A request to the workers of a queue. An empty list of `workers` means all.
+/// A request to the workers of a queue. An empty `workers` list addresses all workers.
 #[derive(Clone, Debug)]
 pub enum Steering {
     Pause,
@@ -49,7 +49,8 @@ fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
 }
 
 fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
-    // A needless record would create the stream, which every worker must read from then on.
+    // A resume is recorded only if the stream exists. Otherwise the record would create the stream, which every worker
+    // would then have to read.
     let has_stream = config.connect(report, |mut connection| {
         config.existing_queue(&connection)?;
         let stream = inspect(&mut connection, &Auxiliary::Stream.name(&config.queue.name))?;
@@ -66,7 +67,7 @@ fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Reports the queue's new `state`. Without a `survey`, the numbers are unknown.
+/// Reports the queue's new `state`. Without a `survey`, the numbers of workers and running tasks are unknown.
 fn summarize(
     config: &Config,
     event: &str,
@@ -179,7 +180,8 @@ fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Surv
     Ok(survey)
 }
 
-/// Fails unless every addressed worker has replied. A silent consumer may be on any host.
+/// Fails unless every worker that `targets` addresses has replied. A consumer that did not reply may be on any host, so
+/// it also causes a failure, unless each target names a single worker.
 fn check_reached(
     config: &Config,
     survey: &Survey,
@@ -219,7 +221,7 @@ fn check_reached(
     Err(Fault::new(Kind::Other, text))
 }
 
-/// The workers that have carried out the request.
+/// Returns the workers that have carried out the request.
 fn applied(survey: &Survey) -> impl Iterator<Item = &WorkerStatus> {
     survey
         .replies

@@ -9,7 +9,8 @@ use std::str::FromStr;
 use url::Host;
 use work_queue::base::{Fault, Kind};
 
-/// Above RabbitMQ's own ports, and below those that outgoing connections could take meanwhile.
+/// The range from which ports are chosen. It lies below the ephemeral ports, which an outgoing connection could take
+/// while the broker is stopped, and above RabbitMQ's usual AMQP and management ports.
 const PORTS: Range<u16> = 16000..20000;
 
 /// The value of `--listen`.
@@ -47,7 +48,8 @@ impl FromStr for Listen {
 }
 
 impl Listen {
-    /// Looks up the host. Without a port, that of the `previous` address stays.
+    /// Resolves the host to the address on which the broker will listen. If no port was given, keeps the port of the
+    /// `previous` address, or else chooses a free port.
     pub fn resolve(&self, previous: Option<&Address>, machine: &str) -> Result<Address, Fault> {
         let ip = match &self.host {
             Host::Ipv4(ip) => (*ip).into(),
@@ -68,7 +70,8 @@ impl Listen {
     }
 }
 
-/// Debian gives the machine's own name a loopback address, which is of no use to other machines.
+/// Resolves `name` to an address that is not a loopback address. Debian maps the machine's own name to a loopback
+/// address, which other machines cannot reach.
 fn look_up(name: &str) -> Result<IpAddr, Fault> {
     let unusable = |reason: String| {
         let text = format!("cannot listen on `{name}`: {reason}; give an IP address, or 0.0.0.0");
@@ -94,12 +97,12 @@ impl Address {
         self.socket.ip().is_loopback()
     }
 
-    /// The address for clients on this machine. It works whatever `--listen` says.
+    /// Returns the address for clients on this machine, which works with any value of `--listen`.
     pub fn loopback(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.socket.port()).into()
     }
 
-    /// The addresses to listen on.
+    /// Returns the addresses on which the broker must listen.
     pub fn listeners(&self) -> Vec<SocketAddr> {
         if self.socket == self.loopback() || self.socket.ip().is_unspecified() {
             vec![self.socket]
@@ -129,7 +132,7 @@ impl Address {
     }
 }
 
-/// A random port that is free on loopback and not `reserved`.
+/// Returns a random port that is free on the loopback interface and is not in `reserved`.
 pub(super) fn free_port(reserved: &[u16]) -> Result<u16, Fault> {
     let random = RandomState::new();
     let mut ports: Vec<u16> = PORTS.filter(|port| !reserved.contains(port)).collect();

@@ -13,27 +13,29 @@ use std::path::Path;
 use std::time::Duration;
 use work_queue::base::Fault;
 
-/// In effect no limit. Before RabbitMQ 4.3, a worker cannot lift the default of 30 minutes itself.
+/// The broker's `consumer_timeout`, which is so long that it is in effect no limit. Before RabbitMQ 4.3, a worker
+/// cannot raise the default of 30 minutes itself.
 const CONSUMER_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// RabbitMQ keeps the log and one predecessor, each of this size.
+/// The size at which RabbitMQ rotates its log. It keeps the current file and one older file.
 const LOG_BYTES: u64 = 10_000_000;
 
-/// RabbitMQ's default for the write-ahead log of quorum queues, which it also holds in memory.
+/// RabbitMQ's default size limit for the write-ahead log of quorum queues. RabbitMQ also holds that log in memory.
 const MAX_WAL_BYTES: u64 = 512 << 20;
 
-/// Starts an [`ADVANCED_FILE`] that is not the user's own.
+/// The first line of a generated [`ADVANCED_FILE`]. A file without this line belongs to the user and is not rewritten.
 const ADVANCED_HEADER: &str =
     "% `worker broker` rewrites this file, unless you remove this line.\n";
 
-/// RabbitMQ 3 raises its memory alarm at this share of the memory, and later series at a larger one.
+/// RabbitMQ 3 raises its memory alarm at this fraction of the memory. Later versions use a larger fraction.
 const DEFAULT_ALARM_SHARE: f64 = 0.4;
 
-/// The milliseconds after which RabbitMQ sends a due task to the work queue again, unless that has confirmed it.
+/// The time in milliseconds after which RabbitMQ resends a due task from a delay queue, if the work queue has not
+/// confirmed the task.
 ///
-/// A start holds back delayed tasks for up to two such periods, so the broker starts with the short one, which
-/// clients read in `connection.start`. But a stall of one period doubles tasks, so [`TIMERS_FILE`] then returns
-/// to the long one, which is RabbitMQ's default.
+/// After a start, RabbitMQ holds back delayed tasks for up to twice this timeout. The broker therefore starts with the
+/// short timeout, which clients read in `connection.start`. But a stall that outlasts the timeout duplicates tasks, so
+/// [`TIMERS_FILE`] later restores the long timeout, which is RabbitMQ's default.
 const SHORT_CONFIRM_TIMEOUT: u32 = 2000;
 const LONG_CONFIRM_TIMEOUT: u32 = 180_000;
 
@@ -43,7 +45,8 @@ pub(super) const TIMERS_FILE: &str = "timers.erl";
 /// The Erlang expressions that the broker evaluates before it starts.
 pub(super) const PRELOAD_FILE: &str = "preload.erl";
 
-/// With less memory than this, a faster start is not worth the tens of megabytes that it costs.
+/// The least memory with which [`PRELOAD_FILE`] is used. With less, the faster start is not worth the tens of megabytes
+/// that preloading costs.
 const MIN_PRELOAD_BYTES: u64 = 1 << 30;
 
 pub(super) fn write(
@@ -85,8 +88,9 @@ fn advanced_settings() -> String {
 }
 
 fn settings(directory: &Directory, state: &State, installation: &Installation) -> String {
-    // Without a cluster name, RabbitMQ looks up the host's name for each connection. A client is told of its
-    // channel's errors, and logging them would double the cost of each look for a missing queue.
+    // Without a cluster name, RabbitMQ would look up the host's name for each connection. Channel errors are not
+    // logged, because the client receives them anyway, and logging would double the cost of each check for a missing
+    // queue.
     let mut text = format!(
         "# `worker broker` rewrites this file. Put your own settings in conf.d/NAME.conf.\n\
          cluster_name = work-queue\n\
@@ -103,7 +107,8 @@ fn settings(directory: &Directory, state: &State, installation: &Installation) -
     if let Some(total) = total_memory().map(|total| total.max(MIN_MEMORY_BYTES)) {
         let _ = writeln!(text, "total_memory_available_override_value = {total}");
         text.extend(alarm_setting(directory.path(), total));
-        // Earlier series refuse the new name, and later ones ignore the old one.
+        // RabbitMQ 4.3 renamed this setting. Earlier versions refuse the new name, and later versions ignore the old
+        // name.
         let has_new_name = installation.version.series() >= (4, 3);
         let group = if has_new_name { "quorum_queue" } else { "raft" };
         let wal = MAX_WAL_BYTES.min(total / 16);
@@ -116,7 +121,8 @@ fn settings(directory: &Directory, state: &State, installation: &Installation) -
     text
 }
 
-/// Raises the memory alarm of a small machine. A relative limit would win over the user's absolute one.
+/// Returns a setting that raises the threshold of the memory alarm, if the machine's `total` memory is small. Returns
+/// `None` if the user has set a limit, because this relative limit would override the user's absolute limit.
 fn alarm_setting(directory: &Path, total: u64) -> Option<String> {
     let share = MIN_ALARM_BYTES as f64 / total as f64;
     let limits = [

@@ -1,4 +1,4 @@
-//! What can be done about data that the broker cannot open.
+//! Remedies for data that the broker cannot open.
 
 use super::state::STATE_FILE;
 use std::fs;
@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, quoted};
 use work_queue::history::now_ms;
 
-/// Holds all queues. The records and ledgers of jobs are beside it.
+/// The subdirectory in which RabbitMQ stores all queues. The records and ledgers of jobs are outside this subdirectory.
 pub(super) const DATA_DIRECTORY: &str = "data";
 
 const CONSEQUENCES: &str = "That loses the tasks of `new_task`, dead letters, results and histories. Jobs keep their \
     ledgers and continue from their lines, which `worker jobs` prints; such a line needs its list again, even if that came from a pipe. You can remove the moved data later";
 
-/// What must be moved aside.
+/// The files that the user must move aside to get a working broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unusable {
-    /// The broker keeps its URL.
+    /// Only the data directory. The state file stays, so the broker keeps its URL.
     Data,
     DataAndState,
 }
@@ -24,7 +24,8 @@ pub(super) fn has_data(directory: &Path) -> bool {
     entries(&directory.join(DATA_DIRECTORY)).next().is_some()
 }
 
-/// An error that ends with the steps to a new, empty broker. `text` leads up to them, as in "to start anew".
+/// Builds an error that ends with the commands for getting a new, empty broker. `text` is the start of the message, and
+/// must end with a phrase such as "to start anew".
 pub(super) fn with_remedy(kind: Kind, text: &str, directory: &Path, what: Unusable) -> Fault {
     let word = |path: PathBuf| quoted(path.as_os_str().as_encoded_bytes());
     let aside = word(directory.join(format!("old-{}", now_ms() / 1000)));
@@ -39,8 +40,9 @@ pub(super) fn with_remedy(kind: Kind, text: &str, directory: &Path, what: Unusab
     Fault::new(kind, text).with_commands(steps)
 }
 
-/// Removes each stream's index whose segment was never created, as for lack of files. Such an index describes no
-/// message, but RabbitMQ would try to open its stream for ever, with a whole CPU. The broker must be stopped.
+/// Removes every stream index whose segment file was never created, which happens when the broker runs out of file
+/// descriptors. Such an index describes no message, but RabbitMQ would try for ever to open its stream, and use a whole
+/// CPU. The broker must not be running.
 pub(super) fn remove_stray_indexes(directory: &Path) {
     let nodes = entries(&directory.join(DATA_DIRECTORY));
     let streams = nodes.flat_map(|node| entries(&node.join("stream")));

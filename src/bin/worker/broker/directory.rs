@@ -13,11 +13,12 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, replace_file, try_lock};
 use work_queue::output::Report;
 
-/// Each run holds the lock for a login. Only a start or a stop holds it for longer than this.
+/// How long to wait for the lock before printing a note. A run holds the lock only for a login, so a longer wait means
+/// that another command is starting or stopping the broker.
 const BRIEF_LOCK_TIME: Duration = Duration::from_secs(1);
 const LOCK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The private directory of this host's broker. No other `worker broker` uses it until this is dropped.
+/// The locked directory of this host's broker. No other command can lock the directory until this value is dropped.
 pub(super) struct Directory {
     location: Location,
     host: String,
@@ -25,7 +26,7 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    /// Creates the directory, and waits for other calls.
+    /// Creates the directory if necessary and locks it. Waits while another command holds the lock.
     pub fn lock(report: &Report) -> Result<Self, Fault> {
         let location = Location::find(report.host())?;
         let path = &location.path;
@@ -62,7 +63,7 @@ impl Directory {
         &self.location.path
     }
 
-    /// The saved state, or `None` before the first start.
+    /// Returns the saved state, or `None` before the broker's first start.
     pub fn load(&self) -> Result<Option<State>, Fault> {
         load(self.path(), &self.host)
     }
@@ -85,12 +86,13 @@ impl Directory {
     }
 }
 
-/// The directory of this machine's broker.
+/// Returns the directory of this machine's broker.
 pub fn directory(report: &Report) -> Result<PathBuf, Fault> {
     Ok(Location::find(report.host())?.path)
 }
 
-/// How long ago the broker became ready. Saving the state is the last step of a start.
+/// Returns how long ago the broker became ready. This is the age of the state file, because saving the state is the
+/// last step of a start.
 pub fn uptime(report: &Report) -> Option<Duration> {
     let state = fs::metadata(directory(report).ok()?.join(STATE_FILE)).ok()?;
     Some(state.modified().ok()?.elapsed().unwrap_or_default())

@@ -10,10 +10,11 @@ use std::fs;
 use std::path::Path;
 use work_queue::base::redact;
 
-/// An Erlang term can fill many screens.
+/// The length to which an error is cut, because an Erlang term can fill many screens.
 const MAX_CHARS: usize = 300;
 
-/// These words in the output of a failed start blame the settings, a port, a permission or a signal.
+/// If the output of a failed start contains one of these texts, the cause is a setting, a port, a permission or a
+/// signal, and not damaged data.
 const OTHER_CAUSES: [&str; 8] = [
     "failed_to_prepare_configuration",
     "failed_to_parse_",
@@ -25,7 +26,7 @@ const OTHER_CAUSES: [&str; 8] = [
     "Terminated",
 ];
 
-/// The sentence on a broker that has died after its start.
+/// Returns a sentence that explains why the broker has died after a successful start.
 pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
     let Ok(Some(state)) = load(directory, host) else {
         return "the private broker has exited".to_owned();
@@ -53,7 +54,7 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
 pub(super) struct Explanation {
     /// The cause in RabbitMQ's output, and the remedies that may apply.
     pub text: String,
-    /// Nothing points to the machine or to the settings.
+    /// Whether damaged data may be the cause, because nothing points to the machine or to the settings.
     pub may_be_damage: bool,
 }
 
@@ -100,7 +101,7 @@ fn shorten(cause: &str) -> String {
     cause.chars().take(MAX_CHARS).collect()
 }
 
-/// The first error of RabbitMQ's boot. Those after it are its consequences.
+/// Returns the first error in the `output` of RabbitMQ's boot. Later errors are consequences of the first.
 fn first_error(output: &str) -> Option<String> {
     let lines = output.lines();
     let lines = lines.skip_while(|line| !line.contains("[error]") && *line != "BOOT FAILED");

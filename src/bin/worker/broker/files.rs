@@ -9,14 +9,16 @@ use std::path::Path;
 use work_queue::base::private_broker::runs_here;
 use work_queue::base::{Fault, Kind};
 
-/// Erlang's table of ports has this size anyway, while a higher limit would take memory. macOS refuses it.
+/// The limit on open files that the broker should get. Erlang's port table has 65,536 entries anyway, and a higher
+/// limit would take more memory. macOS refuses a limit that high.
 const WANTED_LIMIT: u64 = if cfg!(target_os = "macos") {
     10_240
 } else {
     65_536
 };
 
-/// The soft limit for a broker that this process starts, unless the inherited limit is at least as high.
+/// Returns the soft limit to set for a broker that this process starts, or `None` if the inherited limit is at least as
+/// high.
 pub(super) fn raised_limit() -> Option<u64> {
     let limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.unwrap_or(u64::MAX).min(WANTED_LIMIT);
@@ -52,7 +54,7 @@ fn exhausted(directory: &Path, files: OpenFiles) -> Fault {
     with_remedy(Kind::Unreachable, &text, directory, Unusable::Data)
 }
 
-/// The files of a running broker.
+/// The number of files that a running broker has open, and its limit.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenFiles {
     pub open: u64,
@@ -60,7 +62,8 @@ pub struct OpenFiles {
 }
 
 impl OpenFiles {
-    /// Only Linux can tell.
+    /// Reads the numbers for the broker in `directory` from `/proc`. Returns `None` if the broker is not running on
+    /// this machine, or if the system is not Linux.
     pub(super) fn of(directory: &Path) -> Option<Self> {
         let pid_file = directory
             .join(DATA_DIRECTORY)
@@ -76,8 +79,9 @@ impl OpenFiles {
         })
     }
 
-    /// An eighth of the limit stays free for connections and for resumed jobs. After a restart, RabbitMQ 4 opens two
-    /// files of each queue instead of one, so half of the limit that it would have then stays free too.
+    /// Whether too few files are left for a new job. An eighth of the limit must stay free for connections and resumed
+    /// jobs. Half of the limit that applies after a restart must also stay free, because RabbitMQ 4 then opens two
+    /// files per queue instead of one.
     pub(super) fn are_scarce(self) -> bool {
         self.open > self.limit - self.limit / 8 || self.open > self.limit_after_restart() / 2
     }
@@ -87,7 +91,7 @@ impl OpenFiles {
         own.unwrap_or(u64::MAX).max(self.limit)
     }
 
-    /// The sentence on how the broker gets a higher limit.
+    /// Returns a sentence that tells the user how to give the broker a higher limit.
     pub fn remedy(self) -> &'static str {
         if self.limit_after_restart() > self.limit {
             "Run `worker broker stop`, after which it starts with a higher limit"

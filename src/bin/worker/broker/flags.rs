@@ -1,6 +1,6 @@
 //! Empty files by which commands and the broker's `timers.erl` signal each other.
 //!
-//! An empty file can be created on a disk that is full. Each start clears them all.
+//! The files are empty so that they can be created even on a full disk. Each start of the broker removes all flags.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +12,8 @@ use strum::{AsRefStr, EnumIter, IntoEnumIterator as _};
 pub(super) enum Flag {
     /// The broker may stop itself when it is idle.
     MayStop,
-    /// The broker has renamed [`Self::MayStop`] to this, and stops. Whoever removes that flag first prevents it.
+    /// The broker is stopping because it is idle. It sets this flag by renaming [`Self::MayStop`], so a command that
+    /// removes `MayStop` first prevents the stop.
     Idle,
     /// `worker broker stop` was called, so no run starts the broker again.
     Stopped,

@@ -1,4 +1,5 @@
-//! How long a broker that was started on demand may be without a connection. `timers.erl` applies it.
+//! The time without a connection after which a broker that was started on demand stops itself. `timers.erl` applies
+//! this setting.
 
 use super::directory::Directory;
 use std::fs;
@@ -7,7 +8,8 @@ use std::str::FromStr;
 use std::time::Duration;
 use work_queue::base::{Fault, duration};
 
-/// Holds the seconds, or `never`. It is not in `state.json`, because it may be set before the first start.
+/// The file that holds the setting, as a number of seconds or `never`. The setting is not in `state.json`, because it
+/// may be set before the broker's first start.
 const FILE: &str = "idle-stop";
 
 pub(super) const DEFAULT: Duration = Duration::from_secs(60 * 60);
@@ -49,7 +51,7 @@ impl IdleStop {
         }
     }
 
-    /// What such a broker does, to follow a subject.
+    /// Describes when a broker with this setting stops, as a phrase that follows a subject such as "the broker".
     pub fn describe(self) -> String {
         match self {
             Self::After(time) => format!(

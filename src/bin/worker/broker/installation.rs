@@ -10,7 +10,7 @@ const CONDA_CREATE: &str = "micromamba create -y -p ~/.local/rabbitmq -c conda-f
 
 const HOME_PREFIX: &str = ".local/rabbitmq";
 
-/// The prefixes of apt and Homebrew, for a `PATH` that lacks them.
+/// The installation prefixes of apt and Homebrew, which are searched even if they are not on `PATH`.
 const SYSTEM_PREFIXES: [&str; 4] = [
     "/usr",
     "/opt/homebrew",
@@ -18,8 +18,8 @@ const SYSTEM_PREFIXES: [&str; 4] = [
     "/home/linuxbrew/.linuxbrew",
 ];
 
-/// The server's script below a prefix of apt, conda-forge and Homebrew. What the first two put on
-/// `PATH` is a wrapper; Debian's wants root.
+/// The path of the server's script below the prefix of apt, conda-forge and Homebrew, in that order. apt and
+/// conda-forge put only a wrapper on `PATH`, and Debian's wrapper requires root.
 const SCRIPTS: [&str; 3] = [
     "lib/rabbitmq/bin/rabbitmq-server",
     "lib/rabbitmq/sbin/rabbitmq-server",
@@ -33,13 +33,14 @@ const OLDEST_SERIES: (u32, u32) = (3, 10);
 pub(super) struct Version(String);
 
 impl Version {
-    /// The major and minor number. Within a series, the format of the data stays the same.
+    /// Returns the release series, that is, the major and the minor number. Within a series, the format of the data
+    /// stays the same.
     pub fn series(&self) -> (u32, u32) {
         let mut numbers = self.0.split('.').map(|part| part.parse().unwrap_or(0));
         (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
     }
 
-    /// The command that installs this series.
+    /// Returns the command line that installs this version's release series.
     pub fn install_line(&self) -> String {
         let (major, minor) = self.series();
         format!("{CONDA_CREATE} rabbitmq-server={major}.{minor}")
@@ -54,15 +55,15 @@ impl fmt::Display for Version {
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) struct Installation {
-    /// Erlang's programs are in `bin` below this, or on `PATH`.
+    /// The installation prefix. Erlang's programs are in its `bin` directory, or else on `PATH`.
     pub prefix: PathBuf,
     pub script: PathBuf,
     pub version: Version,
 }
 
 impl Installation {
-    /// Finds a supported RabbitMQ. It prefers the series that wrote the data, so that a change of
-    /// `PATH` upgrades nothing.
+    /// Finds a supported RabbitMQ. Prefers the release series of the `previous` installation, which wrote the data, so
+    /// that a change of `PATH` does not upgrade the data.
     pub fn find(previous: Option<&Self>) -> Result<Self, Fault> {
         let path = env::var_os("PATH").unwrap_or_default();
         let prefixes = (previous.map(|previous| previous.prefix.clone()).into_iter())
@@ -101,13 +102,14 @@ impl Installation {
         })
     }
 
-    /// `writer` is the version that has written the data, if there is any.
+    /// Chooses the best supported installation among `found`. `writer` is the version that wrote the broker's data, if
+    /// there is data.
     fn choose(found: Vec<Self>, writer: Option<&Version>) -> Result<Self, Fault> {
         let preferred = writer.map(Version::series);
         let (supported, old): (Vec<_>, Vec<_>) = found
             .into_iter()
             .partition(|found| found.version.series() >= OLDEST_SERIES);
-        // In order: the preferred series, a newer one, an older one.
+        // The preferred series is best, then a newer series, then an older series.
         let best = supported.into_iter().min_by_key(|found| {
             let series = Some(found.version.series());
             (series != preferred, series < preferred, found.has_space())

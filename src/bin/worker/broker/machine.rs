@@ -1,4 +1,5 @@
-//! Finds this machine's broker among those in a home that other machines may share.
+//! Finds this machine's broker directory. A home directory that several machines share may hold a broker for each
+//! machine.
 //!
 //! No single fact identifies a machine. A laptop changes its name, nodes that boot one image may share
 //! a machine ID or get a new one with each boot, and a container has neither ID nor hardware.
@@ -13,7 +14,7 @@ use work_queue::base::private_broker::{directories, is_running, runs_here};
 use work_queue::base::{Endpoint, Fault, Kind, replace_file, state_home};
 use work_queue::output::Report;
 
-/// Names the machine that owns a directory. Release 0.3.0 did not write it.
+/// The file that identifies the machine that owns a broker directory. Release 0.3.0 did not write this file.
 const MACHINE_FILE: &str = "machine.json";
 
 #[derive(Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
@@ -26,7 +27,7 @@ struct Machine {
     hardware: Option<String>,
 }
 
-/// What the place of a directory shows about its owner.
+/// What a broker's processes and file system show about the machine that owns its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
     /// The broker runs here, or has stopped and is on a disk that no other machine uses.
@@ -51,7 +52,8 @@ impl Machine {
         }
     }
 
-    /// Whether this machine owns the directory `name`, which has recorded `owner`.
+    /// Whether this machine owns the directory called `name`. `owner` is the machine that the directory has recorded,
+    /// if any.
     fn owns(&self, name: &str, owner: Option<&Self>, place: Place) -> bool {
         let has_name = name == self.host || owner.is_some_and(|it| it.host == self.host);
         let has_hardware =
@@ -63,7 +65,8 @@ impl Machine {
     }
 }
 
-/// machine-id(5) asks that the ID be stored only as a keyed hash.
+/// Returns a keyed hash of `text`, or `None` if `text` is empty. machine-id(5) asks that the ID be stored only as such
+/// a hash.
 fn digest(text: &str) -> Option<String> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, b"work-queue");
     let tag = hmac::sign(&key, text.as_bytes());
@@ -88,8 +91,8 @@ fn place(directory: &Path) -> Place {
     }
 }
 
-/// Whether the broker is among this machine's processes, and knows the directory's password. That outweighs
-/// any record of the owner.
+/// Whether the broker runs on this machine and accepts the password that is saved in `directory`. This evidence
+/// overrides the recorded owner.
 fn serves_here(directory: &Path, host: &str) -> bool {
     let log_in = || {
         let state = load(directory, host).ok()??;
@@ -117,7 +120,7 @@ fn is_on_private_disk(directory: &Path) -> bool {
 /// The directory of this machine's broker, which may not exist yet.
 pub(super) struct Location {
     pub path: PathBuf,
-    /// A sentence on each other broker in the home.
+    /// One warning for each other broker in the user's state directory.
     others: Vec<String>,
     machine: Machine,
 }
@@ -133,7 +136,8 @@ impl Location {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             machine.owns(&name, owner(path).as_ref(), place(path)) || serves_here(path, host)
         });
-        // Release 0.3.0 has created a directory for each name of the machine.
+        // A machine may own several directories, because release 0.3.0 created a directory for each host name that the
+        // machine had.
         own.sort_by_cached_key(|path| {
             let started = fs::metadata(path.join(STATE_FILE)).and_then(|it| it.modified());
             let is_claimed = owner(path).is_some();

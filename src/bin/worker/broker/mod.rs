@@ -3,10 +3,11 @@
 //! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a
 //! restart, `address` chooses ports, `configuration` writes the settings, `node` starts and stops the
 //! processes, `failure` explains their exit, `status` describes the broker, and `queues` lists what it holds.
-//! `files` has its limit on open files, and `damage` the remedies for data that it cannot open.
+//! `files` handles the broker's limit on open files, and `damage` has the remedies for data that the broker cannot
+//! open.
 //!
-//! During a run, `watch` restarts the broker and explains a lack of `resources`. Inside the broker,
-//! `timers.erl` applies the `idle_stop`. They and the commands signal each other with `flags`.
+//! During a run, `watch` restarts the broker and explains a lack of `resources`. Inside the broker, `timers.erl`
+//! applies the `idle_stop` setting. The watch, `timers.erl` and the commands signal each other with `flags`.
 
 mod address;
 mod configuration;
@@ -70,12 +71,12 @@ pub struct BrokerArgs {
     idle_stop: Option<IdleStop>,
 }
 
-/// How long a broker is wanted.
+/// How long a broker keeps running.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lifetime {
-    /// The user has its URL, and may use that at any time.
+    /// The broker runs until `worker broker stop`, because the user has its URL and may connect at any time.
     UntilStopped,
-    /// Whoever needs it starts it.
+    /// The broker may stop when it is idle, because each command that needs the broker starts it again.
     UntilIdle,
 }
 
@@ -139,7 +140,8 @@ fn set_idle_stop(directory: &Directory, idle_stop: IdleStop, report: &Report) ->
     Ok(())
 }
 
-/// Starts the broker unless it is running, and returns its URL. A broker that this starts stops when it is idle.
+/// Starts the broker unless it is running, and returns its URL. If this call starts the broker, the broker may stop
+/// itself when it is idle.
 pub fn running_url(report: &Report) -> Result<String> {
     let directory = Directory::lock(report)?;
     Ok(ensure_running(&directory, None, Lifetime::UntilIdle, report)?.url())
@@ -151,12 +153,12 @@ pub fn check_space(report: &Report) -> Result<(), Fault> {
     lack.map_or(Ok(()), |text| Err(Fault::new(Kind::InputOutput, text)))
 }
 
-/// The files of the running broker, if it has too few left for a new job.
+/// Returns the running broker's count of open files if too few files are left for a new job, and otherwise `None`.
 pub fn lack_of_files(report: &Report) -> Option<OpenFiles> {
     OpenFiles::of(&directory(report).ok()?).filter(|files| files.are_scarce())
 }
 
-/// The broker's URL, if it has ever been started.
+/// Returns the broker's URL, or `None` if the broker has never been started.
 pub fn saved_url(report: &Report) -> Option<String> {
     let state = state::load(&directory(report).ok()?, report.host()).ok()??;
     Some(state.url())
@@ -197,7 +199,8 @@ fn ensure_running(
     }
 }
 
-/// Compares a running broker with what a restart would give.
+/// Fails if `listen` differs from the address of the running broker. Warns if RabbitMQ was replaced or removed since
+/// the broker started.
 fn check_running(state: &State, listen: Option<&Listen>, report: &Report) -> Result<(), Fault> {
     if let Some(listen) = listen {
         if listen.resolve(Some(&state.address), report.host())? != state.address {
@@ -282,7 +285,7 @@ fn start(
         };
         return Err(fault.into());
     }
-    // Only now does the data belong to this version.
+    // The new version is recorded as the writer of the data only after it has started successfully.
     state.installation = installation;
     directory.save(&state)?;
     Ok(state)

@@ -1,7 +1,7 @@
 //! Starts and stops RabbitMQ's processes.
 //!
-//! They form one process group, and hold a lock on [`PID_FILE`] as their stdin. The lock shows whether
-//! the broker runs: unlike a process ID, it is never stale after a kill or a reboot.
+//! The processes form one process group. Their stdin is [`PID_FILE`], on which they hold a lock. The lock shows whether
+//! the broker is running: unlike a process ID, a lock is never stale after a kill or a reboot.
 
 use super::address::free_port;
 use super::configuration::{self, PRELOAD_FILE, TIMERS_FILE};
@@ -24,28 +24,33 @@ use work_queue::base::private_broker::{self, PID_FILE};
 use work_queue::base::{Endpoint, Fault, Kind, rounded, spawn};
 use work_queue::output::Report;
 
-/// Holds the port at which RabbitMQ's tools find the node.
+/// The file that holds the port of epmd, through which RabbitMQ's tools find the node.
 pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
 
-/// What RabbitMQ prints, such as the reason for a failed start. Its log is in `log/`.
+/// The file that receives RabbitMQ's stdout and stderr, including the reason for a failed start. RabbitMQ's log is in
+/// `log/`.
 pub(super) const OUTPUT_FILE: &str = "output.log";
 
 pub(super) const NODE_NAME: &str = "work-queue@localhost";
 
-/// Runs the script `$0`. An epmd that RabbitMQ starts by itself would outlive it.
+/// The shell code that writes its process ID to the file `$1`, starts epmd, runs the server script `$0`, and then kills
+/// epmd. If RabbitMQ started epmd itself, epmd would outlive RabbitMQ.
 const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
 
-/// With busy waiting, RabbitMQ's tools take six times as long while tasks occupy all CPUs.
+/// Erlang's flags, which keep the distribution port on loopback and turn off busy waiting. With busy waiting,
+/// RabbitMQ's tools take six times as long while tasks occupy all CPUs.
 const ERLANG_FLAGS: &str =
     "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu none +sbwtdio none";
 
 /// A start takes five seconds, and longer if it must recover millions of tasks.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A stop takes a second or two. KILL loses no confirmed task.
+/// How long to wait for the broker to exit. A stop normally takes a second or two, and the KILL signal that may follow
+/// loses no confirmed task.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A broker that is starting refuses a login at once. One that takes this long to fail it is frozen or overloaded.
+/// If a login takes this long to fail, the broker is frozen or overloaded. A broker that is only starting refuses a
+/// login at once.
 const SLOW_LOGIN: Duration = Duration::from_secs(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -62,7 +67,7 @@ pub(super) fn start(
     installation: &Installation,
 ) -> Result<()> {
     configuration::write(directory, state, installation)?;
-    // The cookie gives full access through the distribution port, and Erlang's own are guessable.
+    // The cookie gives full access through the distribution port, and the cookies that Erlang generates can be guessed.
     directory.write(".erlang.cookie", &secret()?)?;
     directory.write(OUTPUT_FILE, "")?;
     directory.write(PID_FILE, "")?;
@@ -82,7 +87,8 @@ pub(super) fn start(
     set_environment(&mut command, directory, installation, epmd_port)?;
     let distribution_port = free_port(&[amqp_port, epmd_port])?;
     command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
-    // Erlang puts these flags before those of the script, and the others after them.
+    // Erlang puts `ERL_AFLAGS` before the flags of the server script. The additional arguments below come after those
+    // flags.
     command.env("ERL_AFLAGS", format!("-run file eval {PRELOAD_FILE}"));
     let timers = format!("-run file eval {TIMERS_FILE}");
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
@@ -127,7 +133,7 @@ pub(super) fn set_environment(
         .env("ERL_FLAGS", ERLANG_FLAGS)
         .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
         .env("RABBITMQ_NODENAME", NODE_NAME)
-        // The script then executes Erlang in the foreground, which thus inherits the lock.
+        // With this variable, the script executes Erlang in the foreground, so that Erlang inherits the lock.
         .env("RUNNING_UNDER_SYSTEMD", "true");
     Ok(())
 }
@@ -139,7 +145,7 @@ pub(super) fn wait_until_ready(
     report: &Report,
 ) -> Result<bool, Fault> {
     let is_ready = wait_for_login(directory, state, report);
-    // The login has restarted the idle time, so a stop has either begun by now or is far off.
+    // The login has reset the broker's idle timer, so an idle stop has either begun already or will not happen soon.
     if !Flag::Idle.is_set(directory.path()) {
         return is_ready;
     }
@@ -147,7 +153,7 @@ pub(super) fn wait_until_ready(
     while is_running(directory)? && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
     }
-    // A broker that still runs was started by an earlier release, which has left the flag.
+    // If the broker is still running, an earlier release started it without clearing the flag.
     Flag::Idle.clear(directory.path());
     wait_for_login(directory, state, report)
 }

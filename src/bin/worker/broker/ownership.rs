@@ -1,4 +1,5 @@
-//! Keeps root out of another user's state, as under `sudo -E`, and explains what root has left there.
+//! Prevents root from writing to another user's state directory, as could happen under `sudo -E`. Also explains the
+//! permission errors that files of another owner cause.
 
 use rustix::process::geteuid;
 use std::env;
@@ -7,8 +8,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use work_queue::base::{Fault, Kind, quoted, state_home};
 
-/// Fails if root would create or change `path` within the state or the home of another user. Permissions
-/// keep out everyone else.
+/// Fails if this process is root and would create or change `path` within the state directory or home of another user.
+/// Only root needs this check, because permissions keep out all other users.
 ///
 /// A container's volume may belong to any ID, so only an owner with an account counts as a user.
 pub fn check_state_owner(path: &Path) -> Result<(), Fault> {
@@ -28,7 +29,7 @@ pub fn check_state_owner(path: &Path) -> Result<(), Fault> {
     Err(Fault::new(Kind::Config, text))
 }
 
-/// The remedy if `path` cannot be used because it belongs to another user.
+/// Returns advice for the user if `path` belongs to another user, and otherwise `None`.
 pub fn foreign_owner(path: &Path) -> Option<String> {
     let (existing, owner) = other_owner(path)?;
     let name = user_name(owner).unwrap_or_else(|| format!("user {owner}"));
@@ -37,7 +38,7 @@ pub fn foreign_owner(path: &Path) -> Option<String> {
         existing.display()
     );
     let state = state_home().ok().filter(|it| existing.starts_with(it));
-    // A directory of the system must never be handed to the user.
+    // `chown` is suggested only within the state directory or the user's home, and never for a system directory.
     let is_in_home = is_in_home_of(geteuid().as_raw(), existing);
     let Some(directory) = state.as_deref().or(is_in_home.then_some(existing)) else {
         return Some(text);
@@ -56,14 +57,16 @@ fn is_in_home_of(user: u32, path: &Path) -> bool {
     })
 }
 
-/// The nearest of `path` and its ancestors that exists, with its owner, unless that is this user.
+/// Returns `path`, or its nearest existing ancestor, with the ID of its owner. Returns `None` if the current user is
+/// the owner.
 fn other_owner(path: &Path) -> Option<(&Path, u32)> {
     let mut ancestors = path.ancestors();
     let nearest = ancestors.find_map(|path| Some((path, path.metadata().ok()?.uid())));
     nearest.filter(|(_, owner)| *owner != geteuid().as_raw())
 }
 
-/// Asks `id`, because a static build cannot query a directory service.
+/// Returns the name of the user with this `id`. Runs the `id` program, because a static build cannot query a directory
+/// service.
 fn user_name(id: u32) -> Option<String> {
     let mut command = Command::new("id");
     command.args(["-nu", &id.to_string()]).stdin(Stdio::null());

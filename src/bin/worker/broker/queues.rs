@@ -1,4 +1,5 @@
-//! Does with `rabbitmqctl` what AMQP cannot do: lists the queues, and deletes a stream that does not start.
+//! Uses `rabbitmqctl` for two things that AMQP cannot do: listing the queues, and deleting a stream that does not
+//! start.
 
 use super::directory::Directory;
 use super::node::{EPMD_PORT_FILE, set_environment};
@@ -17,7 +18,7 @@ struct Queue {
     name: String,
 }
 
-/// The names of all queues. The broker must be running.
+/// Returns the names of all queues. The broker must be running.
 pub fn queue_names(report: &Report) -> Result<Vec<String>> {
     let output = control(LIST.split(' '), report)?;
     let queues: Vec<Queue> = serde_json::from_slice(&output).ok().context(REMEDY)?;
@@ -26,7 +27,7 @@ pub fn queue_names(report: &Report) -> Result<Vec<String>> {
 
 /// Deletes the stream `name`, even if it has no process. Fails for a queue of another type.
 pub fn delete_stream(name: &str, report: &Report) -> Result<()> {
-    // The name is a list of numbers, so that it cannot become code.
+    // The name is passed as a list of bytes, so that it cannot inject Erlang code.
     let expression = format!(
         r#"Name = rabbit_misc:r(<<"/">>, queue, list_to_binary({:?})),
         Queues = rabbit_amqqueue:list() ++ rabbit_amqqueue:list_down(<<"/">>),

@@ -1,4 +1,4 @@
-//! What the broker needs of the disk and the memory, and what to tell a user who lacks it.
+//! The disk space and memory that the broker needs, and the messages for a user who has too little.
 
 use std::fs;
 use std::path::Path;
@@ -7,26 +7,27 @@ use work_queue::base::system::memory;
 /// RabbitMQ's default `disk_free_limit`. Below it, the broker accepts no tasks.
 const MIN_FREE_BYTES: u64 = 50_000_000;
 
-/// An idle RabbitMQ takes up to 180 MB. With its alarm below that, it would never accept a task.
+/// The lowest threshold for the memory alarm. An idle RabbitMQ takes up to 180 MB, and would never accept a task if the
+/// threshold were below that size.
 pub(super) const MIN_ALARM_BYTES: u64 = 256 << 20;
 
-/// The memory in which the alarm still comes before the kernel's OOM killer.
+/// The least total memory with which the broker raises its alarm before the kernel's OOM killer acts.
 pub(super) const MIN_MEMORY_BYTES: u64 = 320 << 20;
 
-/// With at least this much, a lack of memory is not the first suspect.
+/// With at least this much memory, error messages do not advise the user to allow more.
 const AMPLE_MEMORY_BYTES: u64 = 500_000_000;
 
-/// RabbitMQ's settings in Erlang's syntax, which may have the user's own limits.
+/// The file of RabbitMQ settings in Erlang's syntax. The user may have set limits in this file.
 pub(super) const ADVANCED_FILE: &str = "advanced.config";
 
 pub(super) const OTHER_DISK: &str = "set XDG_STATE_HOME to a directory on another disk";
 
-/// The memory of the machine or the cgroup.
+/// Returns the total memory of the machine or the cgroup, in bytes.
 pub(super) fn total_memory() -> Option<u64> {
     Some(memory(Path::new("/")).ok()?.total)
 }
 
-/// The space that this user has on the disk of `directory`, which need not exist yet.
+/// Returns the bytes that are available to this user on the disk of `directory`. The directory need not exist yet.
 pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
     let mut disks = directory.ancestors().map(rustix::fs::statvfs);
     // Some FUSE file systems report no blocks at all.
@@ -48,7 +49,8 @@ pub(super) fn has_own_setting(directory: &Path, name: &str) -> bool {
     texts.any(|text| text.lines().any(sets))
 }
 
-/// Explains a disk on which the broker will accept no tasks. RabbitMQ itself judges a limit of the user's.
+/// Returns an explanation if the disk of `directory` is too full for the broker to accept tasks. Returns `None` if the
+/// user has set `disk_free_limit`, because that limit is left to RabbitMQ to check.
 pub(super) fn lack_of_space(directory: &Path) -> Option<String> {
     let is_short = free_bytes(directory)? < MIN_FREE_BYTES;
     (is_short && !has_own_setting(directory, "disk_free_limit"))
@@ -77,7 +79,7 @@ pub(super) fn describe_memory_alarm() -> String {
     format!("the private broker accepts no tasks while it is low on memory; {remedy}")
 }
 
-/// Says how much memory is needed, if there is little.
+/// Returns advice on how much memory to allow, or `None` if there is ample memory.
 pub(super) fn lack_of_memory() -> Option<String> {
     let total = total_memory().filter(|total| *total < AMPLE_MEMORY_BYTES)?;
     Some(format!(

@@ -15,7 +15,7 @@ use std::io;
 use std::path::Path;
 use work_queue::base::{Fault, Kind};
 
-/// A directory without this file holds no broker.
+/// The file that holds the saved `State`. A directory without this file holds no broker.
 pub(super) const STATE_FILE: &str = "state.json";
 
 /// The broker's only user.
@@ -48,14 +48,15 @@ impl State {
     }
 }
 
-/// 144 random bits, in characters that need no quoting in a URL or a configuration file.
+/// Returns 144 random bits, in characters that need no quoting in a URL or a configuration file.
 pub(super) fn secret() -> Result<String, Fault> {
     let random = ring::rand::generate::<[u8; 18]>(&ring::rand::SystemRandom::new());
     let random = random.map_err(|_| Fault::new(Kind::Other, "cannot get random bytes"))?;
     Ok(BASE64_URL_SAFE_NO_PAD.encode(random.expose()))
 }
 
-/// Reads the state. With `--listen 0.0.0.0`, the URL has the present name of the `host`.
+/// Reads the state in `directory`, or returns `None` if there is no state file. If the broker listens on all addresses,
+/// its URL gets `host`, which is the machine's current name.
 pub(super) fn load(directory: &Path, host: &str) -> Result<Option<State>, Fault> {
     let path = directory.join(STATE_FILE);
     let bytes = match fs::read(&path) {
@@ -76,7 +77,7 @@ pub(super) fn load(directory: &Path, host: &str) -> Result<Option<State>, Fault>
     Ok(Some(state))
 }
 
-/// The error of a file or directory of the broker, with the remedy if one is known.
+/// Builds the fault for an `error` on a file or directory of the broker, and adds the remedy if a remedy is known.
 pub(super) fn cannot_use(path: &Path, error: &io::Error) -> Fault {
     let free = || megabytes(free_bytes(path).unwrap_or(0));
     let remedy = match (error.kind(), Errno::from_io_error(error)) {

@@ -1,4 +1,4 @@
-//! `worker broker status`, which starts and writes nothing.
+//! `worker broker status`: describes the broker without starting it or changing any file.
 
 use super::machine::Location;
 use super::state::{cannot_use, load};
@@ -50,7 +50,8 @@ pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
     })
 }
 
-/// The bytes that the files below `directory` take. Files that vanish meanwhile count as empty.
+/// Returns the disk space that the files below `directory` take, in bytes. Files that vanish during the scan count as
+/// empty.
 fn disk_usage(directory: &Path) -> u64 {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {

@@ -14,7 +14,7 @@ use work_queue::output::{Report, Verbosity};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// So many restarts in a row may fail.
+/// The number of consecutive failed restarts after which the watch gives up.
 const MAX_RESTARTS: u32 = 3;
 
 /// The wait after a failed start. Memory or a port may be free again soon.
@@ -25,14 +25,14 @@ const RECOVERY_TIME: Duration = Duration::from_secs(30);
 
 const ALARMS: [Flag; 2] = [Flag::DiskAlarm, Flag::MemoryAlarm];
 
-/// Why the broker is gone for good.
+/// Why the broker will not be started again during this run.
 #[derive(Debug)]
 enum Loss {
     Stopped,
     Failed(Fault),
 }
 
-/// The watching thread ends when all clones of this are dropped.
+/// A handle to the thread that watches the broker. The thread ends when all clones of the handle are dropped.
 #[derive(Clone)]
 pub struct Watch {
     directory: PathBuf,
@@ -41,7 +41,8 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Calls `on_loss` if the broker is stopped on purpose, or cannot be started again.
+    /// Starts the watching thread, which calls `on_loss` if the broker is stopped on purpose or cannot be started
+    /// again.
     pub fn start(report: &Report, on_loss: impl FnOnce() + Send + 'static) -> Result<Self, Fault> {
         let (handle, interrupt) = interrupt_handle();
         let watch = Self {
@@ -63,17 +64,18 @@ impl Watch {
         Ok(watch)
     }
 
-    /// Whether sending would wait for the user.
+    /// Whether no task can be sent until the user acts, because the broker is lost or its disk is full.
     pub fn needs_user(&self) -> bool {
         self.loss.get().is_some() || Flag::DiskAlarm.is_set(&self.directory)
     }
 
-    /// Whether sending waits for a memory alarm. Most of those pass by themselves.
+    /// Whether a memory alarm blocks the sending of tasks. Most memory alarms end without the user's help.
     pub fn lacks_memory(&self) -> bool {
         Flag::MemoryAlarm.is_set(&self.directory)
     }
 
-    /// Replaces the `errors` that follow from the loss of the broker with its cause. A stop is no error.
+    /// If the broker is lost, replaces the transient faults in `errors` with the cause of the loss. If the user stopped
+    /// the broker, those faults are only removed.
     pub fn explain(&self, errors: &mut Vec<anyhow::Error>) {
         let Some(loss) = self.loss.get() else {
             return;
@@ -85,7 +87,7 @@ impl Watch {
     }
 }
 
-/// Returns `None` when the run is over.
+/// Watches and restarts the broker until it is lost, and returns the cause. Returns `None` if the run ends first.
 fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
     let (mut restarts, mut restarted_at) = (0, Instant::now());
     let mut last_error = None;

@@ -36,7 +36,8 @@ pub(super) fn administer(
     Ok(on_job(action, &job, args, &common, report)?)
 }
 
-/// Points to the user's jobs if the command finds nothing, unless the user `has_hint` already.
+/// Runs `action` on a queue. If the broker or the queue is not found and the user has jobs, suggests `--job`.
+/// `has_hint` means that such a suggestion was already printed.
 fn on_queue(
     action: Action,
     args: &EntryArgs,
@@ -46,7 +47,7 @@ fn on_queue(
     let common = &args.worker.common;
     let config = config(args, common, &action, report)?;
     let may_mean_job = || !has_hint && run::has_jobs();
-    // A command that retries for ever has no error for the note to follow.
+    // A command that retries for ever never reaches the error below, so the note is printed in advance.
     let never_fails = matches!(config.connector.retry_for, RetryFor::Forever);
     let lacks_broker = || Presence::of(&config.queue.name, &config.connector) == Presence::NoBroker;
     if never_fails && !common.has_url() && may_mean_job() && lacks_broker() {
@@ -63,7 +64,7 @@ fn on_queue(
     }
 }
 
-/// `common` has the job's queue and broker.
+/// Runs `action` on `job`. `common` holds the job's queue and broker.
 fn on_job(
     action: Action,
     job: &Job,
@@ -117,7 +118,7 @@ fn carry_out(
     }
 }
 
-/// The settings for `action`. Installs the signal handlers, and reads the password file.
+/// Builds the settings for `action`. This also installs the signal handlers and reads the password file.
 fn config(
     args: &EntryArgs,
     common: &Common,

@@ -1,4 +1,4 @@
-//! Finds the job that a person means by a subcommand without `--job`.
+//! Guesses which job a user means when a subcommand is given without `--job`.
 
 use super::args::EntryArgs;
 use crate::admin::Action;
@@ -10,24 +10,24 @@ use work_queue::base::{Kind, interrupt_handle, quoted};
 use work_queue::output::{Report, is_stdout_piped};
 use work_queue::queues::{QueueName, inspect_briefly};
 
-/// The options that show that a queue is meant.
+/// The options that show that the user means a queue and not a job.
 const QUEUE_OPTIONS: [&str; 3] = ["queue", "dead-letter-queue", "management"];
 
 #[derive(PartialEq, Eq)]
 pub(super) enum Guess {
     Job(QueueName),
-    /// The user has been shown the line for the job.
+    /// No job is chosen, but the user has been told how to address the likely job.
     Hinted,
     None,
 }
 
-/// What a broker says about a queue at the first try.
+/// The result of a single attempt to find a queue on a broker.
 #[derive(PartialEq, Eq)]
 pub(super) enum Presence {
     NoBroker,
     NoLogin,
     NoQueue,
-    /// The queue exists, or may.
+    /// The queue exists, or the attempt could not rule that out.
     Possible,
 }
 
@@ -52,7 +52,8 @@ impl Presence {
     }
 }
 
-/// Only a command that shows something takes the job. Any other prints its own line for it.
+/// Decides whether `action` applies to the latest job of the current directory. Only an action that displays
+/// information is applied to that job. For any other action, prints the command line that would address the job.
 pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess {
     let Some((name, is_private)) = likely_job(args, report) else {
         return Guess::None;
@@ -64,7 +65,7 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
         ));
         return Guess::Hinted;
     }
-    // A script may use a status as a probe, and must then get the answer for its queue.
+    // A script may use `status` to probe the default queue, and must not get the status of a job instead.
     let is_probe = matches!(action, Action::Status(_));
     if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !is_probe)) {
         report.note(&format!("showing job {name}, the latest in this directory"));
@@ -75,7 +76,8 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
     Guess::Hinted
 }
 
-/// This directory's latest job, if a person has named no queue, and the default one does not exist.
+/// Returns the latest job of the current directory, and whether that job is on the private broker. Returns `None` if
+/// stderr is not a terminal, if the user has named a queue, a broker or a job, or if the default queue may exist.
 fn likely_job(args: &EntryArgs, report: &Report) -> Option<(QueueName, bool)> {
     let common = &args.worker.common;
     let mut given = args.given.iter();
@@ -94,7 +96,7 @@ fn likely_job(args: &EntryArgs, report: &Report) -> Option<(QueueName, bool)> {
     (presence != Presence::Possible).then_some(job)
 }
 
-/// This call's command line, with `--job`.
+/// Returns the command line of this process, with `--job` and the job's `name` added.
 fn own_line(name: &QueueName) -> String {
     let arguments = env::args_os().skip(1);
     let mut words: Vec<_> = arguments.map(|it| quoted(it.as_encoded_bytes())).collect();

@@ -56,8 +56,8 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Shows the job's progress under `-S`, where the workers cannot show their own. The launcher reports
-/// whatever is wrong with the options.
+/// Starts the progress display for `-S`, whose workers cannot show their own progress. Returns `None` if the options
+/// are invalid, because the launcher reports such errors.
 fn progress_of_hosts(args: &WorkerArgs, report: &Report) -> Option<ProgressDisplay> {
     if !args.has_hosts() || !io::stderr().is_terminal() {
         return None;

@@ -1,5 +1,5 @@
-//! The flags that preceded the subcommands. Scripts use them, but the help lists only
-//! `--cancel-batch`, which `new_task` suggests.
+//! The administrative flags, which are older than the subcommands and remain because scripts use them. The help lists
+//! only `--cancel-batch`, because `new_task` suggests that flag.
 
 use super::batch::batch_id;
 use super::subcommands::{consent, refresh, task_id};

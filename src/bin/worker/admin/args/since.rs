@@ -12,7 +12,8 @@ const SYNTAX_HINT: &str = "write a duration of at most a year, such as `2h`, or 
 pub struct Since {
     /// In milliseconds since 1970.
     pub time_ms: u64,
-    /// Says that a time without a zone is UTC, if the local zone differs.
+    /// A note that tells the user that the time was read as UTC. It is set only if the time has no zone and the local
+    /// zone is not UTC.
     pub note: Option<String>,
 }
 
@@ -44,9 +45,10 @@ fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Option<Since> {
     Some(at(time, note))
 }
 
-/// A date with an optional time, or the latest moment at which UTC had a time of day.
+/// Parses a date with an optional time, or a time of day alone. A time of day means its latest occurrence in UTC that
+/// is not after `now`.
 fn without_zone(text: &str, now: Timestamp) -> Option<DateTime> {
-    // The library would ignore a zone in these places.
+    // `jiff` would accept a zone or an offset here, and silently ignore it.
     if text.contains(['[', '+']) {
         return None;
     }

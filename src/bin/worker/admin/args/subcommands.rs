@@ -205,7 +205,7 @@ pub struct ConsentArgs {
 }
 
 impl AdminCommand {
-    /// The value of `--management`.
+    /// Returns the value of `--management`, if this subcommand was given that option.
     pub fn management(&self) -> Option<String> {
         match self {
             Self::Status { api, .. } | Self::Wait { api, .. } => api.management.clone(),

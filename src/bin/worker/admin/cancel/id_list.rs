@@ -1,21 +1,23 @@
-//! Reads task IDs from stdin, as editors and other programs write them.
+//! Reads task IDs from stdin. Tolerates a byte order mark, CRLF line ends, surrounding spaces and JSON quotes.
 
 use std::io::{BufRead, Read as _};
 use uuid::Uuid;
 use work_queue::base::{Fault, Kind, strip_bom};
 
-/// Every worker keeps all cancelled IDs in memory; whole batches are cancelled by one ID.
+/// The limit on input lines. Every worker keeps all cancelled IDs in memory, and a whole batch can be cancelled by its
+/// batch ID instead.
 const MAX_LINES: usize = 2_000_000;
 const MAX_TOTAL_BYTES: usize = 128 << 20;
 
-/// Fits an ID of 255 bytes even if JSON escapes each of them.
+/// The limit on a line's length. An ID of 255 bytes fits even if JSON escapes every byte.
 const MAX_LINE_BYTES: usize = 4096;
 
 #[derive(Debug, Default)]
 pub struct IdList {
     /// How many IDs the user gave.
     pub count: usize,
-    /// An ID may really contain spaces or quotes, so a line is listed both cleaned and as written.
+    /// The IDs to cancel. An ID may really contain spaces or quotes, so a line is listed both as written and without
+    /// its surrounding spaces and quotes.
     pub spellings: Vec<String>,
 }
 
@@ -65,7 +67,8 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
 }
 
 impl IdList {
-    /// Adds an argument. `$(cat FILE)` and `xargs` leave the CR of a CRLF at its end.
+    /// Adds an ID from the command line. If the ID ends with a CR, it is also added without the CR, because
+    /// `$(cat FILE)` and `xargs` keep the CR of a CRLF line end.
     pub fn add_argument(&mut self, id: &str) {
         self.count += 1;
         self.spellings.push(id.to_owned());
@@ -73,7 +76,7 @@ impl IdList {
         self.spellings.extend(cleaned.map(str::to_owned));
     }
 
-    /// An entry in which a generated ID is only one of several words, as in a row of a table.
+    /// Returns the first entry that contains a UUID among other words, such as a whole row of a table.
     pub fn embedded_id(&self) -> Option<&str> {
         self.spellings.iter().map(String::as_str).find(|entry| {
             let words = entry.split([' ', '\t', ',', ';', '"', '\r']);
@@ -90,7 +93,7 @@ impl IdList {
         let cleaned = serde_json::from_str(trimmed).unwrap_or_else(|_| trimmed.to_owned());
         self.count += 1;
         self.spellings.push(line.to_owned());
-        // An empty ID would match every task that has none.
+        // An empty ID would match every task that has no ID.
         if cleaned != line && !cleaned.is_empty() {
             self.spellings.push(cleaned);
         }

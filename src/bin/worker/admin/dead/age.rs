@@ -1,4 +1,4 @@
-//! How old the dead letters are, which tells those of an earlier run from those of this one.
+//! Reads the ages of the dead letters, so that a user can tell the failures of an earlier run from new failures.
 
 use super::letter::{Selection, failed_at};
 use super::letters::Purpose;
@@ -12,8 +12,8 @@ use work_queue::output::Report;
 /// After this time, no further batch of letters is read.
 const READ_TIME: Duration = Duration::from_secs(1);
 
-/// The ages in words, such as `5m02s to 7d00h old`. Returns `None` unless the queue holds `count`
-/// letters, and they can be read at once and without harm.
+/// Describes the ages of the dead letters, such as `5m02s to 7d00h old`. Returns `None` unless the queue holds exactly
+/// `count` letters and they can be read immediately, without the risk of losing any.
 pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<String> {
     let config = Config {
         queue: config.queue.clone(),

@@ -9,7 +9,7 @@ use work_queue::base::{BOM, Fault, Kind, counted, escape};
 use work_queue::output::{Report, stdout_fault};
 use work_queue::task::{TRACE_CONTEXT, Task, headers};
 
-/// What ends each body in a list.
+/// The byte that ends each body in a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Terminator {
     Newline,
@@ -31,10 +31,11 @@ impl Terminator {
     }
 }
 
-/// Prints the bodies of the selected dead letters, and of a group each item.
+/// Prints the bodies of the selected dead letters. For a task that groups several items, prints each item separately.
 ///
 /// # Errors
-/// [`Kind::Other`], after printing the rest, if a body would be read back as something else.
+/// [`Kind::Other`] if a body was left out because `new_task --file` would not read it back unchanged. The other bodies
+/// are printed first.
 pub fn list_bodies(
     config: &Config,
     selection: &Selection,
@@ -89,7 +90,8 @@ pub fn list_bodies(
     Err(Fault::new(Kind::Other, text))
 }
 
-/// Whether the sender gave `task` a header or a priority. A trace context comes from its environment.
+/// Whether the sender gave `task` a header or a priority. Trace context headers do not count, because they come from
+/// the sender's environment.
 fn has_options(task: &Task) -> bool {
     let is_trace = |name| TRACE_CONTEXT.iter().any(|(header, _)| *header == name);
     let mut names = task.properties.headers().map(|(name, _)| name);

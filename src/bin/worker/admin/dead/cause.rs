@@ -1,4 +1,4 @@
-//! Why a task failed, in a form that is equal for tasks that failed alike.
+//! Describes why a task failed, as a pattern that is equal for all tasks that failed in the same way.
 
 use crate::stderr::error_line;
 use work_queue::task::{Task, headers};
@@ -66,18 +66,18 @@ impl Cause {
         &self.id
     }
 
-    /// The cause as it was recorded.
+    /// Returns the status and the message as they were recorded, without placeholders.
     pub(super) fn text(&self) -> String {
         format!("{}{}", self.status, self.message)
     }
 
-    /// The cause with `{}` in place of the task's text, memory addresses and timestamps.
+    /// Returns the cause with `{}` in place of quoted parts of the task, memory addresses and timestamps.
     pub(super) fn pattern(&self) -> String {
         self.replace_variables(|_| PLACEHOLDER)
     }
 
-    /// For each `{}` of the pattern, the text that it replaces if that could be an ordinary word of
-    /// the message, such as the folder `in`.
+    /// Returns one entry for each `{}` of the pattern. The entry is the replaced text if that text could also be an
+    /// ordinary word of the message, such as the folder name `in`. Otherwise the entry is `None`.
     pub(super) fn words(&self) -> Vec<Option<Box<str>>> {
         let mut words = Vec::new();
         self.replace_variables(|text| {
@@ -88,7 +88,8 @@ impl Cause {
         words
     }
 
-    /// The pattern with the given [`Self::words`] put back.
+    /// Returns the pattern with `words` put back in place of their `{}`. `words` has the form that [`Self::words`]
+    /// returns.
     pub(super) fn pattern_with(&self, words: &[Option<Box<str>>]) -> String {
         let mut words = words.iter().map(Option::as_deref);
         self.replace_variables(|_| words.next().flatten().unwrap_or(PLACEHOLDER))
@@ -117,8 +118,8 @@ impl Cause {
         pattern
     }
 
-    /// The position of the first of other tasks' `patterns` that describes this cause too. Patterns
-    /// can differ by coincidence: the task `2` also finds itself in `[Errno 2]`.
+    /// Returns the index of the first of `patterns`, which come from other tasks, that also describes this cause. Equal
+    /// causes can have different patterns by coincidence: the task with the body `2` also gets a `{}` in `[Errno 2]`.
     pub(super) fn first_fit<'a>(
         &self,
         mut patterns: impl Iterator<Item = &'a str>,
@@ -140,7 +141,7 @@ impl Cause {
     }
 }
 
-/// The rest of `text`, if it starts with something that varies from task to task.
+/// If `text` starts with one of `fragments`, a memory address or a timestamp, returns the text that follows.
 fn skip_variable<'a>(text: &'a str, fragments: &[&str]) -> Option<&'a str> {
     let after_fragment = fragments
         .iter()
@@ -156,8 +157,8 @@ fn bounded(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes.get(..MAX_TEXT).unwrap_or(bytes)).into_owned()
 }
 
-/// The parts of a task that a message may quote: the ID, the body and its fields, and what the path
-/// placeholders make of them.
+/// Returns the parts of a task that an error message may quote: the ID, the body, the body's fields, and the directory,
+/// file name and stem of the body and of each field.
 fn fragments<'a>(body: &'a str, id: &'a str) -> Vec<&'a str> {
     let columns = body
         .split(['\t', '\n', ',', ';', '|', '"'])
@@ -184,7 +185,8 @@ fn stem(path: &str) -> &str {
     path.rsplit_once('.').map_or(path, |(stem, _)| stem)
 }
 
-/// Skips a pointer such as ffmpeg's `0x55d0c3a1b2c0`. Up to eight digits may be an error code.
+/// Skips a pointer such as ffmpeg's `0x55d0c3a1b2c0`. A number of up to eight digits is not skipped, because it may be
+/// an error code.
 fn skip_address(text: &str) -> Option<&str> {
     let digits = text.strip_prefix("0x")?;
     let rest = digits.trim_start_matches(|c: char| c.is_ascii_hexdigit());

@@ -4,8 +4,8 @@
 //! the queue. So each batch has one consumer, and is as large as memory allows. That consumer is
 //! cancelled before anything is settled, or it would receive further messages.
 //!
-//! The message after the batch belongs to a [`Marker`], whose consumer stays. It shows other
-//! commands that messages are being held.
+//! The first message after the batch is held by a [`Marker`], whose consumer is not cancelled. That consumer shows
+//! other commands that messages are being held.
 
 use crossbeam_channel::never;
 use std::thread;
@@ -17,18 +17,18 @@ use work_queue::amqp::{
 use work_queue::base::{Fault, Kind};
 use work_queue::queues::QueueName;
 
-/// The memory for one batch, and what a message takes beyond its body and headers.
+/// The memory budget of one batch, and the memory that each message takes in addition to its body and headers.
 const BATCH_BYTES: usize = 16 << 20;
 const MESSAGE_OVERHEAD: usize = 2 << 10;
 
-/// A batch is sized by its first message. The others may be far larger, so it has at most this many
-/// times the messages that came before it.
+/// The size of a batch is estimated from its first message, but later messages may be far larger. A batch therefore
+/// fetches at most this factor times the number of messages fetched so far.
 const BATCH_GROWTH: usize = 10;
 
 /// How long to wait for a delivery before checking that the queue still has messages.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a queue that has messages may deliver none.
+/// How long to wait for a delivery from a queue that is not empty, before failing.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long to wait for the broker's counts to show that messages were settled.
@@ -44,7 +44,7 @@ struct Marker<'a> {
 }
 
 impl<'a> Marker<'a> {
-    /// Takes the next message. Returns `None` if there is none.
+    /// Starts a consumer that holds the next message of `queue`. Returns `None` if the queue is empty.
     fn start(
         connection: &Connection,
         channel: &'a Channel,
@@ -69,7 +69,7 @@ impl<'a> Marker<'a> {
                 }
                 return Ok(None);
             }
-            // The reply follows any delivery that is still being transmitted.
+            // The reply with the counts arrives after any delivery that is still being transmitted.
             is_empty = count(channel, queue)?.ready == 0;
         }
         let text = format!("queue `{queue}` does not deliver its dead letters");
@@ -77,8 +77,8 @@ impl<'a> Marker<'a> {
     }
 }
 
-/// The counts of a queue that this channel consumes from. Counts without that consumer are the
-/// zeros of a quorum queue whose leader is slow.
+/// Returns the counts of `queue`, from which `channel` must be consuming. Asks again while the reply shows no consumer,
+/// because a quorum queue reports false zeros when its leader is slow.
 fn count(channel: &Channel, queue: &QueueName) -> Result<Declared, Fault> {
     let deadline = Instant::now() + DELIVERY_TIMEOUT;
     while Instant::now() < deadline {
@@ -92,7 +92,7 @@ fn count(channel: &Channel, queue: &QueueName) -> Result<Declared, Fault> {
     Err(Fault::new(Kind::NotAccepted, text))
 }
 
-/// The consumer's next message, or `None` after [`STALL_TIMEOUT`].
+/// Returns the consumer's next message, or `None` if no message arrives within [`STALL_TIMEOUT`].
 fn receive(consumer: &mut Consuming, queue: &QueueName) -> Result<Option<Delivery>, Fault> {
     match consumer.wait(&never::<()>(), STALL_TIMEOUT) {
         ConsumerEvent::Delivery(delivery) => Ok(Some(delivery)),
@@ -123,12 +123,12 @@ pub(super) struct Cursor<'a> {
     total: u32,
     /// The messages of `total` that the broker has not delivered yet.
     unfetched: u32,
-    /// The consumers of other clients at the start.
+    /// The number of consumers that other clients had on the queue when the cursor was opened.
     other_consumers: u32,
 }
 
 impl<'a> Cursor<'a> {
-    /// Takes the first message and counts the others. Returns `None` if there is none.
+    /// Takes the first message of `queue` and counts the remaining messages. Returns `None` if the queue is empty.
     pub(super) fn open(
         connection: &'a Connection,
         channel: &'a Channel,
@@ -158,13 +158,13 @@ impl<'a> Cursor<'a> {
         self.total
     }
 
-    /// The properties of the first message of the next batch.
+    /// Returns the properties of the first message of the next batch.
     pub(super) fn peek(&self) -> Option<&Properties> {
         Some(&self.marker.as_ref()?.delivery.as_ref()?.properties)
     }
 
-    /// The next messages; none at the end, or if another client has taken the rest. `on_progress`
-    /// gets the number of messages fetched so far.
+    /// Returns the next batch of messages. The batch is empty at the end, or if another client has taken the remaining
+    /// messages. `on_progress` receives the number of messages fetched so far.
     pub(super) fn next_batch(
         &mut self,
         on_progress: impl FnMut(u32),
@@ -185,7 +185,7 @@ impl<'a> Cursor<'a> {
             unsettled: 1,
         });
         let batch = self.fetch_after(first, on_progress)?;
-        // Without a successor, the old marker stays until the cursor is closed.
+        // If there is no message for a new marker, the old marker stays until the cursor is closed.
         if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
             self.unfetched -= 1;
             if let Some(mut old) = self.marker.replace(next) {
@@ -195,7 +195,7 @@ impl<'a> Cursor<'a> {
         Ok(batch)
     }
 
-    /// Returns `first` and the messages that follow, but leaves one for the next marker.
+    /// Returns `first` and the messages that follow it, but leaves one message in the queue for the next marker.
     fn fetch_after(
         &mut self,
         first: Delivery,
@@ -241,9 +241,10 @@ impl<'a> Cursor<'a> {
         Ok(batch)
     }
 
-    /// Frees the memory of messages that will be requeued. They must be from one batch.
+    /// Frees the memory that tracks the messages with these `tokens`, which will be requeued. All tokens must be from
+    /// one batch.
     pub(super) fn keep(&self, tokens: &[AckToken]) {
-        // The first may be a marker's, which is requeued by itself.
+        // The first token may belong to a marker, whose message is requeued separately.
         self.channel
             .forget_between(tokens.get(1..).unwrap_or_default());
     }
@@ -269,7 +270,8 @@ impl<'a> Cursor<'a> {
         let Some(mut marker) = self.marker.take() else {
             return Ok(());
         };
-        // A marker that precedes other messages would receive them again.
+        // If the marker's message precedes other held messages, the marker is cancelled first. Otherwise its consumer
+        // would receive the requeued messages again.
         let is_last = self
             .groups
             .last()
@@ -289,8 +291,8 @@ impl<'a> Cursor<'a> {
             .map(drop)
     }
 
-    /// Waits for each group to be ready again, because a quorum queue keeps the order of only 32
-    /// pending frames.
+    /// Requeues the groups one at a time, and waits until the messages of each group are ready again. The wait is
+    /// needed because a quorum queue keeps the order of only 32 pending frames.
     fn requeue_groups(&mut self) -> Result<(), Fault> {
         let mut groups = std::mem::take(&mut self.groups);
         groups.retain(|group| group.unsettled > 0);

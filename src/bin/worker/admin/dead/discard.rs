@@ -8,7 +8,8 @@ use serde_json::json;
 use work_queue::base::{Fault, counted};
 use work_queue::output::Report;
 
-/// If stdout fails, this many letters at most have an event and are kept all the same.
+/// How many events are written at a time. If stdout fails, at most this many letters are reported as discarded although
+/// they stay in the queue.
 const LETTERS_PER_WRITE: usize = 100;
 
 /// Discards the selected dead letters. Without consent, only counts them.

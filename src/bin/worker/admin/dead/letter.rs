@@ -42,7 +42,7 @@ impl Selection {
             && allows(&self.batches, task.batch().map(str::to_owned))
     }
 
-    /// The criteria in words, or `None` if all letters are selected.
+    /// Describes the criteria in words. Returns `None` if no ID, host or exit code is given.
     pub(super) fn describe(&self) -> Option<String> {
         let exit_codes = self.exit_codes.iter().map(u8::to_string).collect();
         let lists = [
@@ -63,7 +63,7 @@ fn allows<T: PartialEq>(wanted: &[T], value: Option<T>) -> bool {
     wanted.is_empty() || value.is_some_and(|value| wanted.contains(&value))
 }
 
-/// The exit code of the last attempt. All releases record it in the text of the error header.
+/// Returns the exit code of the task's last attempt. All releases record the code in the text of the error header.
 pub(super) fn exit_code(task: &Task) -> Option<u8> {
     let error = task.properties.header(headers::ERROR)?;
     let (_, rest) = error.split_once("exit code ")?;
@@ -73,27 +73,27 @@ pub(super) fn exit_code(task: &Task) -> Option<u8> {
         .ok()
 }
 
-/// The time of the last failure, by its worker's clock.
+/// Returns the time of the task's last failure, by the clock of the worker that ran it.
 pub(super) fn failed_at(task: &Task) -> Option<SystemTime> {
     humantime::parse_rfc3339(&task.properties.header(headers::FAILED_AT)?).ok()
 }
 
-/// Whether the letter says that it failed between `began` and now. A time in the future shows only
-/// that its worker's clock is wrong, which must not make the letter impossible to remove.
+/// Whether the failure time of `task` lies between `began` and now. A time in the future does not count: it shows only
+/// that the worker's clock is wrong, and must not make the letter impossible to remove.
 pub(super) fn failed_since(task: &Task, began: SystemTime) -> bool {
     failed_at(task).is_some_and(|at| began < at && at <= SystemTime::now() + CLOCK_TOLERANCE)
 }
 
-/// Counts the copies of each letter, which arise when a worker resends one that was not confirmed.
+/// Counts the copies of each letter. A copy arises when a worker resends a letter that the broker had not confirmed.
 ///
 /// Copies are equal in body, properties and headers, which include the time of the failure and an
 /// ID for it. Letters that differ in anything, or do not record a failure, may be different tasks.
 #[derive(Default)]
 pub(super) struct Copies(HashMap<u64, u32>);
 
-/// What [`Copies::record`] has found.
+/// The result of [`Copies::record`].
 pub(super) struct Recorded {
-    /// Identifies the letter and its copies, if it can have any.
+    /// A hash that the letter shares with its copies, or `None` if the letter has no failure time.
     pub key: Option<u64>,
     pub is_repeat: bool,
 }
@@ -106,7 +106,7 @@ impl Copies {
                 is_repeat: false,
             };
         }
-        // The broker's own headers count how often each copy was listed.
+        // The hash omits the broker's own headers, which count deliveries and so differ between copies.
         let key = self
             .0
             .hasher()
@@ -119,7 +119,7 @@ impl Copies {
         }
     }
 
-    /// How many letters have this key.
+    /// Returns how many recorded letters have `key`, or 1 for a letter without a key.
     pub(super) fn count(&self, key: Option<u64>) -> u32 {
         key.and_then(|key| self.0.get(&key)).copied().unwrap_or(1)
     }

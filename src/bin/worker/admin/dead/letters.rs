@@ -1,4 +1,4 @@
-//! The letters that one command works on: selects them, counts them and shows the progress.
+//! Selects and counts the dead letters that one command works on, and shows the command's progress.
 
 use super::cursor::Cursor;
 use super::letter::{Letter, Selection, failed_since};
@@ -23,12 +23,12 @@ pub(super) struct Scope<'a> {
     pub work: &'a QueueName,
     pub selection: &'a Selection,
     pub purpose: Purpose,
-    /// When the command began, if it removes letters and had to wait for its turn. Later failures
-    /// are not selected.
+    /// The time at which the command began. It is set only if the command removes letters and had to wait for another
+    /// reader. Letters that failed after this time are not selected.
     pub failed_before: Option<SystemTime>,
 }
 
-/// The letters that were in the queue when the command got its turn.
+/// The letters that were in the queue when the command got its turn, that is, when no other client was reading them.
 pub(super) struct Letters<'a> {
     scope: Scope<'a>,
     /// `None` if the queue is empty.
@@ -37,9 +37,9 @@ pub(super) struct Letters<'a> {
     bar: SendBar,
     read: u32,
     selected: u32,
-    /// The letters that only `failed_before` has excluded.
+    /// The number of letters that match the selection but failed after `failed_before`.
     too_new: u32,
-    /// The selected letters that failed in another work queue.
+    /// The number of selected letters that failed in another work queue.
     foreign: u32,
 }
 
@@ -62,22 +62,22 @@ impl<'a> Letters<'a> {
         }
     }
 
-    /// The number of letters, selected or not.
+    /// Returns the number of letters in the queue, whether or not they are selected.
     pub(super) fn total(&self) -> u32 {
         self.cursor.as_ref().map_or(0, Cursor::total)
     }
 
-    /// The number of letters that [`Self::next_batch`] has returned.
+    /// Returns how many letters [`Self::next_batch`] has returned so far.
     pub(super) fn selected(&self) -> u32 {
         self.selected
     }
 
-    /// The properties of the next letter, selected or not.
+    /// Returns the properties of the next letter, whether or not it is selected.
     pub(super) fn peek(&self) -> Option<&Properties> {
         self.cursor.as_ref()?.peek()
     }
 
-    /// The selected letters of the next batch, which may be none. Returns `None` at the end.
+    /// Returns the selected letters of the next batch, which may be an empty list. Returns `None` after the last batch.
     pub(super) fn next_batch(&mut self) -> Result<Option<Vec<Letter>>, Fault> {
         if is_interrupted(self.interrupt) {
             return Err(Fault::interrupted());
@@ -127,7 +127,7 @@ impl<'a> Letters<'a> {
         self.bar.suspend(print)
     }
 
-    /// Requeues the remaining letters, and ends the command's turn.
+    /// Requeues the remaining letters, which lets other commands read the queue.
     pub(super) fn requeue(&mut self) -> Result<(), Fault> {
         let closed = self.cursor.as_mut().map_or(Ok(()), Cursor::close);
         self.bar.clear();

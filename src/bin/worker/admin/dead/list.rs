@@ -64,7 +64,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
 /// How a letter's stderr is shown.
 #[derive(Clone, Copy)]
 enum Detail {
-    /// All of it on one line, which scripts expect.
+    /// All of stderr on one line, as scripts expect.
     Pipe,
     Whole,
     LastLines {
@@ -72,9 +72,9 @@ enum Detail {
     },
 }
 
-/// The text of a dead letter. All but `stderr` is escaped.
+/// The printable parts of a dead letter. All fields except `stderr` are escaped.
 struct Entry {
-    /// The number of copies follows this.
+    /// The failure time and the task ID. The number of copies is printed between `heading` and `details`.
     heading: String,
     details: String,
     stderr: String,

@@ -1,7 +1,7 @@
 //! `worker dead`: summarizes, lists, replays and drops dead letters.
 //!
-//! A command opens a `session`, waits there until no other command is among the queue's `readers`,
-//! and gets the `letters`, which a `cursor` fetches.
+//! A command opens a `session` and waits until no other command is among the queue's `readers`. It then gets the
+//! `letters`, which a `cursor` fetches from the broker.
 
 mod age;
 mod bodies;

@@ -1,4 +1,4 @@
-//! Checks for `worker delete` whose letters a queue holds.
+//! Lets `worker delete` check that a dead-letter queue holds only letters of the work queue that is being deleted.
 
 use super::letter::Selection;
 use super::letters::Purpose;
@@ -24,8 +24,8 @@ impl<'a> OwnerCheck<'a> {
         })
     }
 
-    /// Whether every message is a dead letter of `Q`. While another client reads them, only the first is
-    /// examined: that client prevents the deletion anyway.
+    /// Whether every message is a dead letter of the work queue. While another client is reading the queue, only the
+    /// first message is examined, because that client prevents the deletion anyway.
     pub fn has_only_own_letters(self, report: &Report) -> Result<bool, Fault> {
         let is_own = |properties: &Properties| {
             let origin = properties.header(headers::QUEUE);

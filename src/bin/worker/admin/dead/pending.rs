@@ -1,4 +1,5 @@
-//! Explains an empty dead-letter queue during a job: retries join the end of the work queue.
+//! Explains why the dead-letter queue can be empty although tasks have failed: their retries wait at the end of the
+//! work queue.
 
 use crate::admin::config::Config;
 use crate::admin::history::awaiting_retry;
@@ -7,7 +8,8 @@ use crate::terms::{TASK, Term};
 use work_queue::base::counted;
 use work_queue::output::Report;
 
-/// Points to the errors of tasks that are in retry, or may be. Prints nothing if that cannot be observed.
+/// Prints a note on where to find the errors of tasks that may be waiting for a retry. Prints nothing if no task
+/// remains, or if the queue cannot be observed.
 pub(super) fn point_to_retries(config: &Config, report: &Report) {
     if report.is_quiet() {
         return;
@@ -21,7 +23,8 @@ pub(super) fn point_to_retries(config: &Config, report: &Report) {
     let Some(snapshot) = snapshot.ok().filter(|snapshot| snapshot.remaining() > 0) else {
         return;
     };
-    // A worker that has left takes its count with it, so 0 proves nothing. Only a history outlasts the worker.
+    // The failure count of a worker is lost when the worker exits, so a total of 0 proves nothing. In that case the
+    // history is read, because it outlasts the workers.
     let failed = snapshot.total(|worker| worker.failed);
     let recorded = (failed == 0).then(|| awaiting_retry(config, None).min(snapshot.remaining()));
     if let Some(count @ 1..) = recorded {
@@ -42,7 +45,8 @@ pub(super) fn point_to_retries(config: &Config, report: &Report) {
     report.note(&format!("{reason}; `{status}` shows the latest errors"));
 }
 
-/// Says that `count` tasks wait for a retry. `noun` names a task, and the command `hint` lists the errors.
+/// Prints a note that `count` tasks wait for a retry. `noun` is the word for a task, and `hint` is the command line
+/// that lists the errors.
 pub fn note_awaiting_retry(count: u64, noun: &str, hint: &str, report: &Report) {
     let verbs = if count == 1 {
         "has failed and waits"

@@ -20,10 +20,11 @@ use work_queue::publisher::{
 use work_queue::queues::{Destination, QueueType, Thoroughness, WorkQueue};
 use work_queue::task::{Task, headers};
 
-/// How long the broker may confirm no task, or be unreachable.
+/// How long the replay waits while the broker confirms no task or is unreachable.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How many tasks may be unconfirmed. After a crash, that many may be both tasks and dead letters.
+/// The most tasks that may be unconfirmed at once. After a crash, this many tasks may be in both the work queue and the
+/// dead-letter queue.
 const WINDOW: usize = 1000;
 
 /// Replays the selected dead letters with their attempts reset. Copies of a letter are sent once.
@@ -91,7 +92,7 @@ struct Counts {
     copies: u64,
 }
 
-/// The publisher's client.
+/// The state of a replay. It supplies the publisher with tasks, and acknowledges the letters of confirmed tasks.
 struct Replay<'a> {
     config: &'a Config,
     report: &'a mut Report,
@@ -107,7 +108,8 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// Sends no further letters. Those in flight are still awaited, so that none is duplicated.
+    /// Stops sending letters because of `fault`. The confirms of tasks that were already sent are still awaited, so
+    /// that no task is duplicated.
     fn stop(&mut self, fault: Fault) {
         self.unsent = None;
         self.fault.get_or_insert(fault);
@@ -126,7 +128,7 @@ impl Replay<'_> {
         self.letters.print(|| self.report.warn(text));
     }
 
-    /// Settles the letters and reports the totals. `undecided` tasks were sent but not confirmed.
+    /// Settles the letters and reports the totals. `undecided` is the number of tasks that were sent but not confirmed.
     fn finish(mut self, ended: Result<(), Fault>, undecided: u64) -> Result<(), Fault> {
         let settled = self
             .acknowledge_finished()
@@ -197,7 +199,8 @@ impl MessageSource for Replay<'_> {
         }
     }
 
-    /// Talks to the dead-letter queue, which `feed` must not wait for.
+    /// Acknowledges finished letters and fetches the next batch. This happens here because `feed` must not wait for the
+    /// dead-letter queue.
     fn tick(&mut self, _: &mut Core<Replayed>, now: Instant) -> Result<Option<Instant>, Fault> {
         self.acknowledge_finished()?;
         match &self.unsent {

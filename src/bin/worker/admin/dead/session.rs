@@ -1,4 +1,4 @@
-//! Gives one command at a time all letters of a dead-letter queue.
+//! Lets one command at a time read a dead-letter queue, so that the command sees all of its letters.
 
 use super::cursor::Cursor;
 use super::letter::Selection;
@@ -18,14 +18,14 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(3);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// An empty queue is counted again after this time. A reader cancels its consumer one round trip
-/// before it requeues its last letter.
+/// An empty queue is counted again after this time. The queue may only seem empty, because another reader cancels its
+/// consumer one round trip before it requeues its last letter.
 const RECOUNT_DELAY: Duration = Duration::from_millis(200);
 
 /// From this version on, a nack does not count towards a quorum queue's delivery limit.
 const FIRST_WITH_FREE_REQUEUES: BrokerVersion = (4, 3);
 
-/// The start of a command's turn at the letters.
+/// The result of waiting until no other client reads the letters.
 #[derive(Default)]
 struct Turn<'a> {
     /// `None` if the queue is empty.
@@ -84,7 +84,7 @@ impl<'a> Session<'a> {
         &self.connector
     }
 
-    /// Waits until no other command holds letters, and returns those that are in the queue then.
+    /// Waits until no other command holds letters, and returns the letters that are in the queue at that moment.
     ///
     /// # Errors
     /// [`Kind::NotAccepted`] if that takes longer than `--retry-for`.
@@ -103,14 +103,14 @@ impl<'a> Session<'a> {
             work: &self.config.queue.name,
             selection,
             purpose,
-            // Without a wait, the queue's end separates earlier failures from later ones, whatever
-            // the workers' clocks say.
+            // If the command did not wait, later failures are beyond the counted end of the queue, so the workers'
+            // clocks are not needed to exclude them.
             failed_before: (purpose == Purpose::Remove && has_waited).then_some(self.began),
         };
         Ok(Letters::new(scope, cursor, self.config.interrupt(), report))
     }
 
-    /// The properties of the first ready message, without waiting for other commands.
+    /// Returns the properties of the first ready message, without waiting for other commands.
     pub(super) fn peek(&self) -> Result<Option<Properties>, Fault> {
         let Some(channel) = &self.channel else {
             return Ok(None);
@@ -123,8 +123,8 @@ impl<'a> Session<'a> {
             .and_then(|cursor| cursor.peek().cloned()))
     }
 
-    /// Whether reading the letters cannot lose them. Before RabbitMQ 4.3, a quorum queue counts each
-    /// look towards a `delivery-limit` policy, which no client can see.
+    /// Whether the letters can be read without the risk of losing them. Before RabbitMQ 4.3, a quorum queue counts each
+    /// read towards a `delivery-limit` policy, and clients cannot see whether such a policy is set.
     pub(super) fn can_look_harmlessly(&self) -> bool {
         let is_classic = |channel: Channel| {
             let arguments = Destination::Dead(self.queue.clone())
@@ -136,8 +136,9 @@ impl<'a> Session<'a> {
             || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
     }
 
-    /// The work queue for a replay. One that exists with arguments that the user has not named, such
-    /// as priorities or a length limit, cannot be declared and is used as it is.
+    /// Returns the settings of the work queue for a replay. If the queue exists with arguments that the user has not
+    /// given, such as priorities or a length limit, declaring it would fail, so the queue is used without a
+    /// declaration.
     pub(super) fn work_queue(&self) -> WorkQueue {
         let mut work = self.config.queue.clone();
         if work.declare == Declare::No || work.max_priority.is_some() {

@@ -52,11 +52,11 @@ pub struct CauseSummary {
     pub count: u64,
     pub title: String,
     pub hosts: String,
-    /// The first bodies.
+    /// The bodies of the first few tasks with this cause.
     pub examples: Vec<String>,
 }
 
-/// The causes of all dead letters, the most frequent first.
+/// Returns the causes of all dead letters, the most frequent first.
 pub fn causes(config: &Config, report: &mut Report) -> Result<Vec<CauseSummary>, Fault> {
     let (groups, _) = read_groups(config, &Selection::default(), report)?;
     let summary = |group: Group| CauseSummary {
@@ -68,7 +68,7 @@ pub fn causes(config: &Config, report: &mut Report) -> Result<Vec<CauseSummary>,
     Ok(groups.into_iter().map(summary).collect())
 }
 
-/// Says how many dead letters there are.
+/// Prints a note with the total number of dead letters.
 pub(super) fn note_total(config: &Config, letters: u32, report: &Report) {
     report.note(&if terms::is_job() {
         let total = counted(letters.into(), "failed input");
@@ -79,7 +79,7 @@ pub(super) fn note_total(config: &Config, letters: u32, report: &Report) {
     });
 }
 
-/// The groups of the selected letters, and the number of all letters.
+/// Returns the selected letters grouped by cause, and the number of all letters in the queue.
 fn read_groups(
     config: &Config,
     selection: &Selection,
@@ -116,14 +116,14 @@ fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
             }
         }
     }
-    // A word that all tasks of a group have in one place does not vary.
+    // If a placeholder stands for the same word in all tasks of a group, the word is put back into the pattern.
     for group in groups.iter_mut().filter(|group| group.count > 1) {
         group.pattern = group.cause.pattern_with(&group.words).into();
     }
     Ok(groups)
 }
 
-/// Sorts groups by size, and merges each into a larger one whose pattern its example fits.
+/// Sorts `groups` by size. A group is merged into a larger group if its example fits the pattern of the larger group.
 fn merged(mut groups: Vec<Group>) -> Vec<Group> {
     groups.sort_unstable_by(|one, other| one.rank().cmp(&other.rank()));
     let mut frequent: Vec<Group> = Vec::new();
@@ -151,9 +151,10 @@ struct Group {
     words: Vec<Option<Box<str>>>,
     exit_code: Option<u8>,
     count: u64,
-    /// The tasks by host, in the order of the names. A map would take hundreds of bytes.
+    /// The number of tasks per host, sorted by host name. This is a vector because a map would take hundreds of bytes
+    /// per group.
     hosts: Vec<(String, u64)>,
-    /// The first bodies, escaped and shortened.
+    /// The bodies of the first few tasks, escaped and shortened.
     examples: Vec<String>,
 }
 
@@ -172,7 +173,7 @@ impl Group {
         }
     }
 
-    /// Larger groups come first.
+    /// Returns the sort key, which puts larger groups first.
     fn rank(&self) -> (Reverse<u64>, &str) {
         (Reverse(self.count), &self.pattern)
     }

@@ -11,7 +11,7 @@ use work_queue::queues::{
     inspect_work_queue,
 };
 
-/// What shows that a queue belongs to the work queue, and is not merely named like one that does.
+/// The evidence that a queue belongs to the work queue, and does not merely have a matching name.
 enum Evidence {
     /// The name suffices. A dead-letter queue must also hold nothing but the work queue's letters.
     Named,
@@ -19,7 +19,7 @@ enum Evidence {
     Arguments(QueueArguments),
     /// The queue expires, which a work queue does not.
     Expires,
-    /// The queue has the arguments of the index of results, which vary.
+    /// The queue has the arguments of a results index. Those arguments vary, so they have a check of their own.
     ResultsIndex,
 }
 
@@ -46,7 +46,7 @@ pub(super) enum Contents {
 }
 
 impl Contents {
-    /// The noun for the messages, if they are the user's.
+    /// Returns the noun for the queue's messages, or `None` if they are only bookkeeping.
     pub(super) fn noun(self) -> Option<&'static str> {
         match self {
             Self::Tasks => Some("task"),
@@ -57,7 +57,8 @@ impl Contents {
     }
 }
 
-/// Whether the exchange is declared as workers declare theirs, or `None` if it does not exist.
+/// Whether the exchange `name` has the properties with which workers declare it. Returns `None` if the exchange does
+/// not exist.
 pub(super) fn is_own_exchange(
     connection: &mut Connection,
     work: &QueueName,
@@ -81,7 +82,7 @@ pub(super) fn is_own_exchange(
     Ok(Some(false))
 }
 
-/// The existing queues that belong to the work queue, with their counts. Leaves out the queue `without`.
+/// Returns the existing queues that belong to the work queue, with their counts. Omits the queue named `without`.
 pub(super) fn find_queues(
     config: &Config,
     connection: &Connection,
@@ -91,7 +92,8 @@ pub(super) fn find_queues(
     let work = &config.queue.name;
     let dead = work.dead_letters();
     let open = || OwnerCheck::open(config, &dead, report);
-    // All counts come first, so that what arrives while dead letters are read is seen to be new.
+    // All queues are counted first, so that a message that arrives while the dead letters are read is recognized as
+    // new.
     let (existing, mut check) = connection.overlap(
         |connection| existing_candidates(config, connection, without),
         |connection| {
@@ -135,7 +137,7 @@ fn existing_candidates(
     without: Option<&str>,
 ) -> Result<Vec<(Candidate, Declared)>, Fault> {
     let (trusted, candidates) = connection.overlap(
-        // Fails if the counts that follow would be false.
+        // This inspection fails if the broker's counts cannot be trusted at present.
         |connection| inspect_work_queue(connection, &config.queue.name),
         |connection| candidates(config, connection),
     );
@@ -149,9 +151,9 @@ fn existing_candidates(
     Ok(existing)
 }
 
-/// The candidates in the order of deletion. Each comes before the queues through which it was
-/// found, so that an interrupted deletion can be repeated. Cancellations and a pause outlast the
-/// work queue, so that they still hold if its deletion is refused.
+/// Returns the candidates in the order of deletion. Each queue is deleted before the queues through which it was found,
+/// so that an interrupted deletion can be repeated. Cancellations and a pause are deleted after the work queue, so that
+/// they still apply if the deletion of the work queue is refused.
 fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>, Fault> {
     let work = &config.queue.name;
     let mut all = Vec::new();
@@ -217,7 +219,7 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
 
 impl Candidate {
     fn is_own(&self, work: &QueueName, connection: &mut Connection) -> Result<bool, Fault> {
-        // The broker's complaint, if the queue has other arguments.
+        // Redeclares the queue, and returns the broker's error text if the queue has other arguments.
         let mut mismatch = |arguments| match connection.channel()?.declare(&self.name, arguments) {
             Ok(_) => Ok(None),
             Err(fault) => match fault.reply() {

@@ -1,4 +1,4 @@
-//! Keeps `worker delete` away from a queue that is in use.
+//! Prevents `worker delete` from deleting a queue that is in use.
 //!
 //! The user has asked to delete what was there when the command began. AMQP cannot delete several
 //! queues in one step, and quorum queues have no conditional delete, so every step is checked anew.
@@ -15,8 +15,8 @@ pub(super) struct Guard<'a> {
     delays: DelayFinder,
     /// The auxiliary queues whose consumers are workers, even paused ones.
     worker_lists: Vec<String>,
-    /// The waiting and delayed tasks that were found and are not deleted yet. They are counted
-    /// together because they move from the delay queues to the work queue.
+    /// The number of waiting and delayed tasks that were found and are not deleted yet. Both kinds are counted
+    /// together, because tasks move from the delay queues to the work queue.
     tasks: u64,
 }
 
@@ -50,8 +50,8 @@ impl<'a> Guard<'a> {
             .try_for_each(|queue| self.check_consumers(queue, queue.counts.consumers))
     }
 
-    /// Deletes `queue` unless something has changed. Returns how many messages the check saw, and
-    /// how many were deleted.
+    /// Deletes `queue`, unless a client has started to use the queues or messages have arrived. Returns the number of
+    /// messages that the last check counted, and the number of messages that were deleted.
     pub(super) fn delete(
         &mut self,
         connection: &mut Connection,
@@ -94,7 +94,8 @@ impl<'a> Guard<'a> {
             .map(Auxiliary::Delay)
         {
             let name = delay.name(self.work);
-            // A queue that has only the name of a delay queue was kept.
+            // A queue that merely has the name of a delay queue was kept on purpose. Its redeclaration fails, so it is
+            // ignored here.
             if connection
                 .channel()?
                 .declare(&name, &delay.arguments(self.work))
@@ -106,7 +107,7 @@ impl<'a> Guard<'a> {
         Ok(())
     }
 
-    /// Returns the number of waiting tasks.
+    /// Returns the number of waiting tasks. Fails if a worker is connected or if new tasks have arrived.
     fn check_work_queue(&self, connection: &Connection) -> Result<u32, Fault> {
         let names = self.worker_lists.iter().map(String::as_str);
         let (mut workers, mut counts) = (0, Declared::default());

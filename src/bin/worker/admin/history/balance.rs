@@ -15,8 +15,8 @@ pub struct Balance {
 }
 
 impl Balance {
-    /// The ledger must be newer than `snapshot`. `sent_before` is its count from before the snapshot,
-    /// which cannot include a task that was sent later.
+    /// Compares `ledger` with `snapshot`. The ledger must have been read after the snapshot was taken. `sent_before` is
+    /// the ledger's count of sent tasks from before the snapshot, so it includes no task that was sent later.
     pub fn new(ledger: &Ledger, snapshot: Option<&Snapshot>, sent_before: u64) -> Self {
         let workers = snapshot.map_or(&[][..], |snapshot| &snapshot.workers);
         let (totals, gaps) = ledger.account(workers);
@@ -41,7 +41,8 @@ impl Balance {
         } else if totals.knows_all_sent && left.minimum() == 0 {
             Count::Exactly(missing)
         } else {
-            // The tasks in the queue may be others: replayed ones, or those of an unrecorded sender.
+            // The tasks in the queue may not be the unfinished tasks of the history. They may have been replayed, or
+            // sent without `--history`.
             Count::AtLeast(missing)
         };
         Self {
@@ -57,7 +58,8 @@ impl Balance {
         self.gaps.contains(&Gap::Trimmed)
     }
 
-    /// A number that was counted in the records, of which the oldest may be gone.
+    /// Converts a `number` that was counted in the records to a `Count`. The count is a lower bound if the oldest
+    /// records have been trimmed.
     pub fn counted(&self, number: u64) -> Count {
         if self.is_trimmed() {
             Count::AtLeast(number)
@@ -75,7 +77,8 @@ impl Balance {
     }
 }
 
-/// Whether no task is moving. One that moves between the counts of a snapshot is in none of them.
+/// Whether no task can be moving between queues and workers. A task that moves while a snapshot is taken may be missing
+/// from all of the snapshot's counts.
 fn is_at_rest(snapshot: &Snapshot) -> bool {
     let is_held = snapshot.workers.is_empty() || snapshot.is_paused() == Some(true);
     snapshot.total(|worker| worker.running.saturating_add(worker.settling)) == 0

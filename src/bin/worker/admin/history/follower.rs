@@ -1,4 +1,4 @@
-//! The done tasks and the failures for `worker status`, from a history that it reads bit by bit.
+//! Reads the history incrementally, to give `worker status` the number of done tasks and the failures.
 
 use super::balance::Balance;
 use crate::observe::history::{Gap, LatestFailures, Reader, Scope};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::queues::QueueName;
 
-/// How often a missing history is looked for. Each look leaves a line in the broker's log.
+/// How often to check whether a missing history has been created. Each check leaves a line in the broker's log.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What all workers have done so far, according to the history.
@@ -24,7 +24,7 @@ pub struct Recorded {
 pub struct Follower {
     reader: Reader,
     missed_at: Option<Instant>,
-    /// The tasks that were known to be sent at the previous call.
+    /// The number of sent tasks that the history showed at the previous read.
     sent: Option<u64>,
 }
 
@@ -37,7 +37,8 @@ impl Follower {
         }
     }
 
-    /// Whether a look at the history is worth its while.
+    /// Whether the history is worth reading. It is not if the history was recently found missing and no worker records
+    /// a history.
     pub fn may_have_history(&self, snapshot: &Snapshot) -> bool {
         let mut workers = snapshot.workers.iter();
         workers.any(|it| it.history_records.is_some())
@@ -46,8 +47,8 @@ impl Follower {
                 .is_none_or(|at| at.elapsed() >= SEARCH_INTERVAL)
     }
 
-    /// Returns `None` without a history. A status does not fail
-    /// because the history cannot be read.
+    /// Reads the new records and returns the totals so far, or `None` if there is no readable history. Errors are not
+    /// returned, because an unreadable history must not make a status fail.
     pub fn read(&mut self, connection: &mut Connection, snapshot: &Snapshot) -> Option<Recorded> {
         let workers = &snapshot.workers;
         if !self.may_have_history(snapshot) {
@@ -73,7 +74,7 @@ impl Follower {
         );
         let late = ledger.late_successes(workers);
         let done = balance.totals.done.saturating_add(late);
-        // Records that a worker has lost are of no account if every task has an outcome.
+        // Records that a worker has lost do not matter if every task has an outcome.
         let is_harmless = |gap: &Gap| match gap {
             Gap::WorkerGone(_) | Gap::Lost(..) => balance.unaccounted == Count::Exactly(0),
             Gap::Late(..) => true,
@@ -90,7 +91,7 @@ impl Follower {
                 Count::AtLeast(number)
             }
         };
-        // A lost record may be that of a failure, whatever became of its task.
+        // A lost record may describe a failed attempt, even if its task has an outcome.
         let has_all_records = balance
             .gaps
             .iter()

@@ -29,12 +29,13 @@ impl Filter {
     }
 }
 
-/// Applies a filter, and then says how far its result can be trusted.
+/// Applies a filter to attempts, and afterwards warns if the result may be incomplete or inexact.
 pub(super) struct Selector<'a> {
     filter: &'a Filter,
     bodies: Vec<RecordedBody<'a>>,
     selected: u64,
-    /// The selected attempts whose records hold only the start of the body, and no digest.
+    /// The number of attempts that were selected by body although their records hold only the start of the body, and no
+    /// digest.
     uncertain: u64,
 }
 
@@ -104,7 +105,8 @@ pub fn list(config: &Config, filter: &Filter, report: &mut Report) -> Result<(),
     Ok(())
 }
 
-/// One line or, with `has_details`, a line followed by the lines of the error.
+/// Formats `attempt` as one line. With `has_details`, the error, the stderr and the log path follow on lines of their
+/// own.
 fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
     let escaped = |text: &str| escape(text.as_bytes());
     let mut parts = vec![format!(

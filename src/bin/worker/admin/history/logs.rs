@@ -19,10 +19,11 @@ use work_queue::history::{Attempt, Header, Outcome, RecordedBody, now_ms};
 use work_queue::output::{Report, stdout_fault};
 use work_queue::task::line;
 
-/// A terminal lists this many of the tasks that match, the latest ones.
+/// If several tasks match, a terminal lists at most this many of the latest matches.
 const MAX_LISTED: usize = 15;
 
-/// How a task matches the text. Only the best matches count, or `1.mov` could not be told from `11.mov`.
+/// How well a task matches the search text, from worst to best. Only the best matches count, because otherwise `1.mov`
+/// would also select `11.mov`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Match {
     Part,
@@ -36,7 +37,7 @@ struct Found {
     id: String,
     body: String,
     attempt: u64,
-    /// `None` while it runs.
+    /// `None` while the attempt is running.
     outcome: Option<Outcome>,
     start_ms: u64,
     host: String,
@@ -54,7 +55,8 @@ impl Found {
 struct Search<'a> {
     text: String,
     wholes: Vec<RecordedBody<'a>>,
-    /// By task, with the attempt's [`Attempt::sequence`].
+    /// The last recorded attempt of each matching task, with the attempt's [`Attempt::sequence`]. The key is the task's
+    /// number.
     recorded: HashMap<u128, ((u64, u64, u64), Found)>,
     has_cut_bodies: bool,
 }
@@ -95,7 +97,8 @@ impl Search<'_> {
         self.recorded.insert(task, (sequence, found));
     }
 
-    /// The best matches, oldest first. A running attempt has no record yet, and is its task's last.
+    /// Returns the best matches, oldest first. The running attempts of `workers` have no record yet, so they are added
+    /// here and replace the earlier attempts of their tasks.
     fn finish(mut self, workers: &[WorkerStatus]) -> Vec<Found> {
         let mut all: Vec<_> = self.recorded.drain().map(|(_, it)| it.1).collect();
         for (worker, task) in workers
@@ -106,7 +109,8 @@ impl Search<'_> {
             let Some(quality) = self.quality(&task.id, &task.body, is_whole_body) else {
                 continue;
             };
-            // Among tasks that share an ID, one that is done is another task.
+            // The running attempt replaces recorded attempts with its ID and body. A successful attempt with another
+            // log file belongs to a different task, and is kept.
             all.retain(|it| {
                 let may_be_same =
                     it.outcome.is_some_and(|it| it != Outcome::Done) || it.log == task.log;
@@ -134,8 +138,8 @@ impl Search<'_> {
 /// Prints the log of the one task that `text` names.
 ///
 /// # Errors
-/// [`Kind::Other`] unless exactly one task matches and has a log, and [`Kind::InputOutput`] if that
-/// cannot be read on this host.
+/// [`Kind::Other`] unless exactly one task matches and has a log file. [`Kind::InputOutput`] if the log file cannot be
+/// read on this host.
 pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<(), Fault> {
     let mut search = Search {
         text: String::from_utf8_lossy(text).into_owned(),
@@ -206,7 +210,7 @@ fn table(found: &[Found]) -> Vec<String> {
     });
     let mut rows = columns::render(columns, rows, width).into_iter();
     let mut lines: Vec<_> = rows.next().into_iter().collect();
-    // Where IDs do not tell the tasks apart, only the file's name leads on.
+    // If several tasks share an ID, the user can tell them apart only by the paths of their log files.
     let ids: HashSet<_> = found.iter().map(|it| &it.id).collect();
     for (row, it) in rows.zip(shown) {
         lines.push(row);
@@ -234,7 +238,7 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
     }
     report.note(&format!("{name}: {path}"));
     let place = (host != report.host()).then(|| host.clone());
-    // The disk may hang.
+    // The read must be interruptible, because the disk may hang.
     interruptible(config.interrupt(), move || {
         let unreadable = |error: io::Error| {
             let text = match &place {
@@ -257,7 +261,8 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
     })
 }
 
-/// Always fails, because a script takes exit code 0 to mean that it has the whole log.
+/// Prints the end of stderr that the history holds, if any. Always returns an error, because a script takes exit code 0
+/// to mean that it has received the whole log.
 fn print_stored_stderr(
     found: &Found,
     name: &str,
@@ -279,7 +284,8 @@ fn print_stored_stderr(
     Err(Fault::new(Kind::Other, text))
 }
 
-/// Opens only what a worker can have written, since anyone who may send tasks can forge a record.
+/// Opens `path` only if it is a regular file that is named like a worker's log. The check is needed because anyone who
+/// may send tasks can forge a record with any path.
 fn open(path: &str) -> io::Result<File> {
     let mut parts = path
         .rsplit('/')

@@ -41,13 +41,13 @@ use work_queue::output::Report;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
 
-/// `--batch` and `--since`.
+/// The part of the history that `--batch` and `--since` select.
 #[derive(Clone, Debug, Default)]
 pub struct Period {
     pub scope: Scope,
-    /// Says how `--since` was understood, if that may surprise.
+    /// A note on how `--since` was understood, if the user may not expect that reading.
     pub note: Option<String>,
-    /// The lists of a job, if the records of its replaced lists are of no interest.
+    /// The input lists of a job. If this is set, the records of lists that a later list has replaced may be skipped.
     pub lists: Option<Batches>,
 }
 
@@ -57,7 +57,8 @@ struct Reading {
     workers: Vec<WorkerStatus>,
 }
 
-/// Passes every attempt to `on_attempt`, and then compares those of `period` with the queue as it is now.
+/// Passes every recorded attempt to `on_attempt`, and then compares the tasks of `period` with the current state of the
+/// queue.
 fn read(
     config: &Config,
     period: &Period,
@@ -148,7 +149,7 @@ fn read(
     config.connector.connect_with(None, reading, retrying)
 }
 
-/// A duration with about three digits.
+/// Formats a duration with about three significant digits.
 fn precise(microseconds: u64) -> String {
     let seconds = microseconds as f64 / 1e6;
     match microseconds {
@@ -159,7 +160,8 @@ fn precise(microseconds: u64) -> String {
     }
 }
 
-/// A time from a record, whose range was checked when it was decoded.
+/// Converts a record's timestamp to a time. The addition cannot overflow, because the range was checked when the record
+/// was decoded.
 fn time(milliseconds: u64) -> std::time::SystemTime {
     std::time::UNIX_EPOCH + Duration::from_millis(milliseconds)
 }

@@ -9,8 +9,9 @@ use work_queue::base::Fault;
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
 
-/// Passes every attempt to `on_attempt`, including those that running workers have yet to write. With a job's
-/// `lists`, it may leave out the attempts before the latest list, and pass others twice.
+/// Passes every attempt to `on_attempt`, and waits briefly for the records that running workers have not written yet.
+/// If a job's input `lists` are given, the attempts before the latest list may be left out, and other attempts may be
+/// passed twice.
 pub fn attempts(
     config: &Config,
     lists: Option<Batches>,
@@ -27,8 +28,8 @@ pub fn attempts(
     .map(drop)
 }
 
-/// How many tasks have failed and still have a retry to come. Of a job's `lists`, only the latest counts. Without a
-/// readable history, none are known.
+/// Returns how many tasks have failed and still have a retry to come. If a job's input `lists` are given, only the
+/// latest list counts. Returns 0 if the history cannot be read.
 pub fn awaiting_retry(config: &Config, lists: Option<Batches>) -> u64 {
     let scope = Scope {
         batches: Vec::from_iter(lists.as_ref().map(|it| it.latest().to_owned())),

@@ -1,10 +1,10 @@
-//! Tells the runs in a history apart. A run ends when all tasks sent so far have had their attempts.
+//! Divides a history into runs. A run ends when all tasks that were sent so far have finished their attempts.
 
 use super::span::Span;
 use std::collections::HashMap;
 use work_queue::history::Attempt;
 
-/// Each batch, from the sending of its first task to the end of its last attempt.
+/// The time span of each batch, from the sending of its first task to the end of its last attempt.
 #[derive(Default)]
 pub struct Runs(HashMap<u64, Span>);
 
@@ -15,7 +15,7 @@ pub struct Run {
 
 impl Runs {
     pub fn add(&mut self, attempt: &Attempt<'_>) {
-        // A late replay would join all runs since its batch.
+        // Replayed tasks are ignored. A late replay would stretch its batch's span, and so merge all runs in between.
         let Some((batch, start_ms)) = attempt.origin().filter(|_| attempt.replays == 0) else {
             return;
         };
@@ -26,7 +26,7 @@ impl Runs {
         self.0.entry(batch).or_insert(span).include(span);
     }
 
-    /// The runs, oldest first.
+    /// Returns the runs, oldest first. Batches whose spans overlap form one run.
     pub fn list(&self) -> Vec<Run> {
         let mut batches: Vec<_> = self.0.iter().collect();
         batches.sort_by_key(|(_, span)| span.start_ms);

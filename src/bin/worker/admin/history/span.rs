@@ -1,6 +1,6 @@
 //! A stretch of time in a history.
 
-/// From the first record to the last, in milliseconds since 1970.
+/// The start and the end of a period, in milliseconds since 1970.
 #[derive(Clone, Copy)]
 pub struct Span {
     pub start_ms: u64,

@@ -30,17 +30,18 @@ const COLUMNS: [&str; 15] = [
     "replays",
 ];
 
-/// The position of `last`, which is known only when all attempts have been read.
+/// The index of the column `last`, whose values are known only after all attempts have been read.
 const LAST: usize = 3;
 
-/// What makes a spreadsheet run a cell. Some also accept the full-width forms.
+/// The first characters that make a spreadsheet evaluate a cell as a formula. Some spreadsheets also accept the
+/// full-width forms.
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
 struct Row {
     task: u128,
     /// The attempt's position in the history.
     position: usize,
-    /// All but `last`.
+    /// The cells of all columns except `last`.
     cells: StringRecord,
 }
 
@@ -117,8 +118,8 @@ fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     ])
 }
 
-/// One line, with `'` before a formula. Where the list separator is `;`, a spreadsheet starts a cell
-/// there too, whatever the quotes say.
+/// Escapes `bytes` to a single line, and puts `'` before text that a spreadsheet would take for a formula. Text after a
+/// `;` is protected too, because a spreadsheet whose list separator is `;` starts a new cell there despite the quotes.
 fn text(bytes: &[u8]) -> String {
     let escaped = escape(bytes);
     let parts = escaped.split(';').map(|part| {

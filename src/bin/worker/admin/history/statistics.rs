@@ -34,7 +34,7 @@ pub struct Statistics {
     /// The longest successful attempts, longest first.
     pub slowest: Vec<SlowTask>,
     pub span: Option<Span>,
-    /// The attempts that ran, whatever their outcome.
+    /// The number of attempts that ran, whatever their outcome.
     pub attempts: u64,
 }
 
@@ -76,12 +76,12 @@ impl Statistics {
         self.hosts.values().map(|host| host.failed).sum()
     }
 
-    /// The time within which `percent` of the successful attempts finished.
+    /// Returns the duration within which `percent` percent of the successful attempts finished.
     pub fn percentile_us(&self, percent: usize) -> Option<u64> {
         percentile(self.hosts.values().flat_map(Host::durations), percent)
     }
 
-    /// The median of the hosts' medians, with which a slow host is compared.
+    /// Returns the median of the hosts' median durations. Each host is compared with this value to find slow hosts.
     pub fn typical_host_us(&self) -> Option<u64> {
         percentile(self.hosts.values().filter_map(Host::median_us), 50)
     }
@@ -104,8 +104,8 @@ impl Host {
         self.runs.iter().map(|run| run.duration_us)
     }
 
-    /// The tasks done in each of `count` equal parts of `span`. A task is spread over the parts in
-    /// which it ran, so that a few long tasks give a level line.
+    /// Returns the number of tasks done in each of `count` equal parts of `span`. A task is spread over the parts in
+    /// which it ran, so that a few long tasks give an even chart instead of spikes.
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -128,7 +128,7 @@ impl Host {
     }
 }
 
-/// The nearest-rank percentile.
+/// Returns the nearest-rank percentile of `values`, or `None` if there are no values.
 fn percentile(values: impl Iterator<Item = u64>, percent: usize) -> Option<u64> {
     let mut values: Vec<u64> = values.collect();
     let rank = (values.len() * percent).div_ceil(100).checked_sub(1)?;

@@ -21,7 +21,7 @@ use work_queue::queues::QueueName;
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// The width of the chart, which leaves the other columns room on a line of 80.
+/// The width of the throughput chart. It leaves room for the other columns in a line of 80 characters.
 const CHART_WIDTH: usize = 28;
 
 /// A host is marked if its median time is this many times that of the typical host.
@@ -126,7 +126,7 @@ fn host_table(
         .values()
         .map(|host| host.throughput(span, CHART_WIDTH))
         .collect();
-    // One scale for all hosts, so that half the speed is half the height.
+    // All hosts share one scale, so that half the speed is drawn at half the height.
     let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
     let typical = statistics.typical_host_us();
     let is_job_sound = hosts.values().any(|host| !host.mostly_fails());
@@ -169,7 +169,8 @@ fn host_table(
     lines
 }
 
-/// What sets a host apart from the others. Failures do so only if the job succeeds somewhere.
+/// Returns a remark if `host` mostly fails or is slow. Failures are remarked on only if `is_job_sound`, which means
+/// that at least one host does not mostly fail.
 fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<String> {
     if is_job_sound && host.mostly_fails() {
         return Some("mostly fails".to_owned());
@@ -178,7 +179,8 @@ fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<Str
     (factor >= SLOW_FACTOR).then(|| format!("{factor:.1}× slower"))
 }
 
-/// The bar nearest to `share` of the full height. Only no work at all is blank.
+/// Returns the bar character whose height is nearest to `share` of the full height. The bar is blank only if no work
+/// was done.
 fn bar(share: f64) -> char {
     let reaches = |level: &usize| share * 8.0 >= *level as f64 - 0.5;
     BARS[(2..BARS.len())
@@ -213,7 +215,8 @@ mod tests {
     use super::*;
     use work_queue::history::{Attempt, Header, Outcome};
 
-    /// The rows for hosts with these numbers of successes and failures, and this time per attempt.
+    /// Returns the table rows for `hosts`. Each host is given as its name, successes, failures and microseconds per
+    /// attempt.
     fn rows(hosts: &[(&str, usize, usize, u64)]) -> Vec<String> {
         let mut statistics = Statistics::default();
         for &(host, done, failed, duration_us) in hosts {

@@ -16,7 +16,8 @@ pub struct Address {
 }
 
 impl Address {
-    /// The address in the `option` `--management`, or else in `AMQP_MANAGEMENT_URL`.
+    /// Parses `option`, which is the value of `--management`, or else `AMQP_MANAGEMENT_URL`. Returns `None` if no URL
+    /// is given.
     pub fn given(option: Option<String>) -> Result<Option<Self>, Fault> {
         let url = option.or_else(|| std::env::var("AMQP_MANAGEMENT_URL").ok());
         let url = url.filter(|url| !url.is_empty());
@@ -63,7 +64,7 @@ impl Address {
         })
     }
 
-    /// Plain TCP or TLS.
+    /// Returns whether the URL asks for plain TCP or for TLS.
     pub fn scheme(&self) -> Scheme {
         match self.url.scheme() {
             "https" => Scheme::Tls,
@@ -71,7 +72,7 @@ impl Address {
         }
     }
 
-    /// Host name or IP address, without brackets.
+    /// Returns the host name or IP address, without brackets.
     pub(super) fn host(&self) -> &str {
         let host = self.url.host_str().unwrap_or_default();
         host.trim_matches(['[', ']'])

@@ -13,7 +13,8 @@ use ureq::{Agent, Error};
 use work_queue::amqp::Tls;
 use work_queue::base::{Fault, Kind, Password, escape};
 
-/// The maximum response body. One queue takes a kilobyte, or a few with a policy and arguments.
+/// The size limit of a response body. The description of one queue takes a kilobyte, or a few kilobytes with a policy
+/// and arguments.
 const MAX_BODY_BYTES: u64 = 256 * 1024;
 
 /// Error reasons from the API are truncated to this many characters.

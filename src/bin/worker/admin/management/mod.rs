@@ -80,7 +80,7 @@ impl Management {
         stats.unwrap_or_else(|| Err(self.client.fault(TIMED_OUT)))
     }
 
-    /// The names of all queues in the vhost.
+    /// Returns the names of all queues in the vhost.
     pub fn queue_names(&self) -> Result<Vec<String>, Fault> {
         let api = self.clone();
         let list = run_with_timeout(TIMEOUT, &self.when_interrupted, move || {
@@ -94,7 +94,7 @@ impl Management {
 
     fn unacknowledged(&self, queue: &QueueName, deadline: Instant) -> Result<u64, Fault> {
         let name = queue.as_str();
-        // Dot segments change the request path, even when percent-encoded.
+        // The names `.` and `..` would change the request path, even when percent-encoded.
         if !matches!(name, "." | "..") {
             let suffix = format!("/{}?{TOTALS}", percent_encode(name));
             if let Some(count) = unacknowledged_count(&self.queues(&suffix, deadline)?) {
@@ -118,7 +118,7 @@ impl Management {
     fn delayed(&self, queue: &QueueName, deadline: Instant) -> Result<Option<u64>, Fault> {
         let pattern = name_filter(&format!(r"{}\.delay\.[0-9]+", escape_regex(queue.as_str())));
         let query = format!("columns=messages&use_regex=true&name={pattern}");
-        // Unlike `messages_ready`, this includes tasks that are due and could not be moved yet.
+        // Unlike `messages_ready`, `messages` includes tasks that are due but could not be moved to the work queue yet.
         let sum = |items: Vec<Value>| {
             let counts = items.iter().filter_map(|item| item["messages"].as_u64());
             counts.fold(0, u64::saturating_add)
@@ -126,7 +126,7 @@ impl Management {
         Ok(self.list(&query, deadline)?.map(sum))
     }
 
-    /// The queues that match `query`, from all pages, or `None` if the API does not list queues.
+    /// Returns the queues that match `query`, from all pages, or `None` if the response has no list of queues.
     fn list(&self, query: &str, deadline: Instant) -> Result<Option<Vec<Value>>, Fault> {
         let mut all = Vec::new();
         for page in 1_u64.. {

@@ -7,7 +7,7 @@ use work_queue::base::escape;
 
 const GAP: &str = "  ";
 
-/// The blank line and the heading above a table.
+/// The number of lines above a table's rows: a blank line and the heading.
 pub const TABLE_OVERHEAD: usize = 2;
 
 /// How a column is aligned, and how it shrinks in a narrow terminal.
@@ -15,15 +15,16 @@ pub const TABLE_OVERHEAD: usize = 2;
 pub enum Column {
     /// Right-aligned and never shortened.
     Number,
-    /// Loses its end, down to this width.
+    /// Left-aligned, and cut at the end if necessary, but not below this width.
     Text(usize),
-    /// Loses its middle, down to this width: hosts and paths tend to differ at the end.
+    /// Left-aligned, and cut in the middle if necessary, but not below this width. The end is kept because hosts and
+    /// paths tend to differ there.
     Name(usize),
-    /// Is left out.
+    /// Not shown.
     Hidden,
 }
 
-/// The heading, then one line per row. Cells are escaped.
+/// Renders a heading and one line per row, shrinking the columns towards a total of `width`. Escapes the cells.
 pub fn render<const N: usize>(
     columns: [(&str, Column); N],
     rows: impl Iterator<Item = [String; N]>,
@@ -40,7 +41,8 @@ pub fn render<const N: usize>(
     cells.iter().map(line).collect()
 }
 
-/// Narrows the column with the most slack until the table fits or no column has any.
+/// Returns the width of each column. Repeatedly narrows the column that is furthest above its minimum, until the table
+/// fits in `limit` or no column can shrink.
 fn widths<const N: usize>(columns: [Column; N], cells: &[[String; N]], limit: usize) -> [usize; N] {
     let widest = |at: usize| cells.iter().map(|row| measure_text_width(&row[at])).max();
     let mut widths: [usize; N] = std::array::from_fn(|at| widest(at).unwrap_or(0));
@@ -94,7 +96,7 @@ pub fn without_end(text: &str, width: usize) -> String {
     truncate_str(text, width.max(1), "…").into_owned()
 }
 
-/// Shortens `text` to `width` columns, and keeps most of its end.
+/// Shortens `text` to `width` columns by cutting out its middle. Most of the remaining text is from the end.
 pub fn without_middle(text: &str, width: usize) -> String {
     if measure_text_width(text) <= width {
         return text.to_owned();
@@ -109,7 +111,7 @@ pub fn without_middle(text: &str, width: usize) -> String {
     head + &text[start..]
 }
 
-/// A duration in its two largest units.
+/// Formats `duration` in its two largest units, such as `5m02s`.
 pub fn compact(duration: Duration) -> String {
     let seconds = duration.as_secs();
     match seconds {

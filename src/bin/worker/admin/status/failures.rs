@@ -1,5 +1,5 @@
-//! The failed attempts in a status. Their retries wait behind all other tasks, so no other figure
-//! shows them until the end of a long job.
+//! Shows the failed attempts in a status. A retry waits behind all other tasks, so without these lines a failure would
+//! not be visible until the end of a long job.
 
 use super::columns::{compact, without_middle};
 use super::task_table::task_label;
@@ -9,8 +9,8 @@ use crate::requests::FailedAttempt;
 use std::time::Duration;
 use work_queue::base::escape;
 
-/// The number of failed attempts, and two lines for each of the latest `max_errors`. There are no
-/// lines while nothing is known to have failed.
+/// Returns a line with the number of failed attempts, and two lines for each of the latest `max_errors` failures.
+/// Returns no lines if no failure is known.
 pub fn failure_lines(view: &View, max_errors: usize, width: usize) -> Vec<String> {
     let failed = view.seen.failed();
     if failed.minimum() == 0 {
@@ -27,16 +27,17 @@ pub fn failure_lines(view: &View, max_errors: usize, width: usize) -> Vec<String
     lines
 }
 
-/// The lines about failures in a log. One snapshot may have an inexact count, or a later failure in the
-/// wrong place, so a line follows every change and not only a new failure.
+/// Produces the lines about failures when `--watch` writes to a pipe or a file. A snapshot may have an inexact count or
+/// show the wrong failure as the latest, so every change produces a line, even if no new attempt has failed.
 #[derive(Default)]
 pub struct FailureLog {
-    /// The count, and the task and attempt of the latest failure.
+    /// The values in the previous line: the count, and the task ID and attempt number of the latest failure.
     logged: Option<(Count, Option<(String, u64)>)>,
 }
 
 impl FailureLog {
-    /// The number of failed attempts and the latest error, unless the previous line had the same.
+    /// Returns a line with the number of `failed` attempts and the `latest` error. Returns `None` if nothing has
+    /// failed, or if nothing has changed since the previous line.
     pub fn line(&mut self, failed: Count, latest: Option<&FailedAttempt>) -> Option<String> {
         let facts = Some((failed, latest.map(|it| (it.id.clone(), it.attempt))));
         if failed.minimum() == 0 || facts == self.logged {

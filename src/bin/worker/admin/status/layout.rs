@@ -5,7 +5,7 @@
 pub enum Layout {
     /// A pipe or a file: nothing is shortened.
     Unlimited,
-    /// A terminal that may scroll: all workers, and the oldest tasks.
+    /// A terminal that may scroll. All workers are listed, but only the oldest tasks.
     Scrolling { width: usize },
     /// One screen, with a progress bar.
     Live { width: usize, height: usize },

@@ -73,7 +73,8 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     })
 }
 
-/// The rows and columns of stdout that can be filled without scrolling or wrapping.
+/// Returns how many rows and columns of stdout can be filled without scrolling or wrapping. Returns `None` if stdout is
+/// not a terminal, or is a dumb terminal.
 pub fn terminal_size() -> Option<(usize, usize)> {
     if std::env::var_os("TERM").is_some_and(|term| term == "dumb") {
         return None;

@@ -19,10 +19,11 @@ use work_queue::output::progress::JobBar;
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::line;
 
-/// Until then, the first worker has not joined and the figures say nothing.
+/// The delay before the first draw. Earlier figures would be meaningless, because no worker has joined yet.
 const FIRST_DELAY: Duration = Duration::from_millis(500);
 
-/// When no attempt has ended for so long, the user wonders what the job is waiting for.
+/// After this time without a finished attempt, the display names the oldest running task, so that the user sees what
+/// the job is waiting for.
 const QUIET_TIME: Duration = Duration::from_secs(10);
 
 const BAR_WIDTH: usize = 20;
@@ -36,8 +37,8 @@ pub struct ProgressDisplay {
 }
 
 impl ProgressDisplay {
-    /// Starts the display if stderr is a terminal. Otherwise, under `--verbose`, notes describe a job that stands
-    /// still. The job depends on neither, so nothing fails.
+    /// Starts the progress bar if stderr is a terminal. Otherwise, with `--verbose`, prints notes while the job makes
+    /// no progress. Errors are ignored, because the job does not depend on the display.
     pub fn start(mut config: Config, lists_workers: bool, report: &Report) -> Option<Self> {
         let bar = report.bar().clone();
         let has_bar = bar.enable(report.is_quiet());
@@ -83,7 +84,7 @@ impl Drop for ProgressDisplay {
     }
 }
 
-/// When the display has started, and when it last saw an attempt end.
+/// Records when the display started, when it last saw an attempt end, and when it last printed a note.
 struct Clock {
     started: Instant,
     last_end: Instant,
@@ -102,7 +103,8 @@ impl Clock {
         }
     }
 
-    /// Whether a note is due. That is so once in each [`QUIET_TIME`] in which no attempt ends.
+    /// Whether a note is due, which is the case after each [`QUIET_TIME`] in which no attempt ends. If so, records that
+    /// the note is printed now.
     fn take_note(&mut self) -> bool {
         let is_due = self.last_end.max(self.last_note).elapsed() >= QUIET_TIME;
         if is_due {
@@ -120,7 +122,8 @@ impl Clock {
     }
 }
 
-/// The workers take at most half of the terminal, and those that need attention come first.
+/// Returns the rows of the display. The table of workers takes at most half of the terminal's height. If not all
+/// workers fit, the workers that need attention come first.
 fn rows(
     view: &View,
     clock: &Clock,
@@ -151,7 +154,8 @@ fn standstill(view: &View, clock: &Clock) -> String {
     parts.join("; ")
 }
 
-/// The figures matter most, so the queue's name and then the bar give way to them.
+/// Returns the line with the bar, the figures and the queue's name. The figures matter most, so if `width` is too
+/// small, the name is omitted first and then the bar shrinks.
 fn summary(view: &View, elapsed: Duration, width: usize) -> String {
     let figures = figures(view, elapsed);
     let room = width.saturating_sub(GAP.len() + figures.len());

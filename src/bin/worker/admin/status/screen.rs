@@ -16,7 +16,7 @@ const SCROLLING_TASKS: usize = 10;
 /// A terminal shows this many of the latest errors.
 const TERMINAL_ERRORS: usize = 3;
 
-/// The lines of the status. Problems are printed in the `alert` style.
+/// Returns the lines of the status. Problems are shown in the `alert` style.
 pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
     let mut lines = vec![title(view), counts(view), progress(view)];
     if let Layout::Live { width, .. } = layout {
@@ -42,7 +42,7 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
         Layout::Live { width, height } => {
             let errors = error_lines(&workers, width).into_iter();
             lines.extend(errors.map(|line| format!("{alert}{line}{alert:#}")));
-            // An error takes two lines, and all of them at most a third of the free ones.
+            // Each error takes two lines, and the errors may take at most a third of the free lines.
             let max_errors = TERMINAL_ERRORS.min(height.saturating_sub(lines.len()) / 6);
             lines.extend(failure_lines(view, max_errors, width));
             let room = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
@@ -59,7 +59,7 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
     lines
 }
 
-/// The summary on one line, for `--watch` without a terminal.
+/// Returns the summary as one line, for `--watch` without a terminal.
 pub fn log_line(view: &View) -> String {
     let mut parts = vec![title(view), counts(view), progress(view)];
     parts.extend(alerts(view));

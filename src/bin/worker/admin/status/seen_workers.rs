@@ -24,9 +24,10 @@ struct Tally {
 pub struct SeenWorkers {
     replying: Vec<LastReply>,
     unresponsive: Vec<LastReply>,
-    /// Silent consumers that have never replied.
+    /// The number of connected consumers that have never replied.
     anonymous: usize,
-    /// By worker ID, so that progress does not fall back when a worker exits.
+    /// The latest counts of every worker that was ever seen, by worker ID. They are kept so that the progress does not
+    /// go backwards when a worker exits.
     tallies: HashMap<String, Tally>,
     /// The figures of `--history`.
     recorded: Option<Recorded>,
@@ -38,7 +39,8 @@ impl SeenWorkers {
         self.unresponsive.append(&mut self.replying);
         self.unresponsive
             .retain(|last| !present.contains(&*last.status.id));
-        // Missing workers have exited unless the broker still counts them, draining ones first.
+        // A worker that did not reply has exited, unless the broker still counts it as a consumer. If the broker counts
+        // too few consumers, draining workers are the first that are assumed to have exited.
         self.unresponsive
             .sort_by_key(|last| last.status.state == WorkerState::Draining);
         let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);
@@ -48,7 +50,7 @@ impl SeenWorkers {
         let now_ms = now_ms();
         for worker in &snapshot.workers {
             let mut failures = LatestFailures::default();
-            // Oldest first, which keeps the order of those within one millisecond.
+            // Adding the oldest failure first keeps the order of failures within the same millisecond.
             for failure in worker.failures.iter().rev() {
                 failures.add(failure.clone(), now_ms);
             }
@@ -68,7 +70,7 @@ impl SeenWorkers {
         }
     }
 
-    /// The workers that have stopped replying but appear to be connected.
+    /// Returns the workers that have stopped replying but appear to be connected.
     pub fn unresponsive(&self) -> &[LastReply] {
         &self.unresponsive
     }
@@ -81,17 +83,17 @@ impl SeenWorkers {
         self.total(|it| it.done, |it| it.done)
     }
 
-    /// The failed attempts.
+    /// Returns the number of failed attempts.
     pub fn failed(&self) -> Count {
         self.total(|it| it.failed, |it| it.failed)
     }
 
-    /// The tasks whose retry has no outcome yet, as far as the history knows.
+    /// Returns the number of tasks whose retry has no outcome yet, according to the history.
     pub fn retrying(&self) -> u64 {
         self.recorded.as_ref().map_or(0, |it| it.retrying)
     }
 
-    /// The latest failures that the workers or the history know of, latest first.
+    /// Returns the latest failures that the workers or the history report, latest first.
     pub fn latest_failures(&self) -> Vec<FailedAttempt> {
         let (mut all, now) = (LatestFailures::default(), now_ms());
         let of_workers = self.tallies.values().map(|it| &it.failures);
@@ -102,7 +104,8 @@ impl SeenWorkers {
         all.list(now)
     }
 
-    /// A figure of the job if it has a history, or else of all workers that were ever seen.
+    /// Returns a total for the whole job. The total comes from the history if there is a history, and is otherwise the
+    /// sum over all workers that were ever seen.
     fn total(&self, of_worker: fn(&Tally) -> u64, of_history: fn(&Recorded) -> Count) -> Count {
         let sum = self
             .tallies

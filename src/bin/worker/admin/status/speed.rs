@@ -3,11 +3,11 @@
 use crate::observe::Snapshot;
 use crate::requests::{WorkerState, WorkerStatus};
 
-/// A worker is slow at this share of the median speed.
+/// A worker is slow if its speed is at most this fraction of the median speed.
 const SLOW_SHARE: f64 = 0.6;
 
-/// A worker is judged once a typical one would have done this many tasks in its place. With fewer,
-/// one long task would make it look slow.
+/// A worker is judged only once a worker of median speed would have done this many tasks in its place. With fewer
+/// tasks, a single long task would make the worker look slow.
 const MIN_EXPECTED_TASKS: f64 = 8.0;
 
 /// The median number of tasks that a working slot does per millisecond.
@@ -15,7 +15,8 @@ const MIN_EXPECTED_TASKS: f64 = 8.0;
 pub struct TypicalSpeed(f64);
 
 impl TypicalSpeed {
-    /// Speeds can be compared only while tasks are waiting, so that no slot is idle.
+    /// Returns the median speed of the workers in `snapshot`. Returns `None` if no task is waiting, because slots may
+    /// then be idle and speeds cannot be compared.
     pub fn of(snapshot: &Snapshot) -> Option<Self> {
         let workers = snapshot
             .workers
@@ -28,7 +29,7 @@ impl TypicalSpeed {
         speeds.get(speeds.len() / 2).copied().map(Self)
     }
 
-    /// The speed of `worker` as a share of this one, if it is slow.
+    /// Returns the speed of `worker` as a fraction of the median speed, or `None` unless the worker is slow.
     pub fn share_if_slow(self, worker: &WorkerStatus) -> Option<f64> {
         let expected = self.0 * slot_ms(worker)?;
         let share = worker.recent_done as f64 / expected;
@@ -36,7 +37,8 @@ impl TypicalSpeed {
     }
 }
 
-/// The time that the slots of a working worker have had for its recent tasks.
+/// Returns the period that the worker's recent count covers, in milliseconds, multiplied by its number of slots.
+/// Returns `None` unless the worker is active and running tasks.
 fn slot_ms(worker: &WorkerStatus) -> Option<f64> {
     let is_working = worker.state == WorkerState::Active && worker.running > 0;
     let time = worker.recent_ms as f64 * worker.slots as f64;

@@ -10,14 +10,15 @@ use serde_json::Value;
 use std::time::Duration;
 use work_queue::base::escape;
 
-/// The oldest tasks, in at most `max_rows` rows. The task comes first: its ID is shown only where
-/// nothing has to be cut for it, and otherwise below the row if the terminal can scroll.
+/// Returns the table of the oldest running tasks, with at most `max_rows` rows. The ID column is shown only if no other
+/// column has to be cut for it. Otherwise each ID is printed below its row, except in the live view.
 pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     let mut tasks = view.tasks();
     if tasks.is_empty() || max_rows == 0 {
         return Vec::new();
     }
-    // The live view has room for one log: that of the task most likely to be stuck.
+    // The live view has room for one log path. It shows the path for the oldest task, which is the most likely to be
+    // stuck.
     let is_live = matches!(layout, Layout::Live { .. });
     let live_logs = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
@@ -70,8 +71,8 @@ fn label(task: &RunningTask) -> String {
     }
 }
 
-/// The body or, for a JSON object such as a CSV row, only its values. The keys are the same in every
-/// task, and would fill the column.
+/// Returns the text that names a task in a table, which is normally `body`. For a JSON object, such as a CSV row, only
+/// the values are returned, because the keys are the same in every task and would fill the column.
 pub fn task_label(body: &str) -> String {
     let Ok(Value::Object(fields)) = serde_json::from_str(body) else {
         return body.to_owned();

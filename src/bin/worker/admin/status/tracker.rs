@@ -1,4 +1,4 @@
-//! Takes the snapshots of a live view, and remembers what a single one does not show.
+//! Takes the snapshots of a live view, and remembers the facts that a single snapshot does not show.
 
 use super::seen_workers::SeenWorkers;
 use super::view::View;
@@ -55,7 +55,7 @@ impl<'a> Tracker<'a> {
         Ok(snapshot)
     }
 
-    /// The figures of the latest `snapshot`.
+    /// Combines the latest `snapshot` with the facts that were remembered from earlier snapshots.
     pub fn view<'v>(&'v self, snapshot: &'v Snapshot) -> View<'v> {
         View {
             queue: &self.config.queue.name,

@@ -14,7 +14,8 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
-    /// Tasks done per second by the workers that replied; `None` if none has finished one recently.
+    /// Returns the tasks done per second by the workers that replied, or `None` if no worker has finished a task
+    /// recently.
     pub fn throughput(&self) -> Option<f64> {
         let measured = self
             .snapshot
@@ -27,8 +28,8 @@ impl View<'_> {
         (rate > 0.0).then(|| rate.min(self.snapshot.max_throughput()))
     }
 
-    /// The time that the remaining tasks take at the current throughput. Throughput says nothing
-    /// about a paused or blocked queue, or about the last running or delayed tasks.
+    /// Estimates the time that the remaining tasks take at the current throughput. Returns `None` if the queue is
+    /// paused or blocked, or if no task is waiting, because the throughput predicts nothing in those cases.
     pub fn time_left(&self) -> Option<Duration> {
         let is_halted = self.snapshot.is_paused() == Some(true)
             || self.snapshot.rate_outage().is_some()
@@ -40,7 +41,8 @@ impl View<'_> {
         Duration::try_from_secs_f64(seconds.ceil()).ok()
     }
 
-    /// The percentage of known tasks that are done. It is 100 only if certainly none remains.
+    /// Returns the percentage of known tasks that are done. The result is 100 only if it is certain that no task
+    /// remains.
     pub fn percent_done(&self) -> Option<usize> {
         let done = self.seen.done();
         self.snapshot.waiting().exact()?;
@@ -59,8 +61,8 @@ impl View<'_> {
             .ok()
     }
 
-    /// The tasks that wait for a retry. After its delay, a retry waits at the end of the work queue, where
-    /// only the history can tell it from a new task.
+    /// Returns the number of tasks that wait for a retry. After its delay, a retry waits at the end of the work queue,
+    /// where only the history can distinguish it from a new task.
     pub fn awaiting_retry(&self) -> u64 {
         let tasks = self.tasks();
         let started = tasks.iter().filter(|(_, task)| task.attempt > 1).count();
@@ -71,7 +73,7 @@ impl View<'_> {
         recorded.min(pending).max(self.snapshot.delayed().minimum())
     }
 
-    /// The running tasks of all workers, oldest first.
+    /// Returns the running tasks of all workers, oldest first.
     pub fn tasks(&self) -> Vec<(&WorkerStatus, &RunningTask)> {
         let workers = self.snapshot.workers.iter();
         let mut tasks: Vec<_> = workers

@@ -9,7 +9,7 @@ use anstyle::Style;
 use std::collections::BTreeMap;
 use work_queue::base::escape;
 
-/// How many different errors of faulty workers the live view spells out, and in how many lines each.
+/// The most distinct errors of faulty workers that the live view shows above the table, and the most lines per error.
 const MAX_ERRORS: usize = 2;
 const LINES_PER_ERROR: usize = 3;
 
@@ -66,7 +66,7 @@ impl<'a> WorkerRow<'a> {
         }
     }
 
-    /// Names the host as `-S` does, if that has started the worker.
+    /// Renames the row to use the host's name as it was given to `-S`, if `-S` started the worker.
     pub fn with_alias(mut self) -> Self {
         if !self.worker.alias.is_empty() {
             self.name = format!("{}:{}", self.worker.alias, self.worker.pid);
@@ -95,7 +95,7 @@ impl<'a> WorkerRow<'a> {
     }
 }
 
-/// A worker's name in the form that `--worker` takes.
+/// Returns the worker's name as `HOST:PID`, the form that `--worker` takes.
 pub fn address(worker: &WorkerStatus) -> String {
     format!("{}:{}", worker.host, worker.pid)
 }
@@ -116,7 +116,7 @@ pub fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
         .collect()
 }
 
-/// The errors of faulty workers in full, since the table has room only for their start.
+/// Returns lines with the errors of faulty workers, because the table has room only for the start of each error.
 pub fn error_lines(rows: &[WorkerRow], width: usize) -> Vec<String> {
     let mut faulty: Vec<_> = rows
         .iter()
@@ -134,7 +134,8 @@ pub fn error_lines(rows: &[WorkerRow], width: usize) -> Vec<String> {
     errors.collect()
 }
 
-/// If the workers need more than `max_rows`, those that need attention are listed and the rest counted.
+/// Returns the table of workers. If there are more than `max_rows` workers, the workers that most need attention are
+/// listed, and a last row counts the others.
 pub fn worker_table(
     mut rows: Vec<WorkerRow>,
     layout: Layout,

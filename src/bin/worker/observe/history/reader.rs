@@ -10,21 +10,23 @@ use work_queue::control::stream::{find_latest, read_from};
 use work_queue::history::{Attempt, Header};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-/// A reader that follows the stream starts anew at this many tasks, far more than the stream holds.
+/// If the ledger grows beyond this many tasks, the reader clears it and reads the stream again from the start. The
+/// stream itself holds far fewer tasks.
 const MAX_TASKS: usize = 3_000_000;
 
-/// The last message that was read. Its first line tells it from that of a recreated stream.
+/// Identifies the last message that was read. The first line distinguishes that message from a message at the same
+/// offset in a recreated stream.
 struct Position {
     offset: u64,
     first_line: Vec<u8>,
 }
 
-/// Remembers how far it has read.
+/// Reads a queue's history incrementally: each read continues where the previous read ended.
 pub struct Reader {
     stream: String,
     ledger: Ledger,
     position: Option<Position>,
-    /// The lists of a job, if the first read may leave out what precedes the latest list.
+    /// The input lists of a job. If this is set, the first read may skip the records that precede the latest list.
     lists: Option<Batches>,
 }
 
@@ -38,8 +40,8 @@ impl Reader {
         }
     }
 
-    /// Makes the first read start at the last message of a sender whose list is replaced. All records of the latest
-    /// list follow that message, however many lists the job has had.
+    /// Makes the first read skip the job's replaced input `lists`. The read starts at the last message from the sender
+    /// of a replaced list, because all records of the latest list follow that message.
     pub fn skipping_replaced(self, lists: Option<Batches>) -> Self {
         Self { lists, ..self }
     }
@@ -78,8 +80,9 @@ impl Reader {
         Ok(true)
     }
 
-    /// Starts at the last message that was read, or else at `first`.
-    /// Returns false if the last message that was read is gone: trimmed, or deleted with its stream.
+    /// Continues reading after the last message that was read. If no message was read yet, starts at the offset
+    /// `first`. Returns `false` if the last message that was read no longer exists, because the stream was trimmed or
+    /// deleted.
     fn resume(
         &mut self,
         connection: &mut Connection,

@@ -8,7 +8,7 @@ use serde_json::json;
 use work_queue::output::Fields;
 use work_queue::queues::QueueName;
 
-/// The JSON event. An unknown value is `null`.
+/// Returns the fields of the summary's JSON event. An unknown value is `null`.
 pub fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fields {
     let ms = |microseconds: Option<u64>| microseconds.map(|it| it as f64 / 1000.0);
     let at = |milliseconds| format_rfc3339_millis(time(milliseconds)).to_string();

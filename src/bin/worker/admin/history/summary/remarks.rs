@@ -12,7 +12,7 @@ use work_queue::queues::QueueName;
 /// The text lists this many gaps, and counts the rest.
 const MAX_GAPS: usize = 4;
 
-/// What the numbers do not say, and where the history is incomplete.
+/// Returns the lines that say where the history is incomplete, and that explain numbers which could mislead.
 pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<String> {
     let mut alerts = Vec::new();
     let gaps = &balance.gaps;
@@ -54,7 +54,7 @@ pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<
     lines
 }
 
-/// Says how to select a run, if there are several.
+/// Returns the lines that tell the user how to select the last run. Returns no lines unless there are several `runs`.
 pub fn several_runs(queue: &QueueName, runs: &[Run]) -> Vec<String> {
     let [_, .., last] = runs else {
         return Vec::new();
