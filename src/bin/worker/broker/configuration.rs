@@ -45,7 +45,7 @@ pub(super) const TIMERS_FILE: &str = "timers.erl";
 /// The Erlang expressions that the broker evaluates before it starts.
 pub(super) const PRELOAD_FILE: &str = "preload.erl";
 
-/// The least memory with which [`PRELOAD_FILE`] is used. With less, the faster start is not worth the tens of megabytes
+/// The least memory with which `PRELOAD_FILE` is used. With less, the faster start is not worth the tens of megabytes
 /// that preloading costs.
 const MIN_PRELOAD_BYTES: u64 = 1 << 30;
 
