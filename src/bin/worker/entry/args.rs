@@ -26,7 +26,7 @@ const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
 #[derive(Debug, Parser)]
 #[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
 #[command(mut_group("what_to_run", |group| group.arg("job")))]
-// With `--job`, `job_mistake` says that the option cannot change.
+// The `--job` option also satisfies this requirement, so that `job_mistake` can report that `--output` cannot change.
 #[command(mut_arg("output", |arg| arg.requires(Resettable::Reset).requires("what_to_run")))]
 #[command(
     disable_help_subcommand = true,
@@ -174,7 +174,7 @@ impl CommandLine for EntryArgs {
 }
 
 impl EntryArgs {
-    /// A use of `--job` that has no meaning.
+    /// Returns a usage error if `--job` is combined with a subcommand, an option or a command that it does not suit.
     fn job_mistake(&self) -> Option<String> {
         self.job.as_ref()?;
         let text = match &self.subcommand {
@@ -182,7 +182,7 @@ impl EntryArgs {
                 "`run` takes --job only with a --resume that has no name; -q NAME names a new job, and -j N sets the slots"
             }
             Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
-            // A conflict in clap would also refuse `TASK_QUEUE`.
+            // This is checked here because a conflict declared in clap would also refuse a queue from `TASK_QUEUE`.
             _ if self.given.iter().any(|option| option.name == "queue") => {
                 "--job cannot be used with --queue, because it selects the job's queue"
             }
@@ -196,7 +196,7 @@ impl EntryArgs {
         Some(text.to_owned())
     }
 
-    /// The administrative command, whether it is a subcommand or a flag.
+    /// Returns the administrative command, whether it was given as a subcommand or as a flag.
     pub(super) fn admin_action(&self) -> Option<Action> {
         match &self.subcommand {
             Some(WorkerCommand::Admin(subcommand)) => Some(subcommand.clone().into_action()),
@@ -204,7 +204,7 @@ impl EntryArgs {
         }
     }
 
-    /// The value of `--management`.
+    /// Returns the value of `--management`, whether it was given to a subcommand or with a flag.
     pub(super) fn management(&self) -> Option<String> {
         match &self.subcommand {
             Some(WorkerCommand::Admin(subcommand)) => subcommand.management(),

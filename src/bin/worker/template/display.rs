@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use work_queue::base::quoted;
 
 pub struct CommandDisplay {
-    /// `None` for a line, whose shell is not shown.
+    /// The program's name, or `None` for a shell line, whose shell is not shown.
     pub program: Option<OsString>,
     pub arguments: Arguments,
 }
@@ -17,7 +17,7 @@ impl CommandDisplay {
         self.arguments.contain_body()
     }
 
-    /// The command for `input`, or the reason why a placeholder cannot be filled.
+    /// Returns the command for `input`, or the reason why a placeholder cannot be filled.
     pub fn line(&self, input: Input<'_>) -> Result<Vec<u8>, String> {
         let program = self.program.iter();
         let program = program.map(|name| quoted(name.as_encoded_bytes()).into_bytes());

@@ -48,8 +48,8 @@ impl Arguments {
         self.has_segment(Segment::is_body)
     }
 
-    /// The arguments for a task, or the reason why a placeholder cannot be filled. `{out}` is `staged`, or
-    /// else the output's final name.
+    /// Returns the arguments for a task, or the reason why a placeholder cannot be filled. `{out}` is replaced by
+    /// `staged`, or by the output's final name if `staged` is `None`.
     pub fn expand(&self, input: Input<'_>, staged: Option<&[u8]>) -> Result<Vec<CString>, String> {
         let values = Values::new(input, &self.syntax)?.with_staged(staged);
         let arguments = match &self.form {
@@ -60,7 +60,7 @@ impl Arguments {
         arguments.into_iter().map(c_string).collect()
     }
 
-    /// The arguments or the line for a task, as a user would type them.
+    /// Returns the arguments or the shell line for a task, as a user would type them.
     pub fn display(&self, input: Input<'_>) -> Result<Vec<u8>, String> {
         let values = Values::new(input, &self.syntax)?;
         let quote = |segment: &Segment, value: Vec<u8>| match segment {
@@ -79,7 +79,7 @@ impl Arguments {
         }
     }
 
-    /// The arguments for a task as one text, in which the values are escaped.
+    /// Returns the arguments for a task as one text, in which the values are escaped.
     pub(super) fn as_text(&self, input: Input<'_>) -> Result<String, String> {
         let Form::Words(words) = &self.form else {
             return Ok(line(&self.display(input)?));
@@ -92,7 +92,8 @@ impl Arguments {
         Ok(String::from_utf8_lossy(&words.join(&b' ')).into_owned())
     }
 
-    /// Whether a value begins with a dash, and starts an argument that does not follow `--`.
+    /// Whether the command could take a value for an option: the value begins with a dash, and starts an argument
+    /// that does not follow `--`.
     pub fn have_value_as_option(&self, input: Input<'_>) -> bool {
         let leading: Vec<&Segment> = match &self.form {
             Form::Words(words) => {
@@ -117,8 +118,8 @@ impl Arguments {
         separator.is_some() && from_quote.any(|column| column.ends_with(b"\""))
     }
 
-    /// A warning if `body` consists of terminated lines, and fills a placeholder meant for one value.
-    /// A field is exempt, because one JSON document may span lines.
+    /// Returns a warning if `body` consists of terminated lines, and fills a placeholder that is meant for one value.
+    /// A placeholder of `--fields` is exempt, because one JSON document may span lines.
     pub fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
         if !self.has_segment(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..))) {
             return None;
@@ -138,7 +139,8 @@ impl Arguments {
     }
 }
 
-/// Replaces each segment by what `render` makes of its values.
+/// Builds the arguments from `words`, and passes each value of each segment through `render`. If a segment has
+/// several values, each further value starts a new argument.
 fn fill(
     words: &[Vec<Segment>],
     values: &Values<'_>,

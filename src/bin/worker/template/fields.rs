@@ -36,7 +36,7 @@ impl<'a> Fields<'a> {
         Ok(Self(body))
     }
 
-    /// The members of a nested object, or the elements of an array by index.
+    /// Returns `value` as a set of fields if it is an object or an array. The fields of an array are named by index.
     fn nested(value: &'a RawValue) -> Option<Self> {
         let json = value.get();
         json.starts_with(['{', '['])
@@ -79,7 +79,7 @@ impl<'a> Fields<'a> {
         is_found
     }
 
-    /// The text that replaces `{placeholder}`.
+    /// Returns the text that replaces `{placeholder}`.
     pub fn value(&self, placeholder: &str) -> Result<Vec<u8>, String> {
         let (name, modifier) = match self.member(placeholder)? {
             Some(_) => (placeholder, WHOLE),
@@ -113,7 +113,8 @@ impl<'a> Fields<'a> {
         ))
     }
 
-    /// The member with exactly this name, or else the only one that differs in case.
+    /// Returns the member with exactly this `name`, or else the member whose name differs only in case. Fails if
+    /// several members differ only in case and none matches exactly.
     fn member(&self, name: &str) -> Result<Option<&'a RawValue>, String> {
         let lowercase = name.to_lowercase();
         let mut similar = BTreeMap::new();
@@ -134,7 +135,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// The first names in alphabetical order, for an error.
+    /// Lists the first field names in alphabetical order, for an error message.
     fn list_names(&self, prefix: &str) -> String {
         let mut first = BTreeSet::new();
         let mut count = 0;
@@ -178,7 +179,7 @@ impl<'a, F: FnMut(&str, &'a RawValue)> Visitor<'a> for EachMember<F> {
     }
 }
 
-/// Lists the first of `count` keys.
+/// Joins the first `MAX_LISTED` of `keys` for an error message, and says how many of the `count` keys are left out.
 fn list<'k>(prefix: &str, keys: impl Iterator<Item = &'k String>, count: usize) -> String {
     let show = |key| escape(format!("{prefix}{key:.MAX_LISTED$}").as_bytes());
     let names = keys

@@ -14,7 +14,8 @@ const QUOTING_HINT: &str = "an unclosed `{` is passed as it is; quote a field na
 const LOG_DIR_HINT: &str = "--log-dir takes no placeholders, so all logs go to a directory with \
     exactly that name; to find a task's log by its body, use `worker logs TEXT`";
 
-/// Says what to type instead of `{%}`, `{1}` without `--colsep`, or an unquoted field name.
+/// Returns hints on what to type instead of text that is passed literally, such as `{%}`, `{1}` without `--colsep`,
+/// or an unquoted field name.
 pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec<String> {
     let candidates = || {
         arguments
@@ -61,7 +62,7 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
     hints
 }
 
-/// The warning for a `--log-dir` that seems to contain a placeholder.
+/// Returns a warning if `directory`, the value of `--log-dir`, seems to contain a placeholder.
 pub fn log_dir_hint(directory: &Path, syntax: &Syntax) -> Option<&'static str> {
     let name = directory.as_os_str().as_encoded_bytes();
     // With `--fields`, anything in braces is a placeholder.
@@ -78,8 +79,8 @@ fn has_unclosed_field(argument: &OsString) -> bool {
         })
 }
 
-/// The texts in braces, each with what precedes it. Leaves out shell parameters and the usual repeat
-/// counts of regular expressions.
+/// Returns each text in braces in `argument`, together with the bytes that precede it. Leaves out shell parameters
+/// and the usual repeat counts of regular expressions.
 pub(super) fn braced_texts(argument: &[u8]) -> impl Iterator<Item = (&[u8], &str)> {
     memchr::memchr_iter(b'{', argument).filter_map(|at| match argument.split_at(at) {
         ([.., b'$' | b']' | b')'] | [.., b'\\', _], _) => None,

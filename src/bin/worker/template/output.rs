@@ -22,7 +22,7 @@ pub struct OutputTemplate {
 }
 
 impl OutputTemplate {
-    /// `syntax` is that of the command, without `{out}`.
+    /// Creates the template from `text`. `syntax` is the command's placeholder syntax, without `{out}`.
     pub fn new(text: &[u8], syntax: Syntax) -> Self {
         let text = text.to_vec();
         Self { text, syntax }
@@ -32,7 +32,7 @@ impl OutputTemplate {
         &self.syntax
     }
 
-    /// Why the template does not give each input a name that is the same in every call.
+    /// Returns a usage error unless the template gives each input a name of its own that is the same in every call.
     pub fn mistake(&self) -> Option<String> {
         let has = |text: &&str| memmem::find(&self.text, text.as_bytes()).is_some();
         if let Some(placeholder) = ["{#}", "{%}"].into_iter().find(has) {
@@ -57,24 +57,26 @@ impl OutputTemplate {
         })
     }
 
-    /// The output of the input with this `body`, or the reason why the input has none.
+    /// Returns the output path for the input with this `body`, or the reason why the input has no output.
     pub fn path(&self, body: &[u8]) -> Result<PathBuf, String> {
         let name = self.name(&self.values(body)?)?;
         Ok(OsString::from_vec(name).into())
     }
 
-    /// Whether `body` has a field that `{out}` would mean without `--output`.
+    /// Whether `body` has a field named `out`, which the `{out}` of `--output` would hide.
     pub fn hides_field(&self, body: &[u8]) -> bool {
         self.values(body)
             .is_ok_and(|values| values.fields().is_some_and(|fields| fields.has_key(OUT)))
     }
 
-    /// Whether `test` holds for `body`, or for any of its columns or fields, where that could be a path.
+    /// Whether `test` holds for `body`, or for any of its columns or fields. Only values that could be a path are
+    /// tested.
     pub fn any_value(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
         self.syntax.any_path(body, test)
     }
 
-    /// The values of a `{}` that stands for several columns are joined by spaces.
+    /// Fills the template with `values`, and fails unless the result is a file name. If `{}` stands for several
+    /// columns, their values are joined by spaces.
     pub(super) fn name(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
         let mut name = Vec::new();
         for segment in self.syntax.parse(&self.text) {

@@ -58,12 +58,12 @@ impl Segment {
 }
 
 impl Syntax {
-    /// The syntax as it would be without `--output`.
+    /// Returns the syntax as it would be without `--output`.
     pub fn without_output(&self) -> &Self {
         self.output().map_or(self, OutputTemplate::syntax)
     }
 
-    /// The template of `--output`.
+    /// Returns the template of `--output`, if that option is given.
     pub fn output(&self) -> Option<&OutputTemplate> {
         match self {
             Self::WithOutput(template) => Some(template),
@@ -71,12 +71,12 @@ impl Syntax {
         }
     }
 
-    /// The placeholder for the whole body.
+    /// Returns the placeholder for the whole body: `{}`, or the value of `-I`.
     pub fn whole_body(&self) -> &str {
         self.custom().unwrap_or("{}")
     }
 
-    /// The value of `-I`.
+    /// Returns the value of `-I`, if that option is given.
     pub(super) fn custom(&self) -> Option<&str> {
         match self.without_output() {
             Self::Custom(text) => Some(text),
@@ -120,7 +120,8 @@ impl Syntax {
             .any(|segment| !matches!(segment, Segment::Text(_)))
     }
 
-    /// Whether `argument` has a placeholder other than `{out}`, which does not stand for the task.
+    /// Whether `argument` has a placeholder other than `{out}`. `{out}` does not count because it does not stand for
+    /// the task.
     pub fn has_task_placeholder(&self, argument: &[u8]) -> bool {
         self.parse(argument)
             .iter()
@@ -134,7 +135,8 @@ impl Syntax {
             .any(|segment| matches!(segment, Segment::Out(_)))
     }
 
-    /// The placeholder at the start of `rest`, and its length.
+    /// Returns the placeholder at the start of `rest`, and its length in bytes. `before` is the text that precedes
+    /// `rest`.
     fn placeholder(&self, before: &[u8], rest: &[u8]) -> Option<(Segment, usize)> {
         if *self == Self::Literal {
             return None;
@@ -174,14 +176,14 @@ impl Syntax {
     }
 }
 
-/// The `{out}` at the start of `text`, with any path modifier, and its length.
+/// Returns the `{out}` at the start of `text`, with any path modifier, and its length in bytes.
 fn out_placeholder(text: &[u8]) -> Option<(Segment, usize)> {
     let content = braced(text)?;
     let (name, modifier) = split_modifier(content);
     (name == OUT).then_some((Segment::Out(modifier), content.len() + 2))
 }
 
-/// The content of the pair of braces at the start of `text`, unless it contains another brace.
+/// Returns the content of the pair of braces at the start of `text`, unless it contains another brace.
 pub(super) fn braced(text: &[u8]) -> Option<&str> {
     let rest = text.strip_prefix(b"{")?;
     let end = memchr::memchr2(b'{', b'}', rest).filter(|at| rest[*at] == b'}')?;

@@ -56,7 +56,7 @@ pub(super) fn is_wrapper(program: &[u8]) -> bool {
     WRAPPERS.contains(&file_name(program))
 }
 
-/// The mistakes of all shells among `words`.
+/// Returns the mistakes in the scripts of all shells among `words`.
 fn shell_mistakes(words: &[OsString], syntax: &Syntax) -> impl Iterator<Item = ScriptMistake> {
     let shells = (0..words.len()).filter(|at| is_one_of(&words[*at], &SHELLS));
     shells.filter_map(|at| check_shell_arguments(&words[at + 1..], syntax))
@@ -106,7 +106,7 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
                     }
                 }
             }
-            // busybox sh -c ...
+            // Skip a shell's name before the script, as in `busybox sh -c ...`.
             name if !is_script_next && SHELLS.contains(&name) => {}
             _ if !is_script_next => return None,
             script if syntax.has_placeholder(script) => return Some(ScriptMistake::RunsTask),

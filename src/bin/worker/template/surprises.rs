@@ -24,7 +24,8 @@ pub struct Surprises {
 }
 
 impl Surprises {
-    /// `words` are the command, which `is_line` for a shell or not. Returns `None` if no input can surprise.
+    /// Prepares the checks for the command `words`. `is_line` says whether the words are a line for a shell. Returns
+    /// `None` if no input could cause a warning.
     pub fn new(words: &[OsString], is_line: bool, syntax: &Syntax) -> Option<Self> {
         let word = |it: &OsString| match it.as_encoded_bytes() {
             bytes if is_line => bytes.to_vec(),

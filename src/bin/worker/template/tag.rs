@@ -7,7 +7,8 @@ use work_queue::task::line;
 pub struct TagTemplate(Option<Arguments>);
 
 impl TagTemplate {
-    /// `syntax` is that of the command. A persistent command has none, but its tag may have `{}`.
+    /// Builds the template for `tag`. `syntax` is the command's placeholder syntax. A persistent command has no
+    /// placeholders, but its tag may still have `{}`.
     pub fn new(tag: &Tag, syntax: &Syntax) -> Self {
         let syntax = match syntax.without_output() {
             Syntax::Literal => &Syntax::Standard,
@@ -19,7 +20,7 @@ impl TagTemplate {
             other => other,
         };
         Self(match (tag, syntax) {
-            // The body has the values in quotes.
+            // With several lists, the body holds the values in quotes, which the tag must not show.
             (
                 Tag::Input,
                 &Syntax::Lists {
@@ -38,7 +39,8 @@ impl TagTemplate {
         })
     }
 
-    /// Only the input's control characters are escaped. An input that cannot fill the template is its own tag.
+    /// Returns the tag for `input`. Control characters are escaped in the input, but not in the template's own text.
+    /// If the input cannot fill the template, the input itself is the tag.
     pub fn fill(&self, input: Input<'_>) -> String {
         let filled = self.0.as_ref().and_then(|it| it.as_text(input).ok());
         filled.unwrap_or_else(|| line(input.body))

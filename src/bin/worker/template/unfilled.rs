@@ -1,6 +1,6 @@
 //! Recognises arguments that were meant as placeholders, in a command that did not get its task.
 //!
-//! A match may stop the worker, so braces that other languages explain do not count.
+//! A match may stop the worker, so braces that have a meaning in other languages do not count.
 
 use super::fields::Fields;
 use super::hints::braced_texts;
@@ -22,7 +22,7 @@ pub struct Invocation<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unfilled {
     pub placeholder: String,
-    /// The option that would fill it, unless the worker would refuse the command with that option.
+    /// The option that would fill the placeholder, or `None` if the worker would refuse the command with that option.
     pub option: Option<&'static str>,
 }
 
@@ -36,8 +36,9 @@ pub struct Suspects {
 }
 
 impl Suspects {
-    /// There are none if a placeholder or a variable such as `$TASK_ID` gives the command its task,
-    /// if the user has said how to treat braces, or if `{0}` or `{{` reveals a format string.
+    /// Finds the suspects in the arguments of `command`. There are none if a placeholder or a variable such as
+    /// `$TASK_ID` gives the command its task, if the user has said how to treat braces, or if `{0}` or `{{` reveals a
+    /// format string.
     pub fn find(command: &Invocation) -> Self {
         let syntax = command.syntax;
         let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());
@@ -76,7 +77,8 @@ impl Suspects {
         suspects
     }
 
-    /// The first suspect that names a field of `body`, or else a column.
+    /// Returns the first suspect that names a field of `body`, or else the first suspect that looks like a column
+    /// number.
     pub fn unfilled(&self, body: &[u8]) -> Option<Unfilled> {
         let is_field =
             |name: &&String| Fields::parse(body).is_ok_and(|fields| fields.contains(name));

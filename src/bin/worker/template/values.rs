@@ -10,10 +10,10 @@ use work_queue::task::split_values;
 
 const NO_NUMBER: &str = "the task does not say its number, for {#}";
 
-/// More columns than this never fit into the arguments of a process.
+/// The maximum number of columns for `{}`. More columns would never fit into the arguments of a process.
 const MAX_COLUMNS: usize = 1_000_000;
 
-/// No system takes a longer path, in bytes.
+/// The limit on the length of a path, in bytes. No system takes a longer path.
 pub(super) const MAX_PATH: usize = 4096;
 
 /// What placeholders can refer to.
@@ -30,9 +30,10 @@ pub(super) struct Values<'a> {
     input: Input<'a>,
     syntax: &'a Syntax,
     output: Option<&'a OutputTemplate>,
-    /// What replaces `{out}` in a command that runs. Users are shown the output's final name.
+    /// The staging path that replaces `{out}` when the command runs. If it is `None`, as in a command that is only
+    /// shown, `{out}` is the output's final name.
     staged: Option<&'a [u8]>,
-    /// A value from each list, or else the body.
+    /// One value from each list if there are several lists, and otherwise only the body.
     items: Vec<Cow<'a, [u8]>>,
     fields: OnceCell<Result<Fields<'a>, String>>,
 }
@@ -63,7 +64,8 @@ impl<'a> Values<'a> {
         Self { staged, ..self }
     }
 
-    /// What replaces `segment`. Only `{}` of [`Syntax::Lists`] has several values, which are separate words.
+    /// Returns the values that replace `segment`. Only `{}` of [`Syntax::Lists`] has several values, which are
+    /// separate words.
     pub fn of(&self, segment: &Segment) -> Result<Vec<Vec<u8>>, String> {
         let value = match segment {
             Segment::Body(modifier) if matches!(self.syntax, Syntax::Lists { .. }) => {
@@ -92,7 +94,7 @@ impl<'a> Values<'a> {
         Ok(vec![value])
     }
 
-    /// The body's fields, if the syntax has fields and the body is valid.
+    /// Returns the body's fields, if the syntax has fields and the body is a valid JSON object.
     pub fn fields(&self) -> Option<&Fields<'a>> {
         let parse = || self.fields.get_or_init(|| Fields::parse(self.input.body));
         (*self.syntax == Syntax::Fields).then(parse)?.as_ref().ok()
@@ -106,7 +108,8 @@ impl<'a> Values<'a> {
 }
 
 impl Syntax {
-    /// Whether `test` holds for `body`, or for any of its columns or fields, where that could be a path.
+    /// Whether `test` holds for `body`, or for any of its columns or fields. Only values that could be a path are
+    /// tested.
     pub fn any_path(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
         let test = |value: &[u8]| (1..MAX_PATH).contains(&value.len()) && test(value);
         let input = Input {
@@ -124,7 +127,7 @@ impl Syntax {
     }
 }
 
-/// The columns of `text`, which is a single one without a separator.
+/// Splits `text` into columns at `separator`. Without a separator, the whole text is one column.
 pub(super) fn columns<'a>(
     text: &'a [u8],
     separator: Option<&'a str>,

@@ -25,7 +25,7 @@ use work_queue::base::{Fault, Kind, escape};
 /// A command whose program exists and is executable.
 pub struct TaskCommand {
     path: CString,
-    /// The program's name as the user wrote it, or the shell's name and options.
+    /// The words before the arguments: the program's name as the user wrote it, or the shell's name and options.
     prefix: Vec<CString>,
     arguments: Arguments,
     is_for_run: bool,
@@ -92,12 +92,12 @@ impl TaskCommand {
         self.protocol().is_some()
     }
 
-    /// The template of `--output`.
+    /// Returns the template of `--output`, if that option is given.
     pub fn output(&self) -> Option<&OutputTemplate> {
         self.mode.syntax().output()
     }
 
-    /// The time between TERM and KILL.
+    /// Returns the time between TERM and KILL.
     pub fn kill_after(&self) -> Duration {
         self.limits.kill_after
     }
@@ -125,8 +125,8 @@ impl TaskCommand {
         is_unasked && !self.has_body_in_arguments()
     }
 
-    /// The program's name and arguments for a task, or the reason why a placeholder cannot be filled.
-    /// `{out}` is `staged`, or else the output's final name.
+    /// Returns the program's name and arguments for a task, or the reason why a placeholder cannot be filled. `{out}`
+    /// is replaced by `staged`, or by the output's final name if `staged` is `None`.
     pub fn words(&self, input: Input<'_>, staged: Option<&Path>) -> Result<Vec<CString>, String> {
         let staged = staged.map(|path| path.as_os_str().as_bytes());
         let mut words = self.prefix.clone();
@@ -134,7 +134,7 @@ impl TaskCommand {
         Ok(words)
     }
 
-    /// The warning for a `--log-dir` that seems to contain a placeholder.
+    /// Returns a warning if `directory`, the value of `--log-dir`, seems to contain a placeholder.
     pub fn log_dir_hint(&self, directory: &Path) -> Option<&'static str> {
         log_dir_hint(directory, self.mode.syntax())
     }
@@ -183,12 +183,14 @@ impl TaskCommand {
         self.arguments.terminator_warning(body)
     }
 
-    /// Whether the user should hear that the job's input becomes an option.
+    /// Whether to warn that the command may take the input of `job` for an option. Only `worker run` warns about
+    /// this.
     pub(super) fn takes_input_as_option(&self, job: &Job) -> bool {
         self.is_for_run && self.arguments.have_value_as_option(input(0, Some(job)))
     }
 
-    /// An argument that would have received a part of `body`, had the user given another option.
+    /// Returns a text in braces that would have received a part of `body` if the user had given `--fields` or
+    /// `--colsep`.
     pub(super) fn unfilled_placeholder(&self, body: &[u8]) -> Option<Unfilled> {
         self.suspects.unfilled(body)
     }
@@ -241,7 +243,7 @@ impl TaskCommand {
     }
 }
 
-/// What fills the placeholders. A persistent command has no job.
+/// Returns the values that fill the placeholders in `slot`. `job` is `None` for a persistent command.
 pub(super) fn input(slot: usize, job: Option<&Job>) -> Input<'_> {
     Input {
         body: job.map_or(&[], |job| job.task.item()),

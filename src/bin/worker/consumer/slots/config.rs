@@ -9,10 +9,11 @@ use std::time::Duration;
 pub struct CommandConfig {
     pub program: OsString,
     pub arguments: Vec<OsString>,
-    /// What a shell runs instead of `program` and `arguments`, from which it was compiled.
+    /// The shell line that was compiled from `program` and `arguments`. If it is present, a shell runs it instead.
     pub line: Option<Line>,
     pub mode: Mode,
-    /// Whether to warn about inputs that the users of `worker run` do not mean, such as options.
+    /// Whether `worker run` has started the worker. Such a worker also warns about inputs that the command may
+    /// misread, such as an input that looks like an option.
     pub is_for_run: bool,
     /// Whether a shell's script may contain placeholders.
     pub allows_body_as_code: bool,

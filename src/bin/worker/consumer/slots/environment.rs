@@ -12,8 +12,8 @@ use work_queue::cli::CONCEALED;
 use work_queue::output::marked::{MARK_VARIABLE, NOTICES_VARIABLE};
 use work_queue::task::{TRACE_CONTEXT, headers, is_valid_trace_value};
 
-/// Variables that may reveal the broker's password, or would let a command speak as the worker, to systemd
-/// or to `worker -S`.
+/// The variables that commands do not inherit. They may reveal the broker's password, or would let a command pose as
+/// the worker to systemd or to `worker -S`.
 const WITHHELD: [&str; 9] = [
     "AMQP_URL",
     "AMQP_MANAGEMENT_URL",
@@ -26,10 +26,10 @@ const WITHHELD: [&str; 9] = [
     "WATCHDOG_PID",
 ];
 
-/// The value of a variable for a task, if it has one.
+/// A function that returns the value of a variable for a task, or `None` if the variable stays unset.
 type Value = fn(&Job) -> Option<u64>;
 
-/// The numbers that describe a task.
+/// The numeric variables that describe a task.
 const NUMBERS: [(&str, Value); 5] = [
     ("TASK_NUMBER", |job| job.task.number()),
     ("TASK_ATTEMPT", |job| Some(headers::attempt(&job.task))),
@@ -68,12 +68,12 @@ impl Environment {
         }
     }
 
-    /// The variables that all commands get.
+    /// Returns the variables that all commands get.
     pub fn common(&self) -> &[CString] {
         &self.common
     }
 
-    /// The variables of a slot and, for a command that runs a single job, of that job.
+    /// Returns the variables that describe `slot` and `job`. `job` is `None` for a persistent command.
     pub fn specific(&self, slot: usize, job: Option<&Job>) -> Vec<CString> {
         let mut all = vec![variable("WORKER_SLOT", (slot + 1).to_string())];
         all.extend(
@@ -136,7 +136,8 @@ fn job_variables(job: &Job) -> Vec<CString> {
     all
 }
 
-/// `TASK_HEADER_` and the header's name in upper case, with `_` for anything but letters and digits.
+/// Returns the variable name for `header`: `TASK_HEADER_` and the header's name in upper case, with `_` for anything
+/// but letters and digits.
 fn header_variable(header: &str) -> String {
     let upper = header.chars().map(|c| match c {
         c if c.is_ascii_alphanumeric() => c.to_ascii_uppercase(),

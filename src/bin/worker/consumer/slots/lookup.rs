@@ -38,7 +38,7 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         None if Path::new(name).is_file() => {
             format!("not found in PATH; for the one in this folder, write ./{shown}")
         }
-        // The user of `-S` reads this on another machine.
+        // This worker runs on a host of `-S`, so the user reads the message on another machine.
         None if env::var_os(MARK_VARIABLE).is_some() => {
             format!(
                 "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"
@@ -52,7 +52,7 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
     Err(Fault::new(Kind::Config, text))
 }
 
-/// The environment variable in which `export -f` has put a function of this name, and its value.
+/// Returns the name and value of the environment variable in which `export -f` has stored the function `name`.
 pub fn exported_function(name: &str) -> Option<(String, OsString)> {
     // The suffix depends on the distribution's build of bash.
     let variables = ["%%", "()"].map(|suffix| format!("BASH_FUNC_{name}{suffix}"));

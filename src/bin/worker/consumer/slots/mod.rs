@@ -1,4 +1,4 @@
-//! Slots: one thread each, which runs the command for one task at a time.
+//! Runs commands in slots. Each slot is a thread that runs the command for one task at a time.
 //!
 //! - `config`, `command`, `lookup`, `shell` and `environment` determine what is started;
 //! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
@@ -51,7 +51,7 @@ pub struct Slots {
     controls: Vec<Arc<Control>>,
     shared: Arc<Shared>,
     watchdog: Option<Watchdog>,
-    /// The slots' controls again, for the thread that suspends.
+    /// The same controls as in `controls`, shared with the thread that suspends the commands.
     suspendable: Arc<Controls>,
     suspension: Arc<Suspension>,
     /// File descriptors reserved for other components.
@@ -145,20 +145,21 @@ impl Slots {
         Ok(())
     }
 
-    /// Closes the persistent commands of slot `first` and all later ones, each after its current task.
-    /// A later task starts a new one.
+    /// Closes the persistent commands of slot `first` and of all later slots, each after its current task. A slot
+    /// that gets another task starts its command again.
     pub fn retire_from(&self, first: usize) {
         (first..self.controls.len()).for_each(|slot| self.send(slot, Request::Retire));
     }
 
-    /// Gets the persistent command of an idle slot ready for a task. The slot reports when it is.
+    /// Gets the persistent command of an idle slot ready for a task. The slot reports when the command is ready.
     pub fn prepare(&self, slot: usize) {
         // A signal for the slot's last task must not reach a new process.
         self.controls[slot].unassign();
         self.send(slot, Request::Prepare);
     }
 
-    /// Has an idle slot find out whether `task` needs a process. The slot reports the result.
+    /// Asks an idle slot to check whether `task` needs a process, or can be skipped under `--output`. The slot
+    /// reports the result.
     pub fn check_output(&self, slot: usize, task: Arc<Task>) {
         self.send(slot, Request::CheckOutput(task));
     }
@@ -177,12 +178,13 @@ impl Slots {
         }
     }
 
-    /// The file under `--log-dir` of the attempt that runs in `slot`.
+    /// Returns the path of the `--log-dir` file for the attempt that runs in `slot`.
     pub fn log_file(&self, slot: usize) -> Option<String> {
         self.shared.output.logs()?.file_in(slot)
     }
 
-    /// Puts tasks in the ready queue. Returns whether the queue holds any.
+    /// Puts `jobs` in the ready queue, unless each task must be announced before it starts. Returns whether the queue
+    /// holds any tasks.
     pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> bool {
         !self.shared.output.needs_announcement_first() && self.shared.ready.offer(jobs)
     }
@@ -192,7 +194,8 @@ impl Slots {
         self.shared.ready.wait(limit);
     }
 
-    /// Empties the ready queue. Returns, in order, the runs after which a slot took a task from it.
+    /// Empties the ready queue. Returns, in order, the finished runs after which a slot took its next task from the
+    /// queue.
     pub fn reclaim(&self) -> Vec<(usize, Moment, RunOutput)> {
         self.shared.ready.reclaim()
     }
@@ -223,7 +226,8 @@ impl Slots {
         Control::stop_all(&self.controls, signal);
     }
 
-    /// Ends the supply of tasks. Returns how many slots will report that their persistent command is closed.
+    /// Tells the slots that no more tasks will come. Returns how many slots will report that their persistent command
+    /// is closed.
     pub fn close(&mut self) -> usize {
         self.requests.clear();
         if self.shared.command.is_persistent() {

@@ -20,7 +20,8 @@ use work_queue::base::{Fault, Kind};
 /// about 40 µs of the 1 ms that `cat` needs, and a timer that expires soon costs another 20 µs.
 const READ_DELAY: Duration = Duration::from_millis(10);
 
-/// The read delay after a command with [`LARGE_OUTPUT`], because a command blocks on a full pipe.
+/// The read delay that applies if the previous command wrote at least [`LARGE_OUTPUT`] bytes. It is short because a
+/// command blocks on a full pipe.
 const SHORT_READ_DELAY: Duration = Duration::from_millis(2);
 
 /// The output size, in bytes, that suggests the next command could fill its pipe.
@@ -29,7 +30,8 @@ const LARGE_OUTPUT: usize = PIPE_CAPACITY / 4;
 /// The interval between attempts to buffer output while the disk is full.
 const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long `worker run` reads on after a command's exit, until that has once been in vain.
+/// How long `worker run` waits for the output of background processes after a command has exited. Once the worker has
+/// warned about a process that kept its output open, it no longer waits this long.
 const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const LATE_OUTPUT: &str = "a command has left a process behind that can still write to its output; such later \
@@ -120,7 +122,7 @@ fn run(
     };
     let started = Instant::now();
     let mut deadline = Deadline::for_task(command.limits(), slot.control());
-    // Two pipes show the order of their lines only to a reader that is never late.
+    // A log needs stdout and stderr in their original order, which only immediate reads of both pipes preserve.
     let mut read_at = (!slot.has_logs()).then(|| Instant::now() + read_delay);
     let mut unwritten = body;
     let mut has_warned = false;
@@ -175,8 +177,8 @@ fn run(
     Ok(run)
 }
 
-/// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`. Every
-/// other task would be consumed in the same way.
+/// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`. The worker must stop,
+/// because it would consume every other task in the same way.
 fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(), CannotRun> {
     if slot.command_has_read_stdin() || slot.control().is_interrupted() {
         return Ok(());
@@ -226,13 +228,14 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
             has_output = true;
             read_output(&mut child, buffer, capture);
         }
-        // A longer step has been suspended, and so have the processes that it waits for.
+        // If a step took longer, the worker was suspended together with the background processes, so that time does
+        // not count.
         waited += start.elapsed().min(2 * SPAWN_TIME);
     }
     if !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2 {
         slot.warn_once(NEEDLESS_WAIT);
     }
-    // On a busy machine, a short wait alone is no evidence.
+    // On a busy machine, a pipe may still be open after a short wait, so check that a process is really left.
     let has_leftovers = || session::members(&[child.pid()].into()).next().is_some();
     if child.has_open_output() && waits {
         slot.warn_always_once(LATE_OUTPUT);

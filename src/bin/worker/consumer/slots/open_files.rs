@@ -3,8 +3,8 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use work_queue::base::{Fault, Kind};
 
-/// Descriptors per slot: both ends of three pipes while a command starts; later one end of each, a
-/// process descriptor, and files for long output or process states.
+/// The file descriptors that a slot needs. While a command starts, the slot holds both ends of three pipes. Later it
+/// holds one end of each pipe, a process descriptor, and files for long output or process states.
 const PER_SLOT: u64 = 8;
 
 /// Descriptors for the worker itself: its standard streams, its connections and their event loops, the

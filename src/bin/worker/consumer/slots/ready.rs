@@ -12,10 +12,11 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A longer sleep saves little, because acknowledgements wake the loop every 20 ms.
+/// The longest time for which the event loop sleeps on the ready queue. A longer sleep would save little, because
+/// acknowledgements wake the loop every 20 ms.
 const MAX_SLEEP: Duration = Duration::from_millis(10);
 
-/// The most tasks that the queue holds.
+/// The maximum number of tasks in the queue.
 const CAPACITY: usize = 128;
 
 pub(super) struct ReadyQueue {
@@ -30,12 +31,13 @@ pub(super) struct ReadyQueue {
 #[derive(Default)]
 struct State {
     jobs: VecDeque<Job>,
-    /// The runs after which a slot took a job, in order, with the slot and the time.
+    /// The finished runs after which a slot took its next job from the queue, in order, each with the slot and the
+    /// time.
     continued: Vec<(usize, Moment, RunOutput)>,
     /// The number of runs that finished since the loop last reclaimed the queue.
     finished: usize,
     should_wake: bool,
-    /// The last offer was not empty, so the next one probably is not either.
+    /// The last offer was not empty, so slots expect the event loop to offer more jobs.
     expects_offer: bool,
     /// A slot has taken a job whose start the loop has not printed yet.
     has_unannounced: bool,
@@ -51,7 +53,7 @@ impl ReadyQueue {
         }
     }
 
-    /// Adds jobs. Returns whether the queue holds any.
+    /// Adds `jobs` to the queue. Returns whether the queue holds any jobs.
     pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> bool {
         let mut state = lock(&self.state);
         state.jobs.extend(jobs.take(CAPACITY).cloned());
@@ -64,7 +66,7 @@ impl ReadyQueue {
         has_jobs
     }
 
-    /// Sleeps until the slots need the loop, for at most `limit`. Returns whether they do.
+    /// Sleeps until the slots need the event loop, for at most `limit`. Returns whether they need it.
     pub fn wait(&self, limit: Duration) -> bool {
         let state = lock(&self.state);
         let limit = limit.min(MAX_SLEEP);
@@ -74,7 +76,7 @@ impl ReadyQueue {
         woken.is_ok_and(|(state, _)| state.should_wake)
     }
 
-    /// Removes all jobs, and returns the runs after which a slot took one.
+    /// Removes all waiting jobs, and returns the finished runs after which a slot took its next job from the queue.
     pub fn reclaim(&self) -> Vec<(usize, Moment, RunOutput)> {
         let mut state = lock(&self.state);
         state.jobs.clear();
@@ -91,8 +93,8 @@ impl ReadyQueue {
         lock(&self.state).has_unannounced
     }
 
-    /// Waits briefly if the loop is about to refill the queue. Otherwise a task of a few microseconds would
-    /// always finish between two offers, and each one would go through the loop.
+    /// Waits briefly if the event loop is about to refill the queue. Otherwise a task of a few microseconds would
+    /// always finish between two offers, and every task would go through the loop.
     fn await_offer<'a>(&self, state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
         let is_pending = |state: &mut State| state.expects_offer && state.jobs.is_empty();
         let woken = self
@@ -125,7 +127,7 @@ impl ReadyQueue {
                 state.continued.push((slot, Moment::now(), run));
                 state.has_unannounced = true;
                 if state.continued.len() == 1 {
-                    // After `MAX_SLEEP` the loop waits on its inbox instead.
+                    // After `MAX_SLEEP` the loop waits on its inbox instead of this queue, so a message must wake it.
                     self.outbox.input(Input::Time);
                 }
             }

@@ -14,7 +14,8 @@ pub struct Shell {
 }
 
 impl Shell {
-    /// Bash if this machine has it, and otherwise sh. Fails if `line` would fail for every input.
+    /// Chooses bash if this machine has it, and otherwise sh. Fails if `line` would fail for every input, because of
+    /// a syntax error or a missing program.
     pub fn for_line(line: &Line) -> Result<Self, Fault> {
         let bash = find_program("bash".as_ref());
         let shell = Self {
@@ -27,7 +28,7 @@ impl Shell {
         Ok(shell)
     }
 
-    /// The shell's name, and its arguments before the script.
+    /// Returns the shell's name, and the arguments that precede the script.
     pub(super) fn words(&self) -> &'static [&'static str] {
         if self.is_bash {
             // Bash may read ~/.bashrc if it descends from sshd.
@@ -53,7 +54,8 @@ impl Shell {
         Err(Fault::new(Kind::Config, text))
     }
 
-    /// Asks the shell, because only it knows its builtins and functions.
+    /// Fails if the command `name` does not exist. This asks the shell, because only the shell knows its builtins and
+    /// functions.
     fn check_program(&self, name: &OsStr) -> Result<(), Fault> {
         match self.failure(&[], &[r#"command -v -- "$0""#.as_ref(), name]) {
             Some(_) => find_program(name).map(drop),
@@ -61,7 +63,8 @@ impl Shell {
         }
     }
 
-    /// The output of a script that has failed. A shell that cannot start is left for the tasks to report.
+    /// Runs the shell with `options` and `arguments`, and returns its output if it exits with a failure code. Returns
+    /// `None` if the shell cannot start, because the tasks will report that.
     fn failure(&self, options: &[&str], arguments: &[&OsStr]) -> Option<Output> {
         let mut command = Command::new(&self.path);
         command.args(self.is_bash.then_some("--norc"));
@@ -72,7 +75,8 @@ impl Shell {
     }
 }
 
-/// The plain name with which a line begins, if the line cannot do without it.
+/// Returns the program name with which the line `text` begins. Returns `None` if the name is not plain text, or if
+/// the line might work without that program, as with `||` or `;`.
 fn first_program(text: &[u8]) -> Option<&OsStr> {
     let text = text.trim_ascii();
     let name = text.split(u8::is_ascii_whitespace).next()?;

@@ -1,4 +1,4 @@
-//! A slot as its own thread sees it.
+//! The state of a slot that its own thread uses, and the requests that the thread receives.
 
 use super::command::TaskCommand;
 use super::output::{Capture, LogDir, OutputPlan};
@@ -23,7 +23,7 @@ pub(super) enum Request {
     Run(Job),
     /// Start the persistent command if necessary, and report when it waits for a task.
     Prepare,
-    /// Report whether this task needs a process, despite `--output`.
+    /// Report whether this task needs a process, or can be skipped under `--output`.
     CheckOutput(Arc<Task>),
     /// Close the persistent command, if there is one.
     Retire,
@@ -34,7 +34,8 @@ pub(super) struct Shared {
     pub command: TaskCommand,
     pub output: OutputPlan,
     pub ready: ReadyQueue,
-    /// Without a witness, a command that exits with 0 has succeeded even if it was signalled with the worker.
+    /// Detects a stop signal that was sent to all processes. Without a witness, a command that exits with 0 has
+    /// succeeded even if it was signalled together with the worker.
     pub witness: Option<Arc<Witness>>,
     outbox: Outbox,
     has_replied: AtomicBool,
@@ -91,14 +92,14 @@ impl Slot {
         }
     }
 
-    /// Like [`Self::warn_once`], but even with `--quiet`.
+    /// Prints a warning like [`Self::warn_once`], but even with `--quiet`.
     pub fn warn_always_once(&self, text: &'static str) {
         if self.is_new_warning(text) {
             self.outbox().warn_always(text.to_owned());
         }
     }
 
-    /// Like [`Self::warn_once`], for a note.
+    /// Prints a note unless any slot has printed it before. [`Self::warn_once`] does the same for a warning.
     pub fn note_once(&self, text: &'static str) {
         if self.is_new_warning(text) {
             self.outbox().send(Incoming::Note(text.to_owned()));
@@ -146,7 +147,8 @@ impl Slot {
         )
     }
 
-    /// The position of `task` in the list of the run that has started this worker, if it is one of its inputs.
+    /// Returns the position of `task` in the list of the run that started this worker, or `None` if the task is not
+    /// an input of that list.
     pub fn position_in_run(&self, task: &Task) -> Option<u64> {
         task.position_in(self.shared.output.batches()?.latest())
     }
@@ -192,7 +194,8 @@ impl Slot {
         witness.is_some_and(Witness::has_seen_signal_to_all)
     }
 
-    /// Call this before reaping `child`, which has exited after `elapsed`. A stop signal may be on its way to the worker.
+    /// Waits briefly for a stop signal that may have ended `child` and may still be on its way to the worker. `child`
+    /// has exited after running for `elapsed`. Call this before reaping it.
     pub fn await_stop_signal(&self, child: &Child, elapsed: Duration) {
         if let Some(witness) = &self.shared.witness {
             witness.await_signal_after(child.pid(), elapsed);
@@ -210,7 +213,7 @@ impl Slot {
         }
         let was_stopped = run.as_ref().is_ok_and(|run| run.outcome.status.is_stop());
         if was_stopped && !self.control.is_stopping() {
-            // If the worker is being stopped too, it must know that before it judges the run.
+            // If the worker is being stopped too, its signal must arrive before it judges this run.
             thread::sleep(STOP_SIGNAL_LAG);
         }
         self.shared.ready.complete(self.index, &self.control, run)

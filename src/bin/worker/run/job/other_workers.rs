@@ -11,7 +11,7 @@ use work_queue::history::{Attempt, Outcome};
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 
-/// The endings in the history. A success outweighs any other ending of its task.
+/// The endings of tasks that the job's history reports. A success outweighs any other ending of the same task.
 #[derive(Default)]
 pub struct Others {
     inputs: Table<Option<Ending>>,
@@ -21,10 +21,11 @@ pub struct Others {
 }
 
 impl Others {
-    /// Only the latest list counts. A history that the broker lacks, refuses or has lost is empty.
+    /// Reads the endings from the job's history. Of the job's inputs, only those of the latest list count. A history
+    /// that the broker lacks, refuses or has lost is treated as empty.
     pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
         let mut others = Self::default();
-        // An ID does not tell the inputs of a longer list apart.
+        // In a list this long, task IDs repeat their positions, so an ID does not identify an input.
         if record.sent > Some(MAX_POSITION_OF_ID) {
             return Ok(others);
         }
@@ -43,7 +44,8 @@ impl Others {
             let better =
                 |old: Option<Ending>| old.filter(|it| *it == Ending::Done).unwrap_or(ending);
             if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
-                // If the ledger lacks an outcome of its own workers, it lacks the output too.
+                // Skip the run's own workers. If the ledger lacks one of their outcomes, the run also lacks the
+                // output of that input.
                 if header.run {
                     return;
                 }
@@ -64,7 +66,8 @@ impl Others {
         }
     }
 
-    /// Says that so many successes were entered without their output, and whether to doubt them.
+    /// Warns that `count` successes were entered without their output. Also warns if a worker passed inputs on stdin
+    /// instead of as arguments, which makes its results doubtful.
     pub fn warn_about_output(&self, count: u64, report: &Report) {
         if count > 0 && !self.stdin_hosts.is_empty() {
             let hosts = self
@@ -86,7 +89,7 @@ impl Others {
         }
     }
 
-    /// Applies what `ledger` lacks, and passes each new entry to `store`.
+    /// Adds the endings that `ledger` lacks, and passes each new entry to `store`.
     pub fn enter(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) {
         let mut add = |ledger: &mut Ledger, position, ending| {
             let entry = Entry::settled(position, ending);
@@ -113,7 +116,7 @@ impl Others {
     }
 }
 
-/// Whether the task is none of the job's inputs, and has ended since the job got its latest list.
+/// Whether `attempt` has ended since the job got its latest list, and its task is not an input of an earlier list.
 fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
     let is_input = attempt
         .batch()
@@ -121,8 +124,8 @@ fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
     !is_input && attempt.end_ms() >= record.started_ms
 }
 
-/// Whether the history of the queue in `config` has an input of this job. Its batch IDs are random, so that proves
-/// that the queue is the job's.
+/// Whether the history of the queue in `config` has an input of the job in `record`. Batch IDs are random, so such an
+/// input proves that the queue belongs to the job.
 pub fn is_in_history(
     record: &Record,
     config: &admin::Config,

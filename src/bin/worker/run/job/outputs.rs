@@ -1,10 +1,12 @@
-//! Gives each file of `--output` to one input. A second input would otherwise find that file up to date.
+//! Assigns each file of `--output` to one input, its *owner*. A second input with the same output would otherwise
+//! find that file up to date, and be skipped.
 //!
-//! The first input of a list owns its output. A later list may have another order, so the job's directory
-//! remembers the owners, and an input keeps its output if it has succeeded or if the file exists.
+//! The first input in a list that names an output owns it. A later list may have another order, so the owners are
+//! stored in the job's state directory. An earlier owner keeps its output if it has succeeded or if the file exists.
 //!
-//! No output may be inside another, because a directory that was made as a parent would be up to date. So the first
-//! input below a directory owns that directory too, under a name with a final slash.
+//! No output may be inside another output, because a directory that was created as a parent would count as up to
+//! date. So the first input whose output is below a directory owns that directory too, under a name with a final
+//! slash.
 
 use super::ledger::MAX_DIGESTS;
 use super::store::Job;
@@ -20,21 +22,22 @@ use std::path::{self, Component, Path, PathBuf};
 use work_queue::base::{Fault, Kind};
 use work_queue::new_task::Record;
 
-/// Stored data: the digest of an output, that of its input, and the input's position in little-endian order.
+/// An entry in the file of owners: the digest of an output, the digest of its input, and the input's position in
+/// little-endian order. This format is stored on disk.
 type Entry = [u8; 32];
 
 type OutputDigest = [u8; 16];
 
 #[derive(Clone, Copy)]
 struct Owner {
-    /// Equal inputs share their output.
+    /// The digest of the input. Equal inputs share their output.
     input: [u8; 8],
     position: u64,
-    /// The input is from an earlier list and has no success, but it may have made its output just before a crash.
+    /// The input is from an earlier list and has not succeeded, but it may have made its output just before a crash.
     is_unfinished: bool,
 }
 
-/// The input of each output.
+/// The input that owns each output.
 pub struct Owners {
     template: OutputTemplate,
     by_name: HashMap<OutputDigest, Owner>,
@@ -56,9 +59,10 @@ impl Owners {
         }
     }
 
-    /// Marks `record` if another input owns its output. Otherwise returns the entries that make it the owner.
+    /// Claims the output of `record`, and returns the entries to store. If another input owns that output, marks
+    /// `record` with the owner's position and returns no entries.
     pub fn claim(&mut self, record: &mut Record) -> Vec<Entry> {
-        // The worker reports an input that has no output.
+        // If the input has no valid output name, the worker reports the error.
         let Some(name) = self.name_of(&record.body) else {
             return Vec::new();
         };
@@ -98,7 +102,8 @@ impl Owners {
         entries
     }
 
-    /// The name of an input's output in every spelling. It is relative if possible, because the job may move.
+    /// Returns the canonical name of an input's output, which is the same however the path is spelled. The name is
+    /// relative to the working directory if possible, because that directory may move.
     fn name_of(&mut self, body: &[u8]) -> Option<PathBuf> {
         let path = self.template.path(body).ok()?;
         let (parent, file) = (path.parent()?, path.file_name()?);
@@ -119,13 +124,13 @@ pub struct Outputs {
 }
 
 impl Outputs {
-    /// Restores the owners of the earlier lists.
+    /// Opens the file of owners, and restores the owners from the job's earlier lists.
     pub fn open(job: &Job, template: OutputTemplate) -> Result<Self, Fault> {
         let ledger = job.read_ledger()?;
         let mut owners = Owners::new(template);
         owners.workdir = job.record.workdir().unwrap_or(owners.workdir);
         let mut restore = || {
-            // The batch tells jobs of one name apart.
+            // The batch ID distinguishes jobs that have the same name.
             let path = job.file(&format!("outputs-{}", job.record.batch));
             let mut options = File::options();
             options.read(true).append(true).create(true).mode(0o600);
@@ -165,7 +170,8 @@ impl Outputs {
         })
     }
 
-    /// Marks the `records` whose output has another owner. Fails if the list has a column named `out`.
+    /// Claims and stores the outputs of `records`, and marks the records whose output has another owner. Fails if the
+    /// list has a column named `out`.
     pub fn claim(&mut self, records: &mut VecDeque<Record>) -> Result<(), Fault> {
         if let Some(first) = records.front().filter(|_| !self.has_checked_columns) {
             self.has_checked_columns = true;
@@ -175,7 +181,7 @@ impl Outputs {
         }
         let mut entries = Vec::new();
         for record in records {
-            // No later list can continue a longer job.
+            // Owners beyond `MAX_DIGESTS` are not stored, because no later list can continue a job that long.
             let claimed = self.owners.claim(record);
             if record.number <= MAX_DIGESTS {
                 entries.extend(claimed);
@@ -184,14 +190,14 @@ impl Outputs {
         if entries.is_empty() {
             return Ok(());
         }
-        // The disk must have an owner before the ledger has its success.
+        // An owner must be on disk before the ledger records the success of that input.
         let written = self.file.write_all(entries.as_flattened());
         let synced = written.and_then(|()| self.file.sync_data());
         synced.map_err(|error| self.job.cannot_write(&error))
     }
 }
 
-/// The absolute path of `directory` without links and `..`. The directory need not exist.
+/// Returns the absolute path of `directory` without links and `..`. The directory need not exist.
 fn resolve(directory: &Path) -> PathBuf {
     let directory = path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
     let mut existing = directory.ancestors().filter_map(|ancestor| {

@@ -1,5 +1,5 @@
-//! What is remembered about a job. Its ledger has the outcomes, and the broker the tasks. Only a `transition`
-//! changes a stored record.
+//! The record of a job, which stores its command, its options and its state. The outcomes are in the job's ledger,
+//! and the tasks are in the broker. Only a `transition` changes a stored record.
 
 use super::needs::Needs;
 use super::place::{Place, Relation};
@@ -15,17 +15,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use work_queue::history::now_ms;
 
-/// Stored data: later releases must still read it. It holds no URL, no input and no value of a variable.
+/// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no
+/// input and no value of an environment variable.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Record {
     pub name: String,
     /// When the job started or got its latest list, in milliseconds since 1970.
     pub started_ms: u64,
-    /// The machine on which that happened.
+    /// The machine on which the job started or got its latest list.
     pub host: String,
     /// The working directory of the latest list, as the shell has named it.
     pub directory: Word,
-    /// Release 0.6.0 and earlier have no places.
+    /// Where the working directory and `--workdir` led. Records of release 0.6.0 and earlier lack this field.
     #[serde(default)]
     pub places: Places,
     pub command: Vec<Word>,
@@ -55,17 +56,20 @@ pub struct Record {
     /// The file that was the stdout of the latest session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stdout: Option<Word>,
-    /// `None` in a job of release 0.5.0 or earlier, which has no digests.
+    /// Where the job's list came from. It is `None` in a job of release 0.5.0 or earlier, which has no digests of its
+    /// inputs.
     pub source: Option<Source>,
     #[serde(default)]
     pub needs: Needs,
-    /// `--resume` with a command has started or continued the job, so its line will come again.
+    /// `--resume` with a command has started or continued the job. The same command line is likely to be run again,
+    /// so the ledger is kept.
     #[serde(default)]
     pub keeps_ledger: bool,
-    /// The latest call has also counted what other jobs of its line have done, which `-q` would not.
+    /// The latest call has also counted the successes of other jobs with the same command line. A line that names
+    /// this job with `-q` would not count them.
     #[serde(default)]
     pub consults_others: bool,
-    /// See [`Self::hides_before`].
+    /// The stored time for [`Self::hides_before`], in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hides_before_ms: Option<u64>,
     #[serde(default)]
@@ -80,19 +84,20 @@ pub struct Places {
     pub workdir: Option<Place>,
 }
 
-/// What a job is to a line with the same command.
+/// How a job relates to a command line that has the same command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kinship {
     SameLine,
     /// The list is read or passed in another way, as with an added `-0` or with quotes around the command.
     OtherReading,
-    /// The job's commands have run in the line's directory, but the job belongs elsewhere.
+    /// The job's commands have run in the directory where the line's commands would run, but the job has another
+    /// working directory or `--workdir`.
     SameDirectory,
-    /// The job's directory seems to have moved to the line's.
+    /// The directory in which the job's commands ran seems to have moved to where the line's commands would run.
     Moved,
 }
 
-/// What brokers have of a job.
+/// The state of a job's queues on its current and earlier brokers.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Queues {
@@ -100,7 +105,7 @@ pub struct Queues {
     pub later_lists: u64,
     /// The broker may still have tasks of an earlier list.
     pub has_stale_tasks: bool,
-    /// How many of those were last counted.
+    /// How many tasks of earlier lists the broker had when they were last counted.
     pub stale_tasks: u64,
     /// The queues are deleted, and only the ledger is kept.
     pub is_pruned: bool,
@@ -108,7 +113,7 @@ pub struct Queues {
     pub earlier_stores: Vec<Word>,
 }
 
-/// How a job has ended that has neither tasks nor dead letters left.
+/// How a job has ended. A job ends only when it has neither tasks nor dead letters left.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum End {
@@ -130,12 +135,12 @@ impl Record {
         place.unwrap_or_else(|| Place::without_identity(&self.directory()))
     }
 
-    /// The value of `--workdir`.
+    /// Returns the value of `--workdir`, if the job has that option.
     pub fn workdir(&self) -> Option<PathBuf> {
         Name::Workdir.value(&self.work().options).map(PathBuf::from)
     }
 
-    /// The template of `--output`.
+    /// Returns the template of `--output`, if the job has that option.
     pub fn output(&self) -> Option<OsString> {
         Name::Output.value(&self.work().options).map(OsString::from)
     }
@@ -145,7 +150,7 @@ impl Record {
         place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
     }
 
-    /// The place in which the commands run.
+    /// Returns the place in which the commands run: `--workdir`, or else the job's working directory.
     pub fn commands_place(&self) -> Place {
         self.workdir_place().unwrap_or_else(|| self.place())
     }
@@ -158,14 +163,15 @@ impl Record {
         };
     }
 
-    /// Whether `directory` is the job's, under any of its names.
+    /// Whether `directory` is the job's working directory, under any of its names.
     pub fn runs_in(&self, directory: &Path) -> bool {
         self.place()
             .relation_to(&Place::without_identity(directory))
             == Relation::Own
     }
 
-    /// The directory in which the rest of the latest list runs: the typed directory, or the real one if a link is gone.
+    /// Returns the directory in which the rest of the latest list runs. This is the working directory as the shell
+    /// named it, or its resolved path if that name no longer leads to a directory.
     pub fn list_directory(&self) -> PathBuf {
         let (typed, real) = (self.directory(), self.place().latest());
         if real.is_dir() && !typed.is_dir() {
@@ -181,7 +187,8 @@ impl Record {
         own.has_link_of(&call) || own.latest() == call.latest()
     }
 
-    /// Whether a command in `directory` may mean this job. Outside a task, it does not mean those of tasks.
+    /// Whether a command that is typed in `directory` may refer to this job. A job that a task has started counts
+    /// only for commands that also run inside a task.
     pub fn belongs_to(&self, directory: &Path) -> bool {
         self.runs_in(directory) && (!self.is_nested || is_inside_task())
     }
@@ -193,7 +200,8 @@ impl Record {
         }
     }
 
-    /// The options, without those that say how the command is read.
+    /// Returns the job's options as a user would type them, without the internal options that say how the command is
+    /// read.
     pub fn typed_options(&self) -> Vec<Word> {
         let is_hidden = |it: &&Word| is_internal(&it.to_option());
         let options = self.options.iter().filter(|word| !is_hidden(word));
@@ -203,9 +211,10 @@ impl Record {
         order.iter().chain(options).cloned().collect()
     }
 
-    /// What this job is to the `line` of a call, which is the record that a new job would get.
+    /// Returns how this job relates to a call's command line, or `None` if they are unrelated. `line` is the record
+    /// that a new job for that call would get.
     pub fn kinship(&self, line: &Self) -> Option<Kinship> {
-        // Another template makes other files, so neither job has done the other's work.
+        // A different `--output` template makes different files, so neither job has done the other's work.
         if self.output() != line.output() {
             return None;
         }
@@ -235,18 +244,20 @@ impl Record {
         }
     }
 
-    /// The options that say how the command gets an input.
+    /// Returns the options that say how the command gets an input.
     pub fn format(&self) -> Vec<Word> {
         let work = self.work();
         let mut options = within(&work.options, &[Scope::Format]);
-        // Whether a shell is needed also depends on the files and functions of the moment.
+        // Ignore whether a shell is used, because that also depends on which files and functions exist at the time of
+        // the call.
         Name::InternalShell.remove_from(&mut options);
         options.retain(|it| !Name::InternalLists.matches(it) || it.value() != "1");
         options.into_iter().map(|it| it.word.into()).collect()
     }
 
-    /// The line's jobs from before this time no longer count. A run without `--resume` has then started over, and
-    /// its list was cut short, so nobody knows which inputs it was meant to redo.
+    /// Returns the time before which jobs with the same command line no longer count, in milliseconds since 1970. At
+    /// that time a run without `--resume` started over and its list was cut short, so it is unknown which inputs that
+    /// run was meant to redo.
     pub fn hides_before(&self) -> Option<u64> {
         let is_cut_short = !self.keeps_ledger && self.sent.is_none();
         is_cut_short
@@ -278,7 +289,7 @@ fn as_one_word(command: &[Word]) -> OsString {
     words.join(" ".as_ref())
 }
 
-/// Whether a worker has started this process, directly or not. Every command gets its slot's number.
+/// Whether a worker has started this process, directly or not. A worker sets `WORKER_SLOT` for every command.
 pub fn is_inside_task() -> bool {
     std::env::var_os("WORKER_SLOT").is_some()
 }

@@ -1,7 +1,7 @@
 //! `worker --job NAME`: works on a running job, beside the workers of its run.
 //!
-//! The record says what to run. The run's ledger learns the outcomes from the history, so the `sink` of this
-//! call only prints. The call can outlive its run, so it keeps a `watch` on the record.
+//! The job's record says what to run. The run's ledger gets this worker's outcomes from the job's history, so the
+//! `sink` here only prints. This worker can outlive the run, so it keeps a `watch` on the record.
 
 mod sink;
 mod watch;
@@ -40,7 +40,7 @@ const FREE: [Scope; 5] = [
     Scope::Nothing,
 ];
 
-/// The usage error, if one of the `given` options cannot differ among the workers of a job.
+/// Returns a usage error if any of the `given` options must be the same for all workers of a job.
 pub fn join_mistake(given: &[GivenOption]) -> Option<String> {
     let is_free = |option: &&GivenOption| FREE.iter().any(|scope| scope.has(&option.name));
     let fixed = given.iter().find(|option| !is_free(option))?;
@@ -126,7 +126,8 @@ fn work_on(
     })
 }
 
-/// The job's `work` with the `given` options, and without what suits only the workers of the run.
+/// Returns the job's `work` as this worker does it: with the `given` options, and without the options that suit only
+/// the workers that the run has started.
 fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
@@ -143,7 +144,7 @@ fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
     }
     work.override_with(given);
     if let Some(workdir) = workdir.filter(|_| !work.has(Name::Workdir)) {
-        // `-S :` stands for a `--workdir` on this machine.
+        // On this machine, `--workdir` is applied through `-S :`, which names the local host.
         if hosts.is_empty() {
             work.options.push(Name::Sshlogin.with_value(":"));
         }
@@ -152,7 +153,8 @@ fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
     work
 }
 
-/// What the job's `--workdir` means on this machine. Over ssh, a relative name starts at the home directory.
+/// Returns the directory that the job's `--workdir` means on this machine. Over ssh, a relative name starts at the
+/// home directory.
 fn local_workdir(work: &Work) -> Option<PathBuf> {
     let workdir = Path::new(Name::Workdir.value(&work.options)?);
     let is_local = |option: &GivenOption| {

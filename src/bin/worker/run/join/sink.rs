@@ -23,7 +23,7 @@ pub struct PrintingSink<'a> {
     finished: Vec<Range<u64>>,
     report: Report,
     notices: (Sender<Notice>, Receiver<Notice>),
-    /// Ends the watch on drop.
+    /// Dropping this pair stops the thread that watches the job's record.
     lifetime: (InterruptHandle, WhenInterrupted),
     tally: &'a RefCell<Tally>,
 }
@@ -82,7 +82,8 @@ impl<'a> PrintingSink<'a> {
         })
     }
 
-    /// Returns whether the output is written. After an error, the tasks stay for other workers.
+    /// Prints a task's `output`, and returns whether stdout could be written. After a write error, the tasks stay in
+    /// the queue for other workers.
     fn print(&self, output: &Output) -> bool {
         let fault = &mut self.tally.borrow_mut().fault;
         if fault.is_none() && !output.stdout.is_empty() {

@@ -13,18 +13,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long after a change of the job's command a joined worker may still take a task.
 pub const DEPARTURE_TIME: Duration = Duration::from_secs(1);
 
-/// A run that lasts so much longer than its tasks is not concluding, and may have sent further tasks.
+/// How long to wait for a run to end once its queue is empty. A run that lasts longer is not about to end, and may
+/// have sent further tasks.
 const CONCLUSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const OTHER_COMMAND: &str = "it was resumed with another command or directory";
 
-/// What follows when the queue has no task left.
+/// What a joined worker does next when the queue has no task left.
 pub enum Sequel {
     MoreWork(Box<Job>),
     End(JobEnd),
 }
 
-/// Calls `leave` once if this worker must not go on with `job`. The watch lasts `until` that is interrupted.
+/// Starts a thread that watches the record of `job`, and calls `leave` once if this worker must stop working on the
+/// job. The thread ends when `until` is interrupted.
 pub fn start(
     job: &Job,
     may_halt: bool,
@@ -66,7 +68,8 @@ fn is_cut_short(job: &Job) -> bool {
             .is_ok_and(|it| it.as_ref().is_some_and(is_open))
 }
 
-/// Why a worker that has `joined` a job must not go on, now that the job is as in `current`.
+/// Returns how and why this worker must leave the job, if it must. `joined` is the job as it was when the worker
+/// joined, and `current` is the job as it is now.
 fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt, String)> {
     let record = &current.record;
     if !is_same_work(record, &joined.record) {
@@ -83,7 +86,8 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
             "it has --halt, and its run has stopped".to_owned(),
         ));
     }
-    // The line was typed again, perhaps with a corrected command, and both jobs would make each file.
+    // The user may have started the same line as a new job, perhaps with a corrected command. Both jobs would then
+    // make each file.
     let is_successor = |other: &Job| {
         other.record.started_ms > record.started_ms
             && other.record.output() == record.output()
@@ -95,7 +99,8 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
         "a newer job makes the same files; to join that job, use {}",
         successor.name.as_option("--job")
     );
-    // The newer job would take a result of the earlier command for up to date.
+    // If the command was corrected, terminate at once: the newer job would consider a file from the earlier command
+    // up to date.
     let is_corrected = !is_same_work(&successor.record, record);
     Some((
         if is_corrected {
@@ -107,8 +112,8 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
     ))
 }
 
-/// Waits for the run of a `job` whose queue is empty. A run that resumes the job first cancels the earlier
-/// list, and then sends a new one.
+/// Waits until the run of `job` ends or may have sent more tasks. An empty queue does not prove that the job is over,
+/// because a run that resumes the job first cancels the earlier list, and then sends a new list.
 pub fn await_run(job: &Job, interrupt: &WhenInterrupted, report: &Report) -> Sequel {
     let deadline = Instant::now() + CONCLUSION_TIMEOUT;
     loop {
@@ -132,7 +137,7 @@ pub fn await_run(job: &Job, interrupt: &WhenInterrupted, report: &Report) -> Seq
     }
 }
 
-/// Whether a worker that has started from one record does with an input what the other record says.
+/// Whether two records process an input in the same way: with the same command, input format and working directory.
 pub fn is_same_work(one: &Record, other: &Record) -> bool {
     let directory = |record: &Record| record.list_directory().canonicalize().ok();
     one.command == other.command

@@ -117,14 +117,15 @@ impl JobsArgs {
     }
 }
 
-/// The worker's options, and the sender's for reading a list. Their owners check how they combine.
+/// Returns the options that `worker run` borrows: the worker's options, and the options of `new_task` for reading a
+/// list. The parsers of those two commands check how the options combine.
 fn borrowed_options() -> Vec<Arg> {
     let of_sender = NewTaskArgs::augment_args(Command::new("new_task"));
     let of_worker = WorkerArgs::augment_args(Command::new("worker"));
     let is_for_list = |arg: &&Arg| Scope::List.has(arg.get_long().unwrap_or_default());
     let for_list = of_sender.get_arguments().filter(is_for_list);
     let for_tasks = of_worker.get_arguments().filter(|arg| {
-        // The worker's --dry-run takes a body.
+        // The worker's --dry-run takes a body, so `run` declares a --dry-run of its own.
         let long = arg
             .get_long()
             .filter(|long| !is_for_list(arg) && *long != "dry-run");
@@ -146,7 +147,8 @@ fn adapted(arg: Arg) -> Arg {
     }
 }
 
-/// Whoever writes `30` may mean days, and would lose nearly all jobs.
+/// Parses the value of `--delete-older-than`. A unit is required, because a user who writes `30` may mean days, and
+/// would lose nearly all jobs if it were read as seconds.
 fn age(text: &str) -> Result<Duration, String> {
     let age = duration(text)?;
     if !age.is_zero() && !text.contains(char::is_alphabetic) {

@@ -37,7 +37,7 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// `options` must have the scope `Run`. Fails with a usage error.
+    /// Parses `options`, which must all have the scope `Run`. Fails with a usage error.
     pub fn parse(options: &[GivenOption]) -> Result<Self, String> {
         parse_options(options, &[])
     }
@@ -50,7 +50,7 @@ impl RunOptions {
         self.halt().mode != HaltMode::Never
     }
 
-    /// `has_terminal` says that a person watches stdout.
+    /// Builds the settings that the run passes to its workers. `has_terminal` says whether a person watches stdout.
     pub fn settings(&self, batches: Batches, has_terminal: bool) -> JobSettings {
         JobSettings {
             batches,

@@ -1,4 +1,4 @@
-//! What a session says about the inputs that have failed in it.
+//! Collects the inputs that have failed in a session, and describes them for the summary.
 
 use crate::admin::CauseSummary;
 use crate::admin::columns::without_middle;
@@ -6,16 +6,17 @@ use crate::sink::Failure;
 use std::collections::HashMap;
 use work_queue::base::counted;
 
-/// So many causes fit on a screen with the rest.
+/// The maximum number of causes that are listed, so that the summary fits on a screen.
 const MAX_CAUSES: usize = 4;
 
-/// So many inputs do, of all causes together.
+/// The maximum number of inputs that are listed, for all causes together.
 const MAX_INPUTS: usize = 8;
 
-/// How many inputs keep their first error. The listed ones are among the earliest.
+/// The maximum number of inputs whose first error is kept. The limit does no harm, because the summary lists only
+/// some of the earliest failures.
 const MAX_FIRST_ERRORS: usize = 1000;
 
-/// An indented input fits a line, and an error three.
+/// The widths to which inputs and errors are shortened. An indented input fits on one line, and an error on three.
 const INPUT_WIDTH: usize = 75;
 const ERROR_WIDTH: usize = 200;
 
@@ -23,7 +24,7 @@ const ERROR_WIDTH: usize = 200;
 pub struct Failures {
     /// The first error of the inputs that wait for a retry, by their position.
     retried: HashMap<u64, Failure>,
-    /// The first error of the failed inputs whose last one differs, by their text.
+    /// The first error of each failed input whose last error is different, keyed by the input's text.
     first_errors: HashMap<String, String>,
     earliest: Vec<Failure>,
     count: u64,
@@ -43,7 +44,8 @@ impl Failures {
         }
     }
 
-    /// Returns a sentence on an input that has not failed again, if its errors were printed.
+    /// Records the outcome of the input at `position`. If the input has recovered after a retry and its failed
+    /// attempts wrote to stderr, returns a message that says so.
     pub fn on_outcome(&mut self, position: u64, failure: Option<&Failure>) -> Option<String> {
         let first = self.retried.remove(&position);
         let Some(failure) = failure else {
@@ -72,7 +74,7 @@ impl Failures {
         self.suspects
     }
 
-    /// Each of the most frequent `causes`, with its first inputs.
+    /// Returns the lines that describe the most frequent `causes`, each with its first inputs.
     pub fn by_cause(&self, causes: &[CauseSummary], has_hosts: bool) -> Vec<String> {
         let (shown, others) = causes.split_at(causes.len().min(MAX_CAUSES));
         let mut lines = Vec::new();
@@ -98,7 +100,8 @@ impl Failures {
         lines
     }
 
-    /// The first failures, for a broker that has not kept them or cannot be asked.
+    /// Returns the lines that describe the earliest failures individually. They are used if the broker has not kept
+    /// the failed tasks or is not asked for them.
     pub fn one_by_one(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for Failure { input, error, .. } in &self.earliest {
@@ -111,7 +114,7 @@ impl Failures {
         lines
     }
 
-    /// The input, and what its last error does not tell.
+    /// Returns the lines that show `input`, and its first error if that differs from its last error.
     fn describe(&self, input: &str) -> Vec<String> {
         let mut lines = vec![format!("    {}", without_middle(input, INPUT_WIDTH))];
         if let Some(error) = self.first_errors.get(input) {
@@ -121,7 +124,8 @@ impl Failures {
         lines
     }
 
-    /// Whether most failures look like those of grep or diff, for which 1 is an answer.
+    /// Whether to suggest `--ok-exit 1`, because most failures exited with 1 and wrote no stderr. For grep and diff,
+    /// that exit code is an answer and not an error.
     pub fn suggest_ok_exit(&self) -> bool {
         2 * self.silent > self.count
     }

@@ -1,4 +1,4 @@
-//! The last lines of a run: the totals, the causes of failures, and the commands to go on with.
+//! The last lines of a run: the totals, the causes of failures, and the commands that continue the job.
 
 use super::failures::Failures;
 use crate::admin::{self, columns::compact};
@@ -15,24 +15,24 @@ use std::time::Duration;
 use work_queue::base::{ExitCode, Fault, Kind, counted, quoted};
 use work_queue::output::{Report, Verbosity};
 
-/// Nobody asks where the time of a shorter job has gone.
+/// The duration from which the summary of a finished job points to `worker history`, which shows where the time went.
 const LONG_JOB: Duration = Duration::from_secs(10);
 
 /// What had succeeded before a job got a later list.
 #[derive(Clone, Copy)]
 pub struct Earlier {
-    /// The inputs of that list.
+    /// How many inputs of the later list had already succeeded.
     pub listed: u64,
-    /// Those of the whole job.
+    /// The counts of the whole job before the later list.
     pub before: Counts,
 }
 
-/// What a session has seen, and the ledger does not keep.
+/// The facts that a session has observed and that the ledger does not keep.
 #[derive(Clone, Default)]
 pub struct Observed {
     /// The inputs that had succeeded before the session.
     pub done_before: u64,
-    /// The successes that have not run, because of `--output`.
+    /// The inputs that count as successes without having run, because their `--output` file was up to date.
     pub up_to_date: u64,
     pub restarted: Option<Restarted>,
     pub hosts: HostFates,
@@ -57,7 +57,8 @@ pub struct Summary<'a> {
 }
 
 impl Summary<'_> {
-    /// `config` reaches the broker, if the call has used it.
+    /// Prints the summary of a run that exits with `code`. `config` gives access to the broker, and is `None` if the
+    /// call has not used the broker.
     pub fn print(&self, code: ExitCode, config: Option<&admin::Config>, report: &mut Report) {
         let name = &self.job.name;
         if self.job.record.sent.is_none() {
@@ -121,7 +122,8 @@ impl Summary<'_> {
         }
     }
 
-    /// The only lines under `--quiet` and beside JSON events, which name the failed inputs themselves.
+    /// Prints the summary as an error message, which is its only form under `--quiet` and `--json`. With `--json`,
+    /// the failed inputs are left out, because the events already name them.
     fn print_as_error(&self, resume: Option<String>, report: &Report) {
         let text = [vec![self.totals()], self.remarks()].concat().join("; ");
         let mut lines = Vec::new();
@@ -178,7 +180,8 @@ impl Summary<'_> {
         format!("details: {command}")
     }
 
-    /// A reader such as `head` has seen enough, so one line suffices.
+    /// Prints a one-line summary after stdout was closed. One line suffices, because a reader such as `head` has seen
+    /// enough.
     pub fn print_for_closed_pipe(&self, report: &Report) {
         let text = match self.next_line() {
             Some(line) => format!("stdout was closed; to continue: {line}"),
@@ -194,7 +197,8 @@ impl Summary<'_> {
         }
     }
 
-    /// The line that continues the job. The short form serves if the broker has all that is left.
+    /// Returns the command line that continues the job, if any. The short form, without command and list, is used if
+    /// the broker has all the remaining inputs.
     fn next_line(&self) -> Option<String> {
         let short = || self.broker.resume_hint(&self.job.name) + &redirection();
         let short = self.may_resume().then(short);
@@ -244,7 +248,8 @@ impl Summary<'_> {
         lines
     }
 
-    /// The lines about hosts and interruptions, whose warnings may be far up in a long log.
+    /// Returns the lines about hosts and interruptions. The summary repeats these events because their warnings may
+    /// be far up in a long log.
     fn incidents(&self) -> Vec<String> {
         let mut lines = self.observed.hosts.remarks();
         if let Some(Restarted { count, list }) = &self.observed.restarted {
@@ -279,7 +284,8 @@ impl Summary<'_> {
         let mut parts = vec![format!("{done} done")];
         parts.extend((up_to_date > 0).then(|| format!("{up_to_date} up to date")));
         parts.extend(self.earlier.map(|it| format!("{} done earlier", it.listed)));
-        // The broker has no task for a suspect reply, so the figures count its input as gone, or else as left.
+        // The broker has no task for an input with a suspect reply, so the figures count that input as discarded, or
+        // else as left. Subtract it there, so that it is counted only once.
         let suspects = self.failures.suspects();
         let gone = figures.discarded.saturating_sub(suspects);
         let left = figures

@@ -13,13 +13,14 @@ pub(super) struct Findings {
     pub holes: Vec<Hole>,
     /// The first command that would evaluate a value.
     pub evaluator: Option<Evaluator>,
-    /// The first program that does the line's work, with its `depth`. An outer one replaces it.
+    /// The first program that does the line's work, with its nesting `depth`. A program that is nested less deeply
+    /// replaces it.
     pub program: Option<(usize, Vec<u8>)>,
-    /// Where a part of the task may reach arithmetic, if only after it was edited or printed.
+    /// Where a part of the task may reach the shell's arithmetic, even if it is edited or printed on the way.
     pub exposure: Option<Exposure>,
     /// The associative arrays that the line has declared.
     pub maps: HashSet<Vec<u8>>,
-    /// For each placeholder, whether it has a part of the task, and not just a number of ours.
+    /// For each placeholder, whether its value comes from the task's sender, unlike the numbers of `{#}` and `{%}`.
     pub are_inputs: Vec<bool>,
     /// The variables that the line has assigned.
     pub variables: HashMap<Vec<u8>, Word>,
@@ -38,10 +39,11 @@ pub(super) struct Findings {
     pub depth: usize,
 }
 
-/// Bash carries out the substitutions in a subscript, as in `a[$(command)]`.
+/// Where in the shell's arithmetic a value may end up. This matters because bash carries out the command
+/// substitutions in an array subscript, as in `a[$(command)]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exposure {
-    /// A value would have to bring its own subscript.
+    /// The value is an operand, so it can run a command only if it contains a subscript of its own.
     Operand,
     Subscript,
 }
@@ -58,7 +60,8 @@ impl Findings {
         found
     }
 
-    /// The start of a further pass, which knows what gets a part of the task later in the line.
+    /// Returns the initial findings for another pass over the line. They keep the functions, the associative arrays,
+    /// and which variables get a part of the task, so that the pass knows these before it reaches their definitions.
     pub fn next_pass(self) -> Self {
         let mut next = Self {
             are_inputs: self.are_inputs,
@@ -123,7 +126,7 @@ impl Word {
         found.raise(has_input.then_some(exposure));
     }
 
-    /// The name with which the word ends.
+    /// Returns the variable name with which the word ends, which may be empty.
     pub fn last_name(&self) -> &[u8] {
         self.text
             .rsplit(|byte| !is_name(*byte))
@@ -144,7 +147,7 @@ pub(super) fn is_name(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
-/// What would evaluate a value.
+/// A construct that would evaluate a value as code.
 #[derive(Clone, Copy)]
 pub(super) enum Evaluator {
     /// `eval` or `trap`.

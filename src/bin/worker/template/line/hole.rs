@@ -21,7 +21,7 @@ pub(super) enum Quoting {
     Comment,
 }
 
-/// What the word is that a placeholder begins.
+/// The role of the word that begins with a placeholder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
     Program,
@@ -36,7 +36,7 @@ pub(super) struct Hole {
     /// How many pairs of backquotes enclose the placeholder.
     pub backquotes: usize,
     pub place: Place,
-    /// What the value must be, if it reaches the shell's arithmetic.
+    /// The kind of number that the value must be, if it reaches the shell's arithmetic.
     pub number: Option<Number>,
     pub reader: Option<Reader>,
 }
@@ -48,22 +48,24 @@ pub(super) enum Number {
     Digits,
 }
 
-/// What takes a value for more than a name.
+/// The way in which a line treats a value as more than a plain argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
     /// Another shell reads the value as a part of its line.
     Shell,
-    /// The same, within quotes.
+    /// Another shell reads the value as a part of its line, within quotes.
     ShellInQuotes,
     /// The value is the whole name of a program.
     Program,
 }
 
 impl Hole {
-    /// The text that expands to exactly the value of `variable`. It has no byte that backquotes would change.
+    /// Returns the text that expands to exactly the value of `variable` in this hole. The text has no byte that
+    /// backquotes would change.
     ///
     /// A function that the line passes to another shell lacks the variable, and must fail there. In a pipeline or
-    /// `$(…)`, the expansion's own error would end only a subshell.
+    /// `$(…)`, the expansion's own error would end only a subshell, so with `has_functions` the text also kills the
+    /// shell.
     pub fn reference(&self, variable: &str, has_functions: bool) -> String {
         let variable = if has_functions {
             format!("{variable}?$(echo {UNSET} >&2; kill $$)")
@@ -78,7 +80,7 @@ impl Hole {
         }
     }
 
-    /// The text that a user would type for `value`. It is only ever printed.
+    /// Returns the text that a user would type for `value` in this hole. The text is only printed, and never run.
     pub fn literal(&self, value: &[u8]) -> String {
         let word = quoted_value(value);
         if word.as_bytes() == value {
@@ -98,7 +100,8 @@ impl Hole {
     }
 }
 
-/// `value` as one word, in the spelling of `parallel --dry-run` unless it has control characters.
+/// Quotes `value` as one shell word. The spelling is that of `parallel --dry-run`, unless the value has control
+/// characters.
 pub fn quoted_value(value: &[u8]) -> String {
     let word = quoted(value);
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-./_".contains(byte);

@@ -22,7 +22,7 @@ use super::values::Values;
 use hole::{Hole, Place, Quoting};
 use work_queue::base::escape;
 
-/// The start of the variables' names, which a number follows.
+/// The prefix of the shell variables that hold the values. A number follows it, as in `_wq1`.
 const VARIABLE: &str = "_wq";
 
 /// Stands for a placeholder while a line is scanned. No argument can contain this byte.
@@ -49,7 +49,8 @@ pub struct Line {
 }
 
 impl Line {
-    /// Fails with a usage error if the quoting cannot be followed, or if a value would be evaluated.
+    /// Compiles the shell line `text`. Fails with a usage error if its quoting cannot be followed, or if a value
+    /// would be evaluated as code and `evaluation` refuses that.
     pub fn compile(text: &[u8], syntax: &Syntax, evaluation: Evaluation) -> Result<Self, String> {
         if text.trim_ascii() == syntax.whole_body().as_bytes() && *syntax != Syntax::Literal {
             return Ok(Self {
@@ -91,18 +92,19 @@ impl Line {
         self.holes.is_none()
     }
 
-    /// The first program that does more than prepare the work, as `cd` and `for` do.
+    /// Returns the first program that does the line's work. Commands that only prepare the work, such as `cd` and
+    /// `for`, are skipped.
     pub fn program(&self) -> Option<&[u8]> {
         self.program.as_deref()
     }
 
-    /// Whether the last placeholder is an argument of a command, as an appended one must be.
+    /// Whether the last placeholder is an unquoted argument of a command, as an appended placeholder must be.
     pub fn ends_with_argument(&self) -> bool {
         let last = self.holes.iter().flatten().next_back();
         last.is_some_and(|hole| hole.quoting == Quoting::None && hole.place != Place::Program)
     }
 
-    /// The script with empty values, for a check of its syntax.
+    /// Returns the script without any values, for a check of its syntax.
     pub fn skeleton(&self) -> Vec<u8> {
         let parts = self.parts().map(|part| match part {
             (Segment::Text(text), _) => text.clone(),
@@ -117,20 +119,21 @@ impl Line {
         &self.segments
     }
 
-    /// The placeholders whose value a program could take for an option.
+    /// Returns the placeholders whose value a program could take for an option.
     pub(super) fn possible_options(&self) -> impl Iterator<Item = &Segment> {
         self.parts()
             .filter(|(_, hole)| hole.is_some_and(|it| it.place == Place::PossibleOption))
             .map(|(segment, _)| segment)
     }
 
-    /// The placeholders whose value is read as more than a name.
+    /// Returns the placeholders whose value is read by another shell or names a program, each with its reader.
     pub(super) fn readers(&self) -> impl Iterator<Item = (&Segment, Reader)> {
         self.parts()
             .filter_map(|(segment, hole)| Some((segment, hole?.reader?)))
     }
 
-    /// The shell's arguments after `-c`: the script, its name and the values.
+    /// Returns the shell's arguments after `-c`: the script and, if there are values, the name for `$0` and the
+    /// values.
     pub(super) fn arguments(&self, values: &Values<'_>) -> Result<Vec<Vec<u8>>, String> {
         let mut passed = Vec::new();
         let line = self.render(values, |hole, value| {
@@ -148,12 +151,13 @@ impl Line {
         Ok([script, b"sh".to_vec()].into_iter().chain(passed).collect())
     }
 
-    /// The line with its values in quotes, for users to read.
+    /// Returns the line with its values in quotes, for users to read.
     pub(super) fn display(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
         self.render(values, |hole, value| hole.literal(&value))
     }
 
-    /// The line with each value replaced by what `write` returns for it.
+    /// Returns the line with each value replaced by what `write` returns for it. Fails if a value is missing, or is
+    /// not safe in the shell's arithmetic.
     fn render(
         &self,
         values: &Values<'_>,
@@ -177,7 +181,7 @@ impl Line {
         Ok(line)
     }
 
-    /// The segments, each placeholder with its hole.
+    /// Returns the segments in order, and pairs each placeholder with its hole.
     fn parts(&self) -> impl Iterator<Item = (&Segment, Option<&Hole>)> {
         let mut holes = self.holes.iter().flatten();
         self.segments.iter().map(move |segment| match segment {
@@ -187,7 +191,8 @@ impl Line {
     }
 }
 
-/// Bash evaluates an operand of arithmetic as an expression, which can run commands.
+/// Fails unless `value` is a number of the kind `number`. Bash evaluates any other operand of arithmetic as an
+/// expression, which can run commands.
 fn check_number(value: &[u8], number: Number) -> Result<(), String> {
     let ([b'-' | b'+', digits @ ..] | digits) = value.trim_ascii();
     let is_digit = |byte: &u8| match number {

@@ -1,4 +1,5 @@
-//! Finds the placeholders whose value is read as more than a name. That leads to a warning, never to a refusal.
+//! Finds the placeholders whose value is read by another shell or names a program. Such a use leads to a warning,
+//! never to a refusal.
 
 use super::MARK;
 use super::findings::{Findings, Word};
@@ -8,7 +9,8 @@ use crate::template::shell::is_wrapper;
 /// The letters of the options of ssh that take a value.
 const SSH_OPTIONS: &[u8] = b"BbcDEeFIiJLlmOoPpQRSWw";
 
-/// Examines one command, which `has_script` for another shell or not.
+/// Marks the holes in `command` whose value is read by another shell or names the program. `has_script` says whether
+/// the command passes a script with a value to another shell.
 pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findings) {
     let is_bare = |word: &Word| word.text == [MARK];
     let read: Vec<&Word> = match remote_command(command) {
@@ -43,7 +45,7 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
     }
 }
 
-/// The words that ssh joins to a line for the host's shell.
+/// Returns the words that ssh joins into a line for the remote shell, or `None` if `command` does not run ssh.
 fn remote_command(command: &[Word]) -> Option<&[Word]> {
     let is_ssh = |word: &Word| word.text == b"ssh" || word.text.ends_with(b"/ssh");
     let at = command.iter().position(is_ssh);

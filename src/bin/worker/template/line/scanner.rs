@@ -10,7 +10,7 @@ use super::{MARK, usage};
 /// How deep substitutions and quotes may nest. Each level takes stack.
 const MAX_DEPTH: usize = 32;
 
-/// Why a line cannot be followed.
+/// The result of a scan. The error says why the line cannot be followed.
 pub(super) type Scan<T = ()> = Result<T, &'static str>;
 
 pub(super) struct Scanner<'a> {
@@ -40,8 +40,8 @@ struct HereDocument {
     is_script: bool,
 }
 
-/// In a loop or a function, a value may be used earlier in the line than it is assigned. Each further pass
-/// follows one such step back.
+/// How many times a line is scanned. In a loop or a function, a variable may be used earlier in the line than it is
+/// assigned. Each further pass follows a value through one more such assignment.
 const PASSES: usize = 4;
 
 /// Scans `text`, in which [`MARK`] stands for each placeholder.
@@ -84,7 +84,7 @@ impl<'a> Scanner<'a> {
         taken
     }
 
-    /// Scans a construct within another.
+    /// Calls `scan` for a construct that is nested within another construct. Fails if the nesting is too deep.
     pub fn nested(&mut self, scan: impl FnOnce(&mut Self) -> Scan) -> Scan {
         if self.found.depth == MAX_DEPTH {
             return Err("it has more than 32 levels of substitutions");

@@ -48,7 +48,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             .then_some(Evaluator::Eval),
         b"for" | b"select" => {
             if let Some((name, values)) = arguments.split_first() {
-                // The loop replaces whatever the variable had.
+                // The loop replaces the variable's earlier value.
                 found
                     .variables
                     .entry(name.text.clone())
@@ -174,7 +174,8 @@ fn examine_read(arguments: &[Word], valued: &str, found: &mut Findings) -> Optio
         .then_some(Evaluator::Name)
 }
 
-/// The function whose definition starts with `words`, which `rest` follows.
+/// Returns the name of the function whose definition starts with `words`, if any. `rest` is the text after those
+/// words.
 pub(super) fn defined_function<'a>(words: &'a [Word], rest: &[u8]) -> Option<&'a [u8]> {
     let name = match words {
         [keyword, name, ..] if keyword.text == b"function" => name,
@@ -222,13 +223,13 @@ fn is_one_of(word: &Word, names: &str) -> bool {
     names.split(' ').any(|name| name.as_bytes() == word.text)
 }
 
-/// What precedes the first `=`.
+/// Returns the part of `word` before the first `=`.
 fn name_part(word: &Word) -> &[u8] {
     let mut parts = word.text.split(|byte| *byte == b'=');
     parts.next().unwrap_or_default()
 }
 
-/// The variable of `name=…`, `name+=…` or `name[…]=…`.
+/// Returns the variable's name if `word` has the form `name=…`, `name+=…` or `name[…]=…`.
 fn assigned_name(word: &Word) -> Option<&[u8]> {
     let part = name_part(word);
     let (name, rest) = part.split_at(part.iter().take_while(|it| is_name(**it)).count());
@@ -258,7 +259,8 @@ fn assign(word: &Word, found: &mut Findings) {
     remember(name, word, found);
 }
 
-/// An assignment may be conditional, so the earlier value is not forgotten.
+/// Records that the variable `name` may hold the value of `word`. An assignment may be conditional, so the variable's
+/// earlier values are kept too.
 fn remember(name: &[u8], word: &Word, found: &mut Findings) {
     let value = found.variables.entry(name.to_vec()).or_default();
     value.holes.extend(&word.holes);
@@ -298,6 +300,6 @@ fn hands_input_to_shell(command: &[Word]) -> bool {
         let is_number = word.text.iter().all(u8::is_ascii_digit);
         !word.text.starts_with(b"-") && !is_number && !is_shell(&word.text)
     };
-    // After a second operand, the option is that of another program, as in `flock FILE wc -c {}`.
+    // After a second operand, `-c` belongs to another program, as in `flock FILE wc -c {}`.
     before.filter(is_operand).count() < 2 && words.next().is_some_and(Word::has_input)
 }

@@ -151,7 +151,8 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Adds a substitution to `word`. It may yield the input if that was used more than `uses` times.
+    /// Adds a substitution to `word`. `uses` is the value of `Findings::uses` before the substitution. If that count
+    /// has grown, the substitution may yield a part of the task.
     fn end_substitution(&mut self, word: &mut Word, uses: usize) {
         if self.found.uses > uses {
             self.add_input(word);

@@ -17,8 +17,8 @@ use work_queue::output::Tagger;
 /// How many bytes from the end of stderr a result or dead letter holds.
 const KEPT: usize = 2 * 1024;
 
-/// How many bytes from the end of stderr are searched for the error. A Java stack trace that follows
-/// it has about 100 bytes per frame.
+/// How many bytes from the end of stderr are searched for the error message. The message may be followed by a Java
+/// stack trace, which has about 100 bytes per frame.
 const TAIL: usize = 32 * 1024;
 
 const CUT_MARK: &str = "[beginning cut] ";
@@ -26,7 +26,7 @@ const CUT_MARK: &str = "[beginning cut] ";
 /// How many bytes of stdout a result holds. RabbitMQ 4 accepts messages of up to 16 MiB.
 const RESULT_MAX: usize = 15 * 1024 * 1024;
 
-/// Whether one stream of a task is relayed or buffered.
+/// The state of a task's stdout or stderr, which is either relayed as it arrives or buffered.
 #[derive(Default)]
 struct Relay {
     is_buffered: bool,
@@ -107,7 +107,7 @@ impl<'a> Capture<'a> {
         }
     }
 
-    /// The worker's stream that serves as the command's stdout, if no pipe is needed.
+    /// Returns the worker's stream that the command inherits as its stdout, or `None` if the command needs a pipe.
     pub fn inherited_stdout(&self) -> Option<OutputStream> {
         self.inherits_stdout.then_some(self.plan.destination())
     }
@@ -116,7 +116,8 @@ impl<'a> Capture<'a> {
         self.plan.is_for_run()
     }
 
-    /// Leaves further lines for the end of the task, which is about to follow.
+    /// Stops sending lines to the event loop as they arrive. The task is about to end, and the remaining lines are
+    /// printed with its outcome.
     pub fn end_live_output(&mut self) {
         self.live = None;
     }
@@ -184,7 +185,7 @@ impl<'a> Capture<'a> {
         }
     }
 
-    /// Fails, with the reason, while no more output can be buffered.
+    /// Makes room in the buffers for more output. Fails, with the reason, while no more output can be buffered.
     pub fn make_room(&mut self) -> Result<(), String> {
         let CommandOutput { stdout, stderr, .. } = &mut self.run.output;
         stdout
@@ -202,7 +203,8 @@ impl<'a> Capture<'a> {
         failure.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// See [`crate::consumer::core::Outcome::is_unread`].
+    /// Records that the persistent command exited without reading the task. See
+    /// [`crate::consumer::core::Outcome::is_unread`].
     pub fn mark_unread(&mut self) {
         self.run.outcome.is_unread = true;
     }

@@ -10,11 +10,11 @@ use crossbeam_channel::bounded;
 use std::time::{Duration, Instant};
 use work_queue::output::SpillBuffer;
 
-/// A shorter wait is the usual cost of printing. It counts toward `--timeout`, which must end a command that
-/// prints forever.
+/// The part of each wait for the event loop that counts toward `--timeout`, as the usual cost of printing. Without
+/// it, `--timeout` might never end a command that prints forever.
 const USUAL_WAIT: Duration = Duration::from_millis(20);
 
-/// A meter writes fewer bytes at once.
+/// A read of at least this many bytes is taken for data, because a progress meter writes fewer bytes at once.
 const BULK_SIZE: usize = 512;
 
 pub(super) struct LiveOutput<'a> {
@@ -24,8 +24,8 @@ pub(super) struct LiveOutput<'a> {
 }
 
 impl LiveOutput<'_> {
-    /// Sends the lines that `bytes` complete, and leaves the start of the next one in `buffer`. A meter ends
-    /// its lines with a carriage return.
+    /// Sends the lines that `bytes` complete to the event loop, and leaves the start of the next line in `buffer`. A
+    /// carriage return also ends a line, because progress meters use it.
     ///
     /// The call waits for the event loop. So a slow reader holds up the command instead of filling the memory,
     /// and no line arrives after the end of its task.
@@ -52,7 +52,8 @@ impl LiveOutput<'_> {
     }
 }
 
-/// How many of `bytes` belong to whole lines. In data, a read may end between the two bytes of CRLF.
+/// Returns how many of `bytes` belong to whole lines. A final carriage return does not end a line if `bytes` look
+/// like data rather than a progress meter, because the read may have ended between the two bytes of CRLF.
 fn end_of_lines(bytes: &[u8]) -> usize {
     let is_data = || bytes.len() >= BULK_SIZE || memchr::memmem::find(bytes, b"\r\n").is_some();
     let known = bytes.strip_suffix(b"\r").filter(|_| is_data());

@@ -1,7 +1,7 @@
 //! `--log-dir`: a file per attempt, which receives stdout and stderr as they are produced.
 //!
-//! A slot waits for its writer as it would for the disk, so that a file is complete when its task is
-//! reported. It stops waiting if the disk stalls, or the attempt has timed out or is interrupted.
+//! A slot waits for its writer thread, so that the file is complete when the task is reported. The slot stops waiting
+//! if the disk stalls, or if the attempt has timed out or is interrupted.
 
 use super::log_writer::{Directory, LogPath, LogWriter, Operation};
 use crate::consumer::inbox::Outbox;
@@ -18,10 +18,10 @@ use work_queue::task::{Task, headers};
 /// How many characters of a task's ID a file name holds.
 const MAX_ID_LENGTH: usize = 64;
 
-/// With this many bytes unwritten, a slow disk slows the command down.
+/// The number of unwritten bytes above which the slot waits for the disk, and so slows the command down.
 const THROTTLE_BYTES: usize = 1 << 20;
 
-/// With this many bytes unwritten, the rest of the output is not logged.
+/// The number of unwritten bytes above which the rest of an attempt's output is not logged.
 const MAX_BACKLOG_BYTES: usize = 8 << 20;
 
 /// How long the file of a terminated command may take to be closed before the slot moves on.
@@ -57,12 +57,12 @@ impl LogDir {
         })
     }
 
-    /// The file of the attempt that runs in `slot`.
+    /// Returns the path of the log file for the attempt that runs in `slot`.
     pub fn file_in(&self, slot: usize) -> Option<String> {
         lock(&self.open).get(&slot)?.get().cloned()
     }
 
-    /// Starts the file of an attempt. Returns `None` after a warning if that is impossible.
+    /// Creates the log file for an attempt at `task`. If that is impossible, prints a warning and returns `None`.
     pub(in crate::consumer::slots) fn begin<'a>(
         &'a self,
         slot: usize,
@@ -144,7 +144,8 @@ impl AttemptLog<'_> {
         self.path.get().cloned()
     }
 
-    /// Whether the slot has a command to terminate or to reap.
+    /// Whether the attempt is interrupted or may have timed out. The slot must then terminate or reap the command
+    /// instead of waiting for the disk.
     fn is_urgent(&self) -> bool {
         self.control.is_interrupted() || self.timeout_at.is_some_and(|at| at <= Instant::now())
     }
@@ -162,7 +163,8 @@ impl Drop for AttemptLog<'_> {
         if self.is_closed {
             return;
         }
-        // A command that cannot be started is tried again and again, which is no attempt.
+        // The worker keeps retrying a command that cannot be started. Those tries are not attempts, and must not
+        // leave empty logs.
         self.close_with(if self.is_empty {
             Operation::Remove
         } else {
@@ -172,7 +174,7 @@ impl Drop for AttemptLog<'_> {
     }
 }
 
-/// A name that needs no quoting, and is neither a path, an option nor a hidden file.
+/// Turns a task's `id` into a file name that needs no quoting, and is neither a path, an option nor a hidden file.
 fn safe_name(id: &str) -> String {
     let safe = |(index, c): (usize, char)| match c {
         '-' if index > 0 => c,

@@ -14,13 +14,14 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 use work_queue::base::{Fault, spawn};
 
-/// Nobody waits for a disk on which one call has taken this long, until that call returns.
+/// How long one disk operation may take before the disk counts as stalled. The slot then does not wait for its writer
+/// until that operation returns.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a waiting slot checks whether it must give up.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// About the memory that an operation takes besides its output.
+/// The approximate memory, in bytes, that a queued operation takes in addition to the output in it.
 const OPERATION_BYTES: usize = 128;
 
 /// The directory, which the writers of all slots share.
@@ -51,9 +52,9 @@ impl Directory {
 
     fn create(&self, stem: &str) -> io::Result<OpenLog> {
         self.create_new(stem).or_else(|error| match error.kind() {
-            // A redelivery, a replay or another task with this ID has had the name.
+            // A redelivery, a replay or another task with this ID has already used the name.
             io::ErrorKind::AlreadyExists => self.create_new(&format!("{stem}.{}", random_suffix())),
-            // The user has cleaned up.
+            // The directory was deleted while the worker was running.
             io::ErrorKind::NotFound => {
                 fs::create_dir_all(&self.path).and_then(|()| self.create_new(stem))
             }
@@ -61,7 +62,8 @@ impl Directory {
         })
     }
 
-    /// Never opens an existing file or follows a link, so workers can share the directory.
+    /// Creates the file `STEM.log`. This never opens an existing file or follows a link, so workers can share the
+    /// directory.
     fn create_new(&self, stem: &str) -> io::Result<OpenLog> {
         let path = self.path.join(format!("{stem}.log"));
         Ok(OpenLog {
@@ -71,8 +73,8 @@ impl Directory {
         })
     }
 
-    /// Carries out `operation` on the `open` file, and returns the file if it stays open. After an
-    /// error it does not: a file with a hole in the middle would mislead.
+    /// Carries out `operation` on the `open` file, and returns the file if it stays open. An error closes the file,
+    /// because a log with a gap in the middle would mislead.
     fn apply(&self, operation: Operation, open: Option<OpenLog>) -> io::Result<Option<OpenLog>> {
         match (operation, open) {
             (Operation::Create { stem, path }, _) => {
@@ -132,7 +134,7 @@ impl Operation {
 /// The operations that are not finished.
 struct Backlog {
     bytes: usize,
-    /// When the oldest of them could begin.
+    /// When the oldest unfinished operation could begin.
     since: Instant,
 }
 
@@ -185,8 +187,8 @@ impl LogWriter {
         let _ = self.operations.send(operation);
     }
 
-    /// Waits until at most `bytes` are unwritten, the disk has stalled, or `gives_up` says so.
-    /// Returns how many bytes are unwritten.
+    /// Waits until at most `bytes` are unwritten, the disk has stalled, or `gives_up` returns true. Returns how many
+    /// bytes are unwritten.
     pub fn wait(&self, bytes: usize, gives_up: impl Fn() -> bool) -> usize {
         let (backlog, has_shrunk) = &*self.backlog;
         let mut backlog = lock(backlog);
@@ -198,7 +200,7 @@ impl LogWriter {
     }
 }
 
-/// The last 48 bits of a UUID v7, in which two calls differ.
+/// Returns the last 48 bits of a new UUID v7 in hexadecimal. These bits differ between any two calls.
 fn random_suffix() -> String {
     format!("{:012x}", Uuid::now_v7().as_u128() % (1 << 48))
 }

@@ -25,7 +25,7 @@ pub struct OutputPlan {
     /// The worker has, or has had, more than one slot.
     is_concurrent: AtomicBool,
     logs: Option<LogDir>,
-    /// Whole lines go to the event loop as they come. Only `worker run` asks for that, or for a tag.
+    /// Whether whole lines go to the event loop as they arrive. Only `worker run` sets this field and `tag`.
     is_live: bool,
     tag: Option<TagTemplate>,
     /// The batches of the job, if `worker run` has started the worker.
@@ -33,7 +33,7 @@ pub struct OutputPlan {
 }
 
 impl OutputPlan {
-    /// The plan for a single slot.
+    /// Builds the plan for a worker with a single slot.
     pub fn new(protocol: Option<Protocol>, replies: ReplyPolicy, report: &Report) -> Self {
         Self {
             destination: OutputStream::of(report),
@@ -54,7 +54,8 @@ impl OutputPlan {
         Self { logs, ..self }
     }
 
-    /// Keeps all output from the worker's streams, because `worker run` prints it.
+    /// Adapts the plan to `worker run`. The run prints all output itself, so no output goes directly to the worker's
+    /// streams.
     pub fn for_run(self, settings: &JobSettings, slots: usize, command: &TaskCommand) -> Self {
         self.set_concurrent();
         let is_live =
@@ -80,7 +81,8 @@ impl OutputPlan {
         self.is_live
     }
 
-    /// A persistent command's stdout is its reply, which ends the task.
+    /// Whether stdout is forwarded line by line while a task runs. That never applies to a persistent command, whose
+    /// stdout is the reply that ends the task.
     pub(super) fn has_live_stdout(&self) -> bool {
         self.is_live && !self.is_persistent
     }
@@ -130,8 +132,8 @@ impl OutputPlan {
         self.is_persistent || self.is_concurrent()
     }
 
-    /// Whether a command may write to the destination directly. Outside a terminal, a worker that prints
-    /// lines must see whether the command's last line is complete.
+    /// Whether a command may write to the destination directly. If the destination is not a terminal and the worker
+    /// prints lines of its own, it may not: the worker must see whether the command's last line is complete.
     pub(super) fn inherits_stdout(&self) -> bool {
         !self.buffers_stdout()
             && self.logs.is_none()
@@ -144,8 +146,9 @@ impl OutputPlan {
         !self.buffers_stdout() && !self.inherits_stdout()
     }
 
-    /// Whether a task must be announced before it starts, because its output cannot wait for that: it
-    /// goes straight to the terminal, or to a log that would lose the order of stdout and stderr.
+    /// Whether a task must be announced before it starts, because its output cannot be held back until the
+    /// announcement. Such output goes straight to the terminal, or to a log in which a delay would lose the order of
+    /// stdout and stderr.
     pub fn needs_announcement_first(&self) -> bool {
         self.shares_terminal() || (self.logs.is_some() && self.relays_stdout())
     }

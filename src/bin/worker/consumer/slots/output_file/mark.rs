@@ -1,16 +1,18 @@
-//! The extension of an attempt's directory, which tells later attempts what they must know, also after `kill -9`.
+//! The mark of an attempt's directory. It is the extension of the directory's name, so later attempts can read it
+//! even after `kill -9`.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Copy)]
 pub(super) enum Mark {
-    /// The input named so many existing files at the start. If it has fewer now, the command may have moved a
-    /// file into the directory.
+    /// Holds the number of files named by the input that existed when the attempt started. If fewer exist now, the
+    /// command may have moved a file into the directory.
     Started(usize),
-    /// Such a loss has been reported, so only the user empties the directory.
+    /// Like `Started`, after the loss of an input file has been reported. Only the user may empty the directory.
     Kept(usize),
-    /// The command has failed, and has itself written this version of the output.
+    /// The command has failed after writing to the output's final name instead of `{out}`. The stamp identifies the
+    /// version that it wrote.
     Stray(Stamp),
 }
 
@@ -25,7 +27,7 @@ impl Mark {
         }
     }
 
-    /// The name of `directory` with this mark.
+    /// Returns the path of `directory` with this mark as its extension.
     pub fn on(self, directory: &Path) -> PathBuf {
         directory.with_extension(match self {
             Self::Started(sources) => format!("in-{sources}"),

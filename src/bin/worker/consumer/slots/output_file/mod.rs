@@ -1,4 +1,4 @@
-//! `--output`: the file of a task is complete, or it is not there.
+//! Implements `--output`, which ensures that the output file of a task is either complete or absent.
 //!
 //! `target` finds the file and decides whether it is up to date. If it is not, the command writes into a
 //! `staging` directory, and a rename commits the result. `tree` syncs and removes what a command has written.
@@ -25,7 +25,8 @@ use work_queue::task::{Task, headers};
 const IN_PLACE: &str = "an input is skipped because it is its own output, which exists; --output \
     cannot edit a file in place, so give the result another name or directory";
 
-/// Makes the output of `task` unless it is up to date. `run` runs the command with the value of `{out}`.
+/// Makes the output file of `task` unless it is up to date. `run` runs the command, and takes the value of `{out}` as
+/// its argument.
 pub(super) fn make(
     slot: &Slot,
     template: &OutputTemplate,
@@ -74,7 +75,8 @@ pub(super) fn make(
             *status = ExitStatus::Refused(reason);
         }
     }
-    // An attempt that has finished first removes the directories of the others, which then fail in any way.
+    // The attempt that finishes first removes the directories of the others. Their commands may then fail with any
+    // error, although the output is complete.
     if *status != ExitStatus::Exit(0) && staging.is_evicted() && target.is_up_to_date() {
         *status = ExitStatus::Exit(0);
     }
@@ -87,14 +89,16 @@ pub(super) fn make(
     Ok(run)
 }
 
-/// Why a worker without `--output` must not run `task`, if its run has found a collision.
+/// Returns the reason why a worker without `--output` must not run `task`, if the task's run has found that its
+/// output file belongs to another input.
 pub(super) fn conflict(task: &Task) -> Option<String> {
     let position = headers::count(task, headers::SAME_OUTPUT_AS);
     (position > 0)
         .then(|| format!("under the --output of its run, its output belongs to input {position}"))
 }
 
-/// Says why no further attempt may run until the user has looked at what an attempt has left.
+/// Describes what an earlier attempt has left for the user to inspect, if anything. No further attempt may run until
+/// the user has dealt with it.
 fn describe_leftover(target: &Target<'_>, sources: usize) -> Option<String> {
     Some(match staging::find_leftover(target.path(), sources)? {
         Leftover::Kept(directory) => format!(
@@ -119,7 +123,8 @@ pub(super) fn report_check(slot: &Slot, task: Arc<Task>) {
     });
 }
 
-/// Fails if no attempt could make the output of `task`.
+/// Returns the output file of `task`. Fails if the task has no valid output name, or if its output belongs to another
+/// input.
 fn target_of<'a>(template: &'a OutputTemplate, task: &'a Task) -> Result<Target<'a>, String> {
     let target = Target::new(template, task.item())?;
     match headers::count(task, headers::SAME_OUTPUT_AS) {
@@ -128,7 +133,7 @@ fn target_of<'a>(template: &'a OutputTemplate, task: &'a Task) -> Result<Target<
     }
 }
 
-/// Returns the reason if the result has not become the output.
+/// Moves the command's result to the output's final name. Returns the reason if that fails, and `None` on success.
 fn commit(staging: &Staging, target: &Target<'_>) -> Option<String> {
     match staging.commit() {
         Ok(Commit::Done) => None,
@@ -145,7 +150,7 @@ fn commit(staging: &Staging, target: &Target<'_>) -> Option<String> {
     }
 }
 
-/// A shortage of descriptors or memory is temporary, and not the task's fault.
+/// Whether `error` is a shortage of descriptors or memory, which is temporary and not the task's fault.
 fn is_shortage(error: &std::io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),

@@ -3,11 +3,13 @@
 //! An attempt to make `DIR/NAME` writes `DIR/.wq-DIGEST/ID/NAME`. The digest is that of `NAME`, so a later attempt
 //! finds what a killed attempt has left without listing `DIR`. The ID is a UUID v7, which no other attempt has.
 //!
-//! An attempt that has committed its result *evicts* all others. An attempt that has failed evicts the earlier
-//! ones whose lock is free. A lock may not reach other hosts, so an evicted attempt may still be running. Its
-//! directory is therefore renamed before it is emptied, and the attempt commits nothing from then on.
+//! An attempt that has committed its result *evicts* all other attempts: it removes their directories. An attempt
+//! that has failed evicts only the earlier attempts whose lock is free. A lock may not be visible on other hosts, so
+//! an evicted attempt may still be running. Its directory is therefore renamed before it is emptied, and the attempt
+//! commits nothing from then on.
 //!
-//! The directory's name also has a `mark`, which says when the directory must stay.
+//! The name of an attempt's directory also has a `mark`, which tells later attempts whether the directory must be
+//! kept. The *sources* of an input are the existing files and directories that the input names.
 
 use super::mark::{Mark, Stamp};
 use super::tree;
@@ -24,7 +26,8 @@ use uuid::Uuid;
 /// The extension of an attempt's directory while another attempt empties it.
 const EVICTED: &str = "evicted";
 
-/// How often the directory of the attempts is made, while other attempts that end keep removing it.
+/// How often an attempt tries to create its directory. Other attempts that end may remove the shared parent directory
+/// in the meantime.
 const MAX_TRIES: usize = 10;
 
 pub(super) enum Commit {
@@ -37,9 +40,9 @@ pub(super) enum Commit {
 
 /// What an attempt has left for the user to look at.
 pub(super) enum Leftover {
-    /// This directory may have the only copy of an input file.
+    /// This directory is kept, because it may hold the only copy of an input file.
     Kept(PathBuf),
-    /// A command that has failed has written the output itself.
+    /// A command that failed has written to the output's final name instead of `{out}`.
     StrayOutput,
 }
 
@@ -57,10 +60,11 @@ pub(super) struct Staging {
 }
 
 impl Staging {
-    /// Also creates the missing parents of `output`. The input names so many `sources` that exist.
+    /// Creates and locks the directory for a new attempt to make `output`, and creates any missing parents of
+    /// `output`. `sources` is the number of existing files that the input names.
     pub fn create(output: &Path, sources: usize) -> io::Result<Self> {
         check_replaceable(output)?;
-        // The command may change its directory.
+        // The path must be absolute, because the command may change its working directory.
         let output = path::absolute(output)?;
         let directory = attempts_of(&output).join(Uuid::now_v7().simple().to_string());
         let directory = Mark::Started(sources).on(&directory);
@@ -78,24 +82,26 @@ impl Staging {
         })
     }
 
-    /// The value of `{out}`.
+    /// Returns the path that replaces `{out}`.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Records how many `sources` the command has left.
+    /// Records how many of the files that the input names still exist after the command.
     pub fn set_sources(&mut self, sources: usize) {
         self.sources_after = sources;
     }
 
-    /// Whether the directory is gone. The command may have made it again, without its earlier content.
+    /// Whether the attempt's directory has been removed. This is also true if the command has since created it again,
+    /// because the earlier content is lost.
     pub fn is_evicted(&self) -> bool {
         let inode = |metadata: io::Result<fs::Metadata>| metadata.ok().map(|it| it.ino());
         let current = inode(self.directory.symlink_metadata());
         current.is_none() || current != inode(self.handle.metadata())
     }
 
-    /// Makes the result the output. The disk has the content before the name, and the name before this returns.
+    /// Renames the command's result to the output's final name. The content is synced to disk before the rename, and
+    /// the rename is synced before this function returns.
     pub fn commit(&self) -> io::Result<Commit> {
         if self.is_evicted() {
             let text = "{out} was removed with its directory, perhaps by another attempt";
@@ -108,11 +114,11 @@ impl Staging {
         }
         tree::sync_all(&self.path)?;
         match tree::replace(&self.path, &self.output) {
-            // Another attempt has been faster, and a directory is always up to date.
+            // Another attempt has committed a directory first, and an output directory always counts as up to date.
             Err(_) if self.output.is_dir() => {}
             replaced => replaced?,
         }
-        // The sync then covers the removal too.
+        // Clean up before the sync, so that the sync also covers the removal.
         tree::remove(&self.directory);
         remove_all_attempts(&self.output, self.sources_before);
         tree::sync(parent(&self.output))?;
@@ -127,7 +133,8 @@ impl Drop for Staging {
             return;
         }
         let _ = flock(&self.handle, FlockOperation::Unlock);
-        // Another attempt that has changed the output has also evicted this attempt, or will evict the mark.
+        // A changed output may be the work of another attempt. That attempt has then evicted this directory, or will
+        // evict it together with its mark.
         let stray = Stamp::of(&self.output).filter(|it| Some(*it) != self.older_output);
         let may_mark = !self.is_evicted() && !is_precious(&self.directory, self.sources_after);
         let mark = |stamp| fs::rename(&self.directory, Mark::Stray(stamp).on(&self.directory));
@@ -137,7 +144,8 @@ impl Drop for Staging {
     }
 }
 
-/// Finds what forbids a further attempt at `output`, whose input names so many `sources` that exist.
+/// Finds a leftover of an earlier attempt that forbids another attempt to make `output`. `sources` is the number of
+/// existing files that the input names.
 pub(super) fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
     let attempts = list(&attempts_of(output));
     attempts
@@ -155,7 +163,8 @@ pub(super) fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
         })
 }
 
-/// Removes what any attempt has left of an `output` that is up to date.
+/// Removes the directories of all attempts to make `output`, which is up to date. A directory that may hold the only
+/// copy of an input file is kept.
 pub(super) fn remove_all_attempts(output: &Path, sources: usize) {
     evict(&attempts_of(output), sources, |_| true);
 }
@@ -189,7 +198,7 @@ fn evict(attempts: &Path, sources: usize, is_selected: impl Fn(&Path) -> bool) {
     let _ = fs::remove_dir(attempts);
 }
 
-/// The directories of the attempts in `attempts`.
+/// Lists the attempts' directories in their shared parent `attempts`.
 fn list(attempts: &Path) -> Vec<PathBuf> {
     if !is_real_directory(attempts) {
         return Vec::new();
@@ -199,7 +208,8 @@ fn list(attempts: &Path) -> Vec<PathBuf> {
     paths.filter(|it| is_attempt(it)).collect()
 }
 
-/// Whether an attempt's `directory` may have the only copy of an input file, now that so many `sources` exist.
+/// Whether an attempt's `directory` may hold the only copy of an input file. `sources` is the number of files named
+/// by the input that exist now.
 fn is_precious(directory: &Path, sources: usize) -> bool {
     match Mark::of(directory) {
         Some(Mark::Started(before)) => before > sources && has_content(directory),
@@ -208,7 +218,7 @@ fn is_precious(directory: &Path, sources: usize) -> bool {
     }
 }
 
-/// A directory that cannot be read may have content.
+/// Whether `directory` has any entries. A directory that exists but cannot be read is assumed to have some.
 fn has_content(directory: &Path) -> bool {
     match fs::read_dir(directory) {
         Ok(mut entries) => entries.next().is_some(),
@@ -237,7 +247,8 @@ fn create_attempt(directory: &Path) -> io::Result<()> {
     result.inspect_err(|_| drop(fs::remove_dir(attempts)))
 }
 
-/// Fails before the work if the rename would fail, or would replace a device or a pipe.
+/// Fails if the final rename to `output` would fail, or would replace a device or a pipe. The check comes before the
+/// command runs, so that no work is wasted.
 fn check_replaceable(output: &Path) -> io::Result<()> {
     match output.metadata() {
         Ok(old) if !old.is_file() && !old.is_dir() => {
@@ -248,7 +259,8 @@ fn check_replaceable(output: &Path) -> io::Result<()> {
     }
 }
 
-/// The directory with the attempts to make `output`. Its name is short, whatever the length of the output's.
+/// Returns the directory that holds all attempts to make `output`. Its name is short, however long the output's name
+/// is.
 fn attempts_of(output: &Path) -> PathBuf {
     let name = output.file_name().unwrap_or_default();
     let hash = digest(&SHA256, name.as_encoded_bytes());

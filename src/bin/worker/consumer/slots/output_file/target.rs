@@ -20,7 +20,7 @@ pub struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    /// Fails if the input with this `body` can have no output.
+    /// Determines the output file for the input with this `body`. Fails if the input can have no output file.
     pub fn new(template: &'a OutputTemplate, body: &'a [u8]) -> Result<Self, String> {
         if template.hides_field(body) {
             return Err(OUT_COLUMN.to_owned());
@@ -51,7 +51,7 @@ impl<'a> Target<'a> {
         output.is_dir() || (output.is_file() && !self.template.any_value(self.body, is_newer_file))
     }
 
-    /// How many of the files and directories that the input names exist.
+    /// Counts the existing files and directories that the input names.
     pub(super) fn count_sources(&self) -> usize {
         let count = Cell::new(0);
         self.template.any_value(self.body, |name| {
@@ -62,7 +62,8 @@ impl<'a> Target<'a> {
         count.get()
     }
 
-    /// The error of an input whose output is, contains or is inside that of the input at `position`.
+    /// Returns the error message for an input whose output equals, contains or is inside the output of the input at
+    /// `position`.
     pub fn conflict_with(&self, position: u64) -> String {
         let extension = self
             .path
@@ -93,8 +94,8 @@ fn modified(file: &Metadata) -> Time {
     (file.mtime(), file.mtime_nsec())
 }
 
-/// Compares at the precision of `output`. A tool that keeps its input's time may drop the nanoseconds, or the
-/// whole fraction, and so may a file system.
+/// Whether the time `output` is before the time `source`, compared at the precision of `output`. A tool that copies
+/// its input's time may drop the nanoseconds or the whole fraction of a second, and so may a file system.
 fn is_older(output: Time, source: Time) -> bool {
     let mut units = [1_000_000_000, 1000].into_iter();
     let unit = units.find(|unit| output.1 % unit == 0).unwrap_or(1);

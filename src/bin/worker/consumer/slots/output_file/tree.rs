@@ -9,7 +9,7 @@ use std::path::Path;
 /// The permissions with which the owner of a directory can empty it or move it.
 const OWNER: u32 = 0o700;
 
-/// Waits until the disk has `root` and all that is below it.
+/// Syncs `root` and everything below it to disk.
 pub(super) fn sync_all(root: &Path) -> io::Result<()> {
     walk(root, |path, kind| {
         // Opening a link, a pipe or a device would reach something else.
@@ -20,7 +20,7 @@ pub(super) fn sync_all(root: &Path) -> io::Result<()> {
     })
 }
 
-/// Waits until the disk has the content of a file, or the entries of a directory.
+/// Syncs the content of a file, or the entries of a directory, to disk.
 pub(super) fn sync(path: &Path) -> io::Result<()> {
     let error = match File::open(path).and_then(|file| file.sync_all()) {
         Ok(()) => return Ok(()),
@@ -59,7 +59,7 @@ pub(super) fn replace(from: &Path, to: &Path) -> io::Result<()> {
     match error.kind() {
         // A directory cannot take the place of a file in one step.
         ErrorKind::NotADirectory => fs::remove_file(to).and_then(|()| fs::rename(from, to)),
-        // A move changes the directory's entry `..`.
+        // Moving a directory changes its entry `..`, which needs write permission on the directory.
         ErrorKind::PermissionDenied if permissions.mode() & OWNER != OWNER => {
             fs::set_permissions(from, Permissions::from_mode(permissions.mode() | OWNER))?;
             replace(from, to).and_then(|()| fs::set_permissions(to, permissions))

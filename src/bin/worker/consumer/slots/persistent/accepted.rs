@@ -8,12 +8,12 @@ use crate::sink::MAX_RANGES;
 #[derive(Default)]
 pub(super) struct AcceptedReplies {
     positions: Vec<u64>,
-    /// The position of the latest reply, unless that was no success of an input.
+    /// The input position of the latest reply, or `None` if that reply was not the success of a run's input.
     last: Option<u64>,
 }
 
 impl AcceptedReplies {
-    /// `position` is `None` unless the reply is the success of a run's input.
+    /// Records an accepted reply. `position` is `None` unless the reply is the success of a run's input.
     pub fn add(&mut self, position: Option<u64>, is_first_of_process: bool) {
         if is_first_of_process {
             self.positions.clear();
@@ -31,7 +31,8 @@ impl AcceptedReplies {
     }
 }
 
-/// Call this only after the slot has reported the outcomes of these inputs.
+/// Tells the run that the replies to the inputs at `positions` are suspect. Call this only after the slot has
+/// reported the outcomes of these inputs.
 pub(super) fn report_suspects(slot: &Slot, positions: &[u64]) {
     for chunk in positions.chunks(MAX_RANGES) {
         slot.outbox().send(Incoming::Suspect(chunk.to_vec()));

@@ -98,12 +98,12 @@ impl Decoder {
         }
     }
 
-    /// Whether replies are matched by position, so that any stdout could be mistaken for one.
+    /// Whether replies are matched by position, so that any line on stdout could be mistaken for a reply.
     pub fn is_positional(&self) -> bool {
         self.protocol != Protocol::JsonLines
     }
 
-    /// The ID that the reply must carry, unless it is matched by position.
+    /// Returns the ID that the reply must carry, or `None` if replies are matched by position.
     pub fn request_id(&self) -> Option<&str> {
         (!self.is_positional()).then_some(&self.id)
     }
@@ -127,7 +127,7 @@ impl Decoder {
         self.pending.first() == Some(&NAK)
     }
 
-    /// Removes the reply, if it is complete and unambiguous.
+    /// Removes and returns the reply, if it is complete and unambiguous.
     pub fn take_reply(&mut self) -> Option<Reply> {
         if self.line_length != Some(self.received) {
             return self.json_reply.take();

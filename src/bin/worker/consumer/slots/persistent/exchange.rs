@@ -13,7 +13,7 @@ use rustix::event::PollFlags;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-/// How often a process is checked for having read its task, which starts `--timeout`.
+/// How often the slot checks whether the process has read its task. `--timeout` starts only then.
 const READ_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long surplus output is awaited after the first reply of a process.
@@ -22,7 +22,8 @@ const FIRST_REPLY_DELAY: Duration = Duration::from_millis(5);
 /// How long an exit is awaited after stray output, to distinguish a crash from a protocol violation.
 const CRASH_DELAY: Duration = Duration::from_millis(50);
 
-/// The crash delay before the first reply of a process, where a violation can stop the worker.
+/// Replaces `CRASH_DELAY` before the first reply of a process. It is longer because a protocol violation at that
+/// point can stop the worker.
 const FIRST_CRASH_DELAY: Duration = Duration::from_millis(500);
 
 const SKIPPED_REPLY: &str = "COMMAND waits for more input without having replied; it must reply to every \
@@ -37,9 +38,9 @@ const CLOSED_PIPE: &str =
 pub(super) enum Conclusion {
     Replied(Reply),
     Failed(ExitStatus),
-    /// The process exited without having read the request, which therefore goes to a new one.
+    /// The process exited without having read the request, which therefore goes to a new process.
     Resend(ExitStatus),
-    /// The process was terminated because it did not read the request, which goes to a new one.
+    /// The process was terminated because it did not read the request, which goes to a new process.
     Restarted,
     Stray(Stray),
 }
@@ -125,7 +126,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
 
     fn request(&mut self, program: &mut Program, stall: StallDetector) -> Result<Reply, Problem> {
         if self.decoder.is_positional() && program.replies() == 0 {
-            // A banner is only certain to be recognised before the request is written.
+            // A startup banner can be told from a reply with certainty only before the request is written.
             program.wait_until_loaded(self);
             program.read_for(Duration::ZERO, self);
             if self.decoder.has_reply() {
@@ -279,7 +280,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             }
             Problem::Stray(_) | Problem::Disconnected | Problem::Interrupted => {}
         }
-        // A plain line before a failing exit is a crash message, unless it reports the failure itself.
+        // A plain line before a failing exit is taken for a crash message, unless it is a refusal, which starts with
+        // NAK.
         let is_credible = was_read && (succeeded || self.decoder.is_refusal());
         if is_credible || !self.decoder.is_positional() {
             if let Some(reply) = self.decoder.take_reply() {

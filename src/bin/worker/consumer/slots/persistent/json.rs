@@ -22,7 +22,7 @@ struct Request<'a> {
 #[derive(Deserialize)]
 struct Response<'a> {
     id: String,
-    /// A `null` output is present: it is what a function without a return value produces.
+    /// The `output` field. `null` counts as present, because a function without a return value produces it.
     #[serde(borrow, default, deserialize_with = "present")]
     output: Option<&'a RawValue>,
     output_base64: Option<&'a RawValue>,
@@ -82,7 +82,7 @@ pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
     Some(reply.unwrap_or_else(malformed))
 }
 
-/// The ID of the request to which `line` replies, if it has the form of a reply.
+/// Returns the ID of the request to which `line` replies, if the line has the form of a reply.
 pub(super) fn replied_id(line: &[u8]) -> Option<String> {
     let response = parse(line)?.ok()?;
     let result = response
@@ -114,7 +114,7 @@ fn malformed(cause: impl Display) -> Reply {
     ))
 }
 
-/// The content of a string, nothing for `null`, and the JSON text of any other value. Fails if a
+/// Returns the content of a JSON string, an empty text for `null`, and the JSON text of any other value. Fails if a
 /// string has an unpaired surrogate.
 fn text(value: &RawValue) -> serde_json::Result<String> {
     match value.get() {

@@ -13,7 +13,8 @@ const MAX_INTERVAL: Duration = Duration::from_millis(50);
 
 const WARN_AFTER: Duration = Duration::from_secs(8);
 
-/// A program that polls its stdin without blocking is never seen to wait.
+/// The longest wait for a program to become ready. A limit is needed because a program that polls its stdin without
+/// blocking is never seen to wait.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 const NOT_WAITING: &str = "COMMAND does not wait for a task after 8s. Unless it is still loading, check that \

@@ -36,7 +36,7 @@ enum Reply {
 }
 
 impl Reply {
-    /// The reply with which a command fails its task.
+    /// Builds the reply with which a command fails its task.
     fn refusal(reason: &[u8]) -> Self {
         let reason = reason[..reason.len().min(MAX_REASON)].trim_ascii();
         Self::Error(format!(
@@ -46,7 +46,7 @@ impl Reply {
     }
 }
 
-/// The status of a task that was cancelled or stopped, whatever its command did after the signal.
+/// Returns the status of a task that was cancelled or stopped, whatever its command did after the signal.
 fn interrupted() -> ExitStatus {
     ExitStatus::Signal(Signal::TERM.as_raw())
 }

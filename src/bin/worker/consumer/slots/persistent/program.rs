@@ -65,7 +65,7 @@ impl Program {
         &mut self.child
     }
 
-    /// How many replies of this process were accepted.
+    /// Returns how many replies of this process were accepted.
     pub fn replies(&self) -> u64 {
         self.replies
     }
@@ -104,7 +104,8 @@ impl Program {
 
     /// Collects output until the program waits for its next task or exits.
     ///
-    /// A program that has printed a crash message or a stray line exits or prints more before that.
+    /// A program that has printed a crash message or a stray line exits or prints more before it waits. So this wait
+    /// shows whether the line was a real reply.
     pub fn settle(&mut self, sink: &mut impl Sink) {
         if self.settle_timeouts < MAX_SETTLE_TIMEOUTS {
             match self.wait_until_idle(sink) {
@@ -121,8 +122,8 @@ impl Program {
         self.wait_until(|state| state == State::Idle, sink)
     }
 
-    /// Collects output while the program starts. Any read ends the wait, or a program that reopens
-    /// stdin would be delayed at every start.
+    /// Collects output until the program has finished starting. A blocked read of any descriptor ends the wait,
+    /// because a program that reopens stdin would otherwise be delayed at every start.
     pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
         if !self.is_loaded {
             let (pid, stdin) = (self.child.pid(), self.child.stdin_inode());

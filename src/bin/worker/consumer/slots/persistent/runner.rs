@@ -95,13 +95,14 @@ struct Runner<'a> {
     idle_calls: IdleCalls,
     backoff: Backoff,
     restart_at: Instant,
-    /// When the first of the processes in a row exited without reading its task.
+    /// When the current series of processes that exit without reading their task began.
     unread_since: Option<Instant>,
-    /// The longest task so far, not counting those that included loading.
+    /// The duration of the slowest task so far. The first task of a process does not count, as it includes loading.
     slowest_reply: Duration,
     /// How many processes in a row wrote stray output after exactly one reply.
     early_shifts: u8,
-    /// A new process was never seen to wait for a task, so later ones are not observed.
+    /// A new process was never seen to wait for a task, so the slot no longer waits for later processes to become
+    /// ready.
     hides_readiness: bool,
     second_replies: Rc<SecondReplyDetector>,
     accepted: AcceptedReplies,
@@ -110,8 +111,8 @@ struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Gets a process ready for the next task. If a new one fails, that task starts another, which
-    /// reports the problem.
+    /// Gets a process ready for the next task. If a new process fails here, nothing is reported: the next task starts
+    /// another process, and reports the problem.
     fn prepare(&mut self, requests: &Receiver<Request>) {
         self.wait_for_restart(|| loading::has_request(requests));
         while !self.hides_readiness && !loading::has_request(requests) {
@@ -153,7 +154,8 @@ impl Runner<'_> {
         self.register(Entry::Idle);
     }
 
-    /// Sets [`Outcome::unread_for`], and keeps the backoff from delaying a start beyond the grace period.
+    /// Sets [`Outcome::unread_for`], the time for which processes have kept exiting without reading a task. Also
+    /// keeps the backoff from delaying the next start beyond `Outcome::STARTUP_GRACE`.
     fn time_unread_exits(&mut self, outcome: &mut Outcome) {
         if !outcome.is_unread {
             self.unread_since = None;
@@ -172,7 +174,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Keeps what happened while the slot was idle from being attributed to the next task.
+    /// Retires the program if it has exited or written a stray line while the slot was idle, so that the next task is
+    /// not blamed.
     fn check_idle_program(&mut self) {
         let mut output = self.idle_output();
         let Some(program) = &mut self.program else {
@@ -279,7 +282,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Fails the task, or stops the worker if the command would fail every task in this way.
+    /// Handles stray output by failing the task, or by stopping the worker if the command would fail every task in
+    /// this way.
     fn handle_stray(
         &mut self,
         stray: Stray,

@@ -1,5 +1,5 @@
-//! Notices a second reply to a request of `--json-lines`. The first one has then decided the task,
-//! although it may have been a log line with the same keys.
+//! Notices a second reply to a request of `--json-lines`. By then the first reply has decided the task, although it
+//! may have been a log line with the same keys.
 
 use super::codec::MAX_STDOUT_MIB;
 use super::json;
@@ -15,11 +15,11 @@ pub(super) struct SecondReplyDetector(RefCell<State>);
 
 #[derive(Default)]
 struct State {
-    /// Each ID, with the position of its input in a run.
+    /// The IDs of the latest requests, newest first, each with the position of its input in a run.
     requests: VecDeque<(String, Option<u64>)>,
     incomplete_line: Vec<u8>,
     has_found: bool,
-    /// The positions with a second reply, until they are taken.
+    /// The positions of the inputs that got a second reply, until `take_suspects` removes them.
     suspects: Vec<u64>,
 }
 

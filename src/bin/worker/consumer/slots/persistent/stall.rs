@@ -11,7 +11,8 @@ const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a command that has never replied may take to read a task, or to reply, without a warning.
 const WARN_AFTER: Duration = Duration::from_secs(8);
 
-/// A later task causes a warning if it also takes this many times as long as the slowest one before it.
+/// A task after the first causes a warning only if it takes at least `WARN_AFTER`, and this many times as long as the
+/// slowest earlier task.
 const SLOWNESS_FACTOR: u32 = 100;
 
 const NOT_READING: &str = "COMMAND has not read its first task after 8s. Unless it is still loading, check \
@@ -47,7 +48,7 @@ impl StallDetector {
         }
     }
 
-    /// Leaves out a time for which the command was suspended.
+    /// Excludes `pause`, a time for which the command was suspended, from the age of the request.
     pub fn postpone(&mut self, pause: Duration) {
         self.waiting_since += pause;
         self.sent_at += pause;
@@ -57,7 +58,7 @@ impl StallDetector {
         self.next_check
     }
 
-    /// Whether the reply is overdue, as far as earlier tasks show how long one takes.
+    /// Whether the reply is overdue, judged by the duration of earlier tasks.
     pub fn is_overdue(&self) -> bool {
         self.sent_at.elapsed() >= self.stall_timeout()
     }

@@ -1,5 +1,5 @@
-//! Observes through `/proc` whether a persistent command is waiting for its next task. Without `/proc`,
-//! a command always appears to be.
+//! Observes through `/proc` whether a persistent command is waiting for its next task. Without `/proc`, a command
+//! always appears to be waiting.
 
 use rustix::process::Pid;
 use std::cell::RefCell;
@@ -52,7 +52,8 @@ impl State {
 
 /// Samples the state of a command and its nearest descendants.
 pub struct Activity {
-    /// Children come first: a child that exits wakes its parent, so one of the two is always seen running.
+    /// One probe for each observed process. Children come before their parents: a child that exits wakes its parent,
+    /// so in this order one of the two is always seen running.
     probes: Vec<Probe>,
     pids: Vec<String>,
     idle_calls: IdleCalls,
@@ -84,7 +85,7 @@ impl Activity {
         self.pids = pids;
     }
 
-    /// Whether a process has threads besides the main one, whose work no sample shows.
+    /// Whether an observed process has threads besides its main thread. Samples do not show the work of such threads.
     pub fn has_threads(&self) -> bool {
         self.pids.iter().any(|pid| {
             fs::read_dir(format!("/proc/{pid}/task")).is_ok_and(|threads| threads.count() > 1)
@@ -96,7 +97,7 @@ impl Activity {
         self.idle_calls.0.borrow_mut().push(call);
     }
 
-    /// The state of the first process that is not idle.
+    /// Returns the state of the first process that is not idle, or `Idle` if all processes are idle.
     pub fn sample(&self) -> State {
         let is_busy = |state: &State| match state {
             State::Running => true,
@@ -128,7 +129,7 @@ struct Probe {
 }
 
 impl Probe {
-    /// Returns `None` if the process is gone.
+    /// Returns the state of the process, or `None` if the process no longer exists.
     fn sample(&self) -> Option<State> {
         let mut start = [0; 32];
         self.file.read_at(&mut start, 0).ok()?;

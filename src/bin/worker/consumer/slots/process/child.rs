@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 /// The capacity of a pipe on Linux in bytes, and so the size of a read buffer.
 pub const PIPE_CAPACITY: usize = 64 * 1024;
 
-/// The most reads in a row, so that endless output cannot delay a timeout.
+/// The maximum number of reads in a row, so that endless output cannot delay a timeout.
 const MAX_READS: usize = 64;
 
 /// How often a system without process descriptors is polled for the command's exit.
@@ -125,13 +125,14 @@ impl Child {
         Some(self.stdin.as_ref()?.metadata().ok()?.ino())
     }
 
-    /// How many bytes wait in the stdin pipe, or 0 if that is unknown.
+    /// Returns how many bytes wait in the stdin pipe, or 0 if that is unknown.
     pub fn unread_input(&self) -> u64 {
         let pipe = self.retained_stdin.as_ref().or(self.stdin.as_ref());
         pipe.and_then(|pipe| ioctl_fionread(pipe).ok()).unwrap_or(0)
     }
 
-    /// Writes to stdin without blocking, and returns the rest. A command may ignore or close its stdin.
+    /// Writes `bytes` to stdin without blocking, and returns the part that is still unwritten. It is not an error if
+    /// the command ignores or closes its stdin.
     pub fn write<'b>(&mut self, mut bytes: &'b [u8]) -> &'b [u8] {
         while let Some(stdin) = self.stdin.as_mut().filter(|_| !bytes.is_empty()) {
             match stdin.write(bytes) {
@@ -218,7 +219,7 @@ impl Child {
     }
 }
 
-/// Adds an open descriptor with at least one event to `fds`, and returns its index.
+/// Adds `fd` to `fds` and returns its index, unless `fd` is `None` or `events` is empty.
 fn watch<'a>(
     fds: &mut Vec<PollFd<'a>>,
     fd: Option<&'a impl AsFd>,
@@ -259,8 +260,8 @@ fn read_available(stream: &mut Option<File>, buffer: &mut [u8], mut sink: impl F
     }
 }
 
-/// Keeps reading `pipe` if a background process still has it open, which would otherwise die of SIGPIPE.
-/// The reader is `cat`, because that process may outlive the worker.
+/// Keeps reading `pipe` if a background process still has it open, because that process would otherwise die of
+/// SIGPIPE. A separate `cat` does the reading, since the background process may outlive the worker.
 fn discard_in_background(pipe: &File) {
     let mut fds = [PollFd::new(pipe, PollFlags::empty())];
     let is_closed = poll(&mut fds, Some(&Timespec::default())).is_ok_and(|count| count > 0);

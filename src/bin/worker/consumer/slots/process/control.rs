@@ -16,7 +16,7 @@ pub struct Control {
     state: Mutex<State>,
     registration: Option<Registration>,
     pub suspension: Arc<Suspension>,
-    /// How long the slot's commands have waited for a slow reader of their output, in all.
+    /// The total time for which the slot's commands have waited for a slow reader of their output.
     pub blocked: Mutex<Duration>,
 }
 
@@ -157,8 +157,9 @@ impl Control {
     }
 }
 
-/// Whether an unreaped command died of a signal such as KILL or SEGV, so that its children would run
-/// beside the next attempt. After a service manager's stop signal, they may be saving their work.
+/// Whether an unreaped command died of a signal such as KILL or SEGV. Its children must then be killed, or they would
+/// run beside the next attempt. A service manager's stop signal does not count, because the children may be saving
+/// their work.
 fn has_crashed(leader: Pid) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     let status = waitid(WaitId::Pid(leader), options).ok().flatten();
@@ -175,7 +176,8 @@ impl Controls {
         lock(&self.0).push(Arc::downgrade(control));
     }
 
-    /// Sends a signal that terminates nothing to the commands of all slots.
+    /// Sends `signal` to the commands of all slots without marking them as terminating. It is meant for STOP and
+    /// CONT.
     pub fn signal(&self, signal: Signal) {
         let controls: Vec<_> = lock(&self.0).iter().filter_map(Weak::upgrade).collect();
         let states: Vec<_> = controls.iter().map(|it| lock(&it.state)).collect();

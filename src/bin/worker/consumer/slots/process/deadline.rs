@@ -12,12 +12,12 @@ pub struct Deadline {
     limits: TimeLimits,
     due: Option<Instant>,
     has_timed_out: bool,
-    /// The time of all suspensions that `due` accounts for.
+    /// The total time of the suspensions for which `due` has already been adjusted.
     suspended: Duration,
 }
 
 impl Deadline {
-    /// The deadline of a task that starts now.
+    /// Starts the timer for a task that begins now.
     pub fn for_task(limits: TimeLimits, control: &Control) -> Self {
         let suspended = time_stopped(control);
         let due = limits.timeout.map(|timeout| Instant::now() + timeout);
@@ -29,12 +29,12 @@ impl Deadline {
         }
     }
 
-    /// When the next signal is due.
+    /// Returns when the next signal is due.
     pub fn due(&self) -> Option<Instant> {
         self.due
     }
 
-    /// The status of a task that has timed out, whatever its command's exit code.
+    /// Returns the timeout status if the task has timed out. That status applies whatever the command's exit code is.
     pub fn timed_out(&self) -> Option<ExitStatus> {
         self.limits
             .timeout
@@ -42,7 +42,8 @@ impl Deadline {
             .map(ExitStatus::TimedOut)
     }
 
-    /// Waits while the command is suspended, and postpones the deadline. Returns by how much.
+    /// Waits while the command is suspended, and postpones the deadline by the time for which the command could not
+    /// run. Returns that time.
     pub fn skip_suspension(&mut self, control: &Control) -> Duration {
         let total = time_stopped(control);
         let pause = total.saturating_sub(std::mem::replace(&mut self.suspended, total));
@@ -67,7 +68,8 @@ impl Deadline {
     }
 }
 
-/// Waits out a suspension. Returns for how long the slot's commands could not run so far.
+/// Waits until no suspension is active. Returns the total time for which the slot's commands have been suspended or
+/// blocked by a slow reader.
 fn time_stopped(control: &Control) -> Duration {
     control.suspension.wait_out() + *lock(&control.blocked)
 }

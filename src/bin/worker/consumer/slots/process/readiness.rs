@@ -16,8 +16,8 @@ const READ_CALLS: &[c_long] = &[
     nix::libc::SYS_splice,
 ];
 
-/// The system calls that wait for a set of descriptors which `/proc` does not show. With 0 as their
-/// first argument, they only sleep.
+/// The system calls that wait for a set of descriptors which `/proc` does not show. If their first argument is 0,
+/// they watch no descriptor and only sleep.
 const POLL_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_ppoll,
@@ -29,7 +29,8 @@ const POLL_CALLS: &[c_long] = &[
     nix::libc::SYS_select,
 ];
 
-/// Whether a process in the session of `leader` waits for the stdin pipe, or may do so unobserved.
+/// Whether a process in the session of `leader` waits for the stdin pipe. Also returns true if `/proc` does not allow
+/// the leader to be observed.
 pub fn awaits_input(leader: Pid, stdin_inode: u64) -> bool {
     let is_observable = fs::read(format!("/proc/{leader}/syscall")).is_ok();
     // The leader alone usually settles the question, without a scan of all processes.
@@ -60,7 +61,8 @@ fn process_awaits(pid: Pid, inode: u64) -> bool {
     })
 }
 
-/// The number and first argument of the system call in a `syscall` file, unless the thread runs.
+/// Parses the content of a `syscall` file into the number and first argument of the system call. Returns `None` if
+/// the thread is running.
 fn blocked_call(state: &str) -> Option<(c_long, u64)> {
     let mut words = state.split(' ');
     let call = words.next()?.parse().ok()?;

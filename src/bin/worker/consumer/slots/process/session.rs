@@ -11,7 +11,8 @@ use std::{fs, thread};
 /// How often KILL or STOP is repeated for process groups that were created during the previous scan.
 const KILL_ROUNDS: usize = 8;
 
-/// A run with hosts needs 750 ms to stop. One that has no commands yet does not stop by itself.
+/// How long to wait for a nested `worker run` to suspend itself. A run with hosts needs 750 ms, and a run that has no
+/// commands yet does not suspend itself at all.
 const RUN_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -44,7 +45,8 @@ pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
     }
 }
 
-/// Lets each `worker run` among the members suspend its own commands, which have other sessions, and stop itself.
+/// Sends TSTP to each `worker run` in the sessions of `leaders`, and waits for it to stop. This lets the run suspend
+/// its own commands, which are in other sessions.
 fn suspend_runs(leaders: &HashSet<Pid>) {
     let is_run = |pid: &Pid| {
         let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
@@ -70,19 +72,19 @@ fn suspend_runs(leaders: &HashSet<Pid>) {
     }
 }
 
-/// The processes in the sessions of `leaders`.
+/// Returns the processes in the sessions of `leaders`.
 pub fn members(leaders: &HashSet<Pid>) -> impl Iterator<Item = Pid> {
     all_processes().filter(|pid| leader_of(*pid).is_some_and(|leader| leaders.contains(&leader)))
 }
 
-/// The leader of the session whose stderr is the pipe with this inode.
+/// Finds a process whose stderr is the pipe with this `inode`, and returns the leader of its session.
 pub fn find_by_stderr(inode: u64) -> Option<Pid> {
     all_processes()
         .find(|pid| pipe_inode(*pid, 2) == Some(inode))
         .and_then(leader_of)
 }
 
-/// The inode of the anonymous pipe that a process has open as descriptor `fd`.
+/// Returns the inode of the anonymous pipe that process `pid` has open as descriptor `fd`.
 pub fn pipe_inode(pid: Pid, fd: u32) -> Option<u64> {
     let target = fs::read_link(format!("/proc/{pid}/fd/{fd}")).ok()?;
     target

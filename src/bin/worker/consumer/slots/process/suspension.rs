@@ -15,11 +15,11 @@ pub struct Suspension {
 #[derive(Default)]
 struct State {
     since: Option<Instant>,
-    /// The length of the earlier suspensions.
+    /// The total length of the suspensions that have ended.
     total: Duration,
-    /// [`Suspension::resume`] has not been called yet.
+    /// A suspension was requested, and [`Suspension::resume`] has not been called since.
     is_requested: bool,
-    /// [`Suspension::release`] has not been called yet.
+    /// The suspension is held, and [`Suspension::release`] has not been called since.
     is_held: bool,
 }
 
@@ -32,7 +32,7 @@ impl Suspension {
         }
     }
 
-    /// Stops the running commands, and those that start until [`Self::resume`].
+    /// Suspends the running commands, and any command that starts before [`Self::resume`] is called.
     pub fn suspend(&self) {
         let mut state = lock(&self.state);
         state.since.get_or_insert_with(Instant::now);
@@ -47,7 +47,8 @@ impl Suspension {
         self.end_if_due(state);
     }
 
-    /// Makes a suspension that is active last until [`Self::release`] too.
+    /// Holds the active suspension, if there is one, so that it ends only after [`Self::release`] has also been
+    /// called.
     pub fn hold(&self) {
         let mut state = lock(&self.state);
         state.is_held = state.since.is_some();
@@ -78,7 +79,7 @@ impl Suspension {
         lock(&self.state).since.is_some()
     }
 
-    /// Waits until no suspension is active, and returns the length of all so far.
+    /// Waits until no suspension is active, and returns the total length of all suspensions so far.
     pub fn wait_out(&self) -> Duration {
         let state = self
             .resumed

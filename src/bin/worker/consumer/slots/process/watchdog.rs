@@ -85,7 +85,7 @@ pub struct Registration {
 
 impl Registration {
     pub fn set(&self, entry: Entry) {
-        // The task matters more than its protection, so a failed write does not stop it.
+        // The task matters more than the watchdog's protection, so a failed write does not stop the task.
         let _ = self
             .table
             .write_all_at(&entry.encode().to_ne_bytes(), self.offset);
@@ -150,7 +150,8 @@ fn create_table() -> io::Result<File> {
     tempfile::tempfile()
 }
 
-/// Acts as the watchdog if this process was started as one, and returns its exit code.
+/// Acts as the watchdog and returns its exit code, if this process was started as the watchdog. Otherwise returns
+/// `None`.
 pub fn run_if_watchdog() -> Option<ExitCode> {
     let is_watchdog = env::args_os().next()?.as_encoded_bytes() == NAME.to_bytes();
     is_watchdog.then(|| watch().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))

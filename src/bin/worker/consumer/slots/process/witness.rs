@@ -1,8 +1,8 @@
-//! Tells a stop signal that was sent to all processes from one that only the worker has got.
+//! Distinguishes a stop signal that was sent to all processes from a stop signal that only the worker received.
 //!
 //! A scheduler at its time limit, or a machine that shuts down, signals the commands too. Their handlers may exit
-//! with 0 although their work is cut short. The watchdog has a session of its own, like each command, so it gets the
-//! signal only in that case.
+//! with 0 although their work is cut short. The watchdog has a session of its own, like each command, so it receives
+//! a stop signal only if the signal was sent to all processes.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -30,12 +30,12 @@ pub struct Witness {
     /// Becomes readable when the watchdog gets a stop signal, or dies of one while it starts.
     watchdog: OwnedFd,
     is_worker_signalled: Arc<AtomicBool>,
-    /// When the first of the two processes was seen to be signalled.
+    /// When the worker or the watchdog was first seen to have received a stop signal without the other.
     first_sign: OnceLock<Instant>,
 }
 
 impl Witness {
-    /// `watchdog` is the read end of the watchdog's stderr.
+    /// Creates the witness. `watchdog` is the read end of the watchdog's stderr.
     pub(super) fn new(watchdog: OwnedFd) -> Self {
         Self {
             watchdog,
@@ -44,8 +44,8 @@ impl Witness {
         }
     }
 
-    /// Whether both the worker and its watchdog have got a stop signal. Just after the signal has reached one of
-    /// them, this waits a moment for it to reach the other.
+    /// Whether both the worker and its watchdog have received a stop signal. If the signal has just reached only one
+    /// of them, this waits a moment for it to reach the other.
     pub fn has_seen_signal_to_all(&self) -> bool {
         loop {
             let is_worker_signalled = self.is_worker_signalled.load(Ordering::SeqCst);
@@ -59,8 +59,9 @@ impl Witness {
         }
     }
 
-    /// Gives a signal that has ended `command` time to reach the watchdog. The command has exited after `elapsed`, and
-    /// is not reaped yet. Without a handler it would have died of the signal, so most commands cost no wait.
+    /// Waits briefly for a stop signal to reach the watchdog, in case that signal made `command` exit. The command
+    /// has run for `elapsed`, and must not be reaped yet. Only a command with a handler for TERM causes a wait,
+    /// because any other command would have died of the signal.
     pub fn await_signal_after(&self, command: Pid, elapsed: Duration) {
         let wait = (elapsed / WAIT_DIVISOR).min(MAX_WAIT);
         if wait >= MIN_WAIT && handles_term(command) {
@@ -68,7 +69,7 @@ impl Witness {
         }
     }
 
-    /// Waits for up to `limit` if it is not.
+    /// Whether the watchdog has received a stop signal. Waits for up to `limit` for that to happen.
     fn is_watchdog_signalled(&self, limit: Duration) -> bool {
         let deadline = Instant::now() + limit;
         let mut fds = [PollFd::new(&self.watchdog, PollFlags::IN)];

@@ -1,4 +1,4 @@
-//! Completes a line from the job that it names, and compares the two.
+//! Completes a command line from the job that it names, and compares the line with that job.
 
 use crate::run::job::lookup::{self, Reach};
 use crate::run::job::record::Record;
@@ -12,7 +12,8 @@ use work_queue::cli::Common;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-/// The job's name, if one is given, and the broker. `--job` also chooses the broker that has the job.
+/// Returns the job's name, if the request gives a name, and the options for reaching the broker. `--job` also selects
+/// the broker that has the job.
 pub fn select(
     request: &Request,
     common: &Common,
@@ -35,7 +36,8 @@ pub fn select(
     Ok((Some(job.name), common))
 }
 
-/// A line without a command gets the job's, and each of its options that it does not give itself.
+/// Completes a `request` that has no command. It gets the command from the job's `record`, and each recorded option
+/// that the request does not give itself.
 pub fn completed(request: &Request, record: &Record) -> Request {
     let mut work = record.work();
     work.options.retain(|it| !is_internal(it));
@@ -55,7 +57,8 @@ pub fn completed(request: &Request, record: &Record) -> Request {
     request
 }
 
-/// Says how the `line` differs from that of the job which it names. Fails if it only seems to be the same.
+/// Prints how `line` differs from the recorded line of `job`. Fails if the command is unchanged and has work left,
+/// but the environment lacks something that the job needs.
 pub fn compare_lines(
     job: &Job,
     line: &Record,
@@ -69,7 +72,7 @@ pub fn compare_lines(
             display(&old.command)
         ));
     } else if has_work && old.end.is_none() {
-        // The line that a run has printed may be pasted outside its script.
+        // The user may have pasted a printed resume line outside the script that set up the job's environment.
         old.needs.check(name)?;
     }
     if old.output() != line.output() {
