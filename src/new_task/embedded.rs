@@ -2,7 +2,7 @@
 
 use super::NewTaskArgs;
 use super::config::{Config, Mode};
-use super::input::{Chunk, Filter, ListSource, Pending, Record, Selection, TaskList};
+use super::input::{Chunk, Filter, ListRecord, ListSource, Pending, Selection, TaskList};
 use super::recorder::Recorder;
 use super::reporter::{Positions, Reporter};
 use super::results::Printer;
@@ -60,7 +60,7 @@ impl List {
     }
 
     /// Takes the next records off the list, and prints the warnings about them. Returns `None` at the end.
-    pub fn read(&mut self, report: &Report) -> Result<Option<VecDeque<Record>>, Fault> {
+    pub fn read(&mut self, report: &Report) -> Result<Option<VecDeque<ListRecord>>, Fault> {
         let Some(chunk) = self.input.read()? else {
             return Ok(None);
         };

@@ -1,7 +1,7 @@
 //! Records each task's outcome in the counters and in the `--unsent` and `--skip-sent` files.
 
 use super::counts::{ResultCounts, SendCounts};
-use super::input::{PendingTask, Record};
+use super::input::{ListRecord, PendingTask};
 use super::results::TaskResult;
 use super::sent_log::SentLog;
 use super::unsent::Unsent;
@@ -44,7 +44,7 @@ impl Recorder {
         }
     }
 
-    pub fn not_sent(&mut self, record: &Record) {
+    pub fn not_sent(&mut self, record: &ListRecord) {
         self.counts.not_sent += 1;
         if let Some(unsent) = &mut self.unsent {
             unsent.add(&record.body, record.end);

@@ -2,8 +2,8 @@
 
 use crate::consumer::core::{BreakerMode, OnFailure};
 use crate::sim::actors::{Kind, PlannedTask, WorkerPlan};
+use crate::sim::audit::{Audit, Origin};
 use crate::sim::fleet::FleetPlan;
-use crate::sim::ledger::{Ledger, Origin};
 use crate::sim::random::Random;
 use crate::sim::scenario::{Scenario, ScheduleKind, task};
 use std::rc::Rc;
@@ -14,7 +14,7 @@ use work_queue::publisher::core::Destination;
 const MAX_BAD_TASKS: u64 = 4;
 
 /// Replaces the job of some seeds, chosen so that older regression seeds keep their schedules.
-pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
+pub fn replace(scenario: &mut Scenario, audit: &mut Audit, seed: u64) {
     if seed % 17 != 2 {
         return;
     }
@@ -33,7 +33,7 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
     scenario.faults.clear();
     scenario.consumer_timeout = seconds(1800);
     scenario.retries = *random.pick(&[1, 2, 3, 3]);
-    *ledger = Ledger::new(scenario.retries);
+    *audit = Audit::new(scenario.retries);
 
     let healthy = WorkerPlan {
         on_failure: OnFailure::Retry,
@@ -62,7 +62,7 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
     let sender = &mut scenario.senders[0];
     sender.waits = false;
     sender.rate = None;
-    sender.planned_tasks = tasks(random, ledger, longest, most);
+    sender.planned_tasks = tasks(random, audit, longest, most);
 }
 
 /// A host that fails all tasks or some, at once or slowly, from the start or from some time on.
@@ -78,12 +78,7 @@ fn bad_host(random: &mut Random, breaker: BreakerMode) -> FleetPlan {
     }
 }
 
-fn tasks(
-    random: &mut Random,
-    ledger: &mut Ledger,
-    longest: Duration,
-    most: u64,
-) -> Vec<PlannedTask> {
+fn tasks(random: &mut Random, audit: &mut Audit, longest: Duration, most: u64) -> Vec<PlannedTask> {
     let length = longest / *random.pick(&[1, 1, 10, 1000]);
     let good = random.below(most) / *random.pick(&[1, 8]) + 1;
     let bad = random.below(2) * random.below(MAX_BAD_TASKS + 1);
@@ -91,13 +86,13 @@ fn tasks(
     for _ in 0..bad {
         kinds.insert(random.index(kinds.len()), Kind::Fails);
     }
-    plan_tasks(random, ledger, kinds)
+    plan_tasks(random, audit, kinds)
 }
 
 /// Registers a small task of each of these kinds.
-pub fn plan_tasks(random: &mut Random, ledger: &mut Ledger, kinds: Vec<Kind>) -> Vec<PlannedTask> {
+pub fn plan_tasks(random: &mut Random, audit: &mut Audit, kinds: Vec<Kind>) -> Vec<PlannedTask> {
     let plan = |kind| {
-        let key = ledger.add(kind, Origin::Ours);
+        let key = audit.add(kind, Origin::Ours);
         PlannedTask {
             key,
             task: Rc::new(task(random, key, 10, Origin::Ours, false)),

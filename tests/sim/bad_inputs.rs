@@ -2,9 +2,9 @@
 
 use crate::consumer::core::{BreakerMode, OnFailure};
 use crate::sim::actors::{Kind, WorkerPlan};
+use crate::sim::audit::Audit;
 use crate::sim::fault::Fault;
 use crate::sim::fleet::FleetPlan;
-use crate::sim::ledger::Ledger;
 use crate::sim::random::Random;
 use crate::sim::scenario::{Scenario, ScheduleKind};
 use crate::sim::{bad_hosts, distances};
@@ -17,7 +17,7 @@ const FOR_GOOD: Duration = Duration::from_secs(24 * 3600);
 const LONGEST_TASK: Duration = Duration::from_secs(8);
 
 /// Replaces the job of some seeds.
-pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
+pub fn replace(scenario: &mut Scenario, audit: &mut Audit, seed: u64) {
     if seed % 11 != 4 || distances::is_older_regression(seed) {
         return;
     }
@@ -26,7 +26,7 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
     scenario.consumer_timeout = Duration::from_secs(1800);
     scenario.lost_reply_percent = None;
     scenario.retries = *random.pick(&[1, 3]);
-    *ledger = Ledger::new(scenario.retries);
+    *audit = Audit::new(scenario.retries);
 
     let staying = WorkerPlan {
         slots: 1 + random.index(4),
@@ -55,10 +55,10 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
     scenario.senders.truncate(1);
     let sender = &mut scenario.senders[0];
     (sender.waits, sender.rate) = (false, None);
-    sender.planned_tasks = bad_hosts::plan_tasks(random, ledger, kinds);
+    sender.planned_tasks = bad_hosts::plan_tasks(random, audit, kinds);
     let urgent_percent = *random.pick(&[0, 0, 30, 100]);
     for planned in &mut sender.planned_tasks {
-        if ledger.kind(planned.key) == Kind::Fails && random.chance(urgent_percent) {
+        if audit.kind(planned.key) == Kind::Fails && random.chance(urgent_percent) {
             let properties = planned.task.properties.clone().with_priority(5);
             planned.task = Rc::new(planned.task.with(properties));
         }

@@ -1,7 +1,7 @@
 //! Injected faults and their repairs.
 
+use crate::sim::audit::Audit;
 use crate::sim::broker::{QueueState, Settings};
-use crate::sim::ledger::Ledger;
 use crate::sim::random::Random;
 use crate::sim::steering::Steering;
 use crate::sim::world::{ActorId, Role, World};
@@ -133,13 +133,13 @@ impl Fault {
     pub fn apply(
         &self,
         world: &mut World,
-        ledger: &mut Ledger,
+        audit: &mut Audit,
     ) -> (ActorEffect, Option<(Duration, Repair)>) {
         world.trace.note(world.now, || format!("fault: {self:?}"));
         let repair = match self {
             Self::KillBroker(down) => {
                 let gone = world.broker.kill();
-                excuse_new_queue_losses(world, ledger);
+                excuse_new_queue_losses(world, audit);
                 world.broker_killed(gone);
                 Some((*down, Repair::StartBroker))
             }
@@ -210,7 +210,7 @@ impl Fault {
             }
             Self::DeleteQueue(queue) => {
                 let name = queue_name(*queue, world);
-                ledger.excuse_all();
+                audit.excuse_all();
                 world.broker.delete_queue(&name);
                 None
             }
@@ -230,7 +230,7 @@ impl Fault {
 
 /// Excuses losses from a queue created less than a second before the broker was killed, unless the
 /// publisher created it: no other client can know the queue's age.
-fn excuse_new_queue_losses(world: &mut World, ledger: &mut Ledger) {
+fn excuse_new_queue_losses(world: &mut World, audit: &mut Audit) {
     for lost in world.broker.take_lost() {
         let (_, creator) = lost.created;
         let from = lost.message.from;
@@ -239,7 +239,7 @@ fn excuse_new_queue_losses(world: &mut World, ledger: &mut Ledger) {
         // redelivered and released tasks immediately.
         let is_workers = world.role(creator) == Some(Role::Consuming);
         if !knows || is_workers {
-            ledger.excuse(&lost.message.task);
+            audit.excuse(&lost.message.task);
         }
     }
 }

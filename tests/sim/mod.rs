@@ -48,7 +48,7 @@ mod steering;
 mod distances;
 
 /// Task histories and invariants.
-mod ledger;
+mod audit;
 
 /// Fair dispatch, without faults.
 mod dispatch;

@@ -3,16 +3,16 @@
 
 use crate::consumer::core::{BreakerMode, OnFailure};
 use crate::sim::actors::Kind;
+use crate::sim::audit::Audit;
 use crate::sim::fault::Fault;
 use crate::sim::fleet::FleetPlan;
-use crate::sim::ledger::Ledger;
 use crate::sim::random::Random;
 use crate::sim::scenario::{Scenario, ScheduleKind};
 use crate::sim::{bad_hosts, distances};
 use std::time::Duration;
 
 /// Replaces the job of some seeds.
-pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
+pub fn replace(scenario: &mut Scenario, audit: &mut Audit, seed: u64) {
     if seed % 13 != 3 || distances::is_older_regression(seed) {
         return;
     }
@@ -22,7 +22,7 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
     scenario.consumer_timeout = Duration::from_secs(1800);
     scenario.lost_reply_percent = Some(0);
     scenario.retries = 3;
-    *ledger = Ledger::new(scenario.retries);
+    *audit = Audit::new(scenario.retries);
 
     let mut worker = scenario.workers[0].clone();
     (worker.on_failure, worker.retries) = (OnFailure::Retry, scenario.retries);
@@ -54,5 +54,5 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
     let sender = &mut scenario.senders[0];
     (sender.waits, sender.rate) = (false, None);
     sender.pause = *random.pick(&[Duration::from_micros(1), Duration::from_secs(12)]);
-    sender.planned_tasks = bad_hosts::plan_tasks(random, ledger, kinds);
+    sender.planned_tasks = bad_hosts::plan_tasks(random, audit, kinds);
 }

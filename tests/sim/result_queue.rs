@@ -6,7 +6,7 @@ use crate::sim::random::Random;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The ledger keys of the tasks that use the result queue.
+/// The audit keys of the tasks that use the result queue.
 pub fn keys(senders: &[SenderPlan]) -> BTreeSet<usize> {
     let planned_tasks = senders.iter().flat_map(|sender| &sender.planned_tasks);
     let kept = planned_tasks.filter(|planned| planned.task.properties.reply_to() == Some(RESULTS));

@@ -2,11 +2,11 @@
 
 use crate::consumer::core::{BreakerMode, OnFailure, PrefetchMode};
 use crate::sim::actors::{Kind, Mode, PlannedTask, SenderPlan, WorkerPlan};
+use crate::sim::audit::{Audit, Origin, body};
 use crate::sim::broker::declaration::Kind as QueueKind;
 use crate::sim::broker::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO, Series};
 use crate::sim::fault::{Fault, Queue, RESULTS};
 use crate::sim::fleet::FleetPlan;
-use crate::sim::ledger::{Ledger, Origin, body};
 use crate::sim::random::Random;
 use crate::sim::world::ActorId;
 use crate::sim::{busy_hosts, cancelling, fatal_bodies, result_queue};
@@ -52,8 +52,8 @@ pub enum ScheduleKind {
 }
 
 impl Scenario {
-    /// Draws a scenario and registers its tasks in a new ledger.
-    pub fn new(random: &mut Random) -> (Self, Ledger) {
+    /// Draws a scenario and registers its tasks in a new audit.
+    pub fn new(random: &mut Random) -> (Self, Audit) {
         let schedule_kind = match random.below(40) {
             0 => ScheduleKind::DeadLettersRefused,
             _ => ScheduleKind::Any,
@@ -65,14 +65,14 @@ impl Scenario {
         };
         let retries = u32::try_from(random.below(4)).unwrap_or(0);
         let all = worker(random, queue_type, retries);
-        let mut ledger = Ledger::new(match all.on_failure {
+        let mut audit = Audit::new(match all.on_failure {
             OnFailure::Retry => retries,
             _ => 0,
         });
         let senders = 1 + random.index(2);
         let workers = 1 + random.index(3);
         let senders: Vec<SenderPlan> = (0..senders)
-            .map(|_| sender(random, schedule_kind, &all, &mut ledger))
+            .map(|_| sender(random, schedule_kind, &all, &mut audit))
             .collect();
         let workers: Vec<WorkerPlan> = {
             let each = |random: &mut Random| WorkerPlan {
@@ -129,7 +129,7 @@ impl Scenario {
                 0 => Duration::from_secs(1800),
                 // Slow tasks without IDs would repeat forever, as their redeliveries are not
                 // recognised.
-                _ if ledger.has_slow_tasks_without_id() => Duration::from_secs(1800),
+                _ if audit.has_slow_tasks_without_id() => Duration::from_secs(1800),
                 _ => {
                     let picked =
                         *random.pick(&[Duration::from_secs(30), Duration::from_secs(1800)]);
@@ -145,7 +145,7 @@ impl Scenario {
             schedule_kind,
             lost_reply_percent: None,
         };
-        (scenario, ledger)
+        (scenario, audit)
     }
 
     /// The actor that runs `worker wait`. The workers' watchers follow it.
@@ -158,7 +158,7 @@ impl Scenario {
         self.waiter() + 1 + worker
     }
 
-    /// The ledger keys of the tasks that use the result queue.
+    /// The audit keys of the tasks that use the result queue.
     pub fn kept(&self) -> BTreeSet<usize> {
         result_queue::keys(&self.senders)
     }
@@ -204,7 +204,7 @@ fn sender(
     random: &mut Random,
     schedule_kind: ScheduleKind,
     worker: &WorkerPlan,
-    ledger: &mut Ledger,
+    audit: &mut Audit,
 ) -> SenderPlan {
     let waits = random.chance(20);
     let delays = random.chance(15) && !waits;
@@ -233,7 +233,7 @@ fn sender(
         };
         // Another client may publish identical tasks, each of which must run.
         let equal = last.filter(|_| origin == Origin::Foreign && random.chance(30));
-        let key = equal.unwrap_or_else(|| ledger.add(kind, origin));
+        let key = equal.unwrap_or_else(|| audit.add(kind, origin));
         last = Some(key);
         let size = match random.below(10) {
             0 => 2000,

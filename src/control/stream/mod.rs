@@ -8,5 +8,5 @@ mod writer;
 
 pub use flag::exists;
 pub use reader::{Reader, find_latest, pause_state, read_from, read_recent};
-pub use record::{Change, Pause, Record};
+pub use record::{Change, Pause, StreamRecord};
 pub use writer::{Appended, append};

@@ -1,6 +1,6 @@
 //! Reads the stream of cancellations and pauses. Some functions here read any RabbitMQ stream.
 
-use super::record::{Pause, Record};
+use super::record::{Pause, StreamRecord};
 use crate::amqp::{Channel, Connection, ConsumerEvent, Consuming, Delivery};
 use crate::base::{Fault, Kind};
 use crate::queues::{Auxiliary, QueueName, inspect};
@@ -32,7 +32,7 @@ impl<'a> Reader<'a> {
         connection: &Connection,
         channel: &'a Channel,
         work: &QueueName,
-        mut on_record: impl FnMut(Record),
+        mut on_record: impl FnMut(StreamRecord),
     ) -> Result<Self, Fault> {
         let name = Auxiliary::Stream.name(work);
         let end = end_offset(connection, channel, &name)?;
@@ -42,7 +42,7 @@ impl<'a> Reader<'a> {
             let delivery =
                 receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)?;
             position = offset(&delivery);
-            if let Some(record) = Record::decode(&delivery, &name) {
+            if let Some(record) = StreamRecord::decode(&delivery, &name) {
                 on_record(record);
             }
         }
@@ -50,9 +50,9 @@ impl<'a> Reader<'a> {
     }
 
     /// Waits for the next record. Returns `None` if `wake` receives a message or disconnects.
-    pub fn next<T>(&mut self, wake: &Receiver<T>) -> Result<Option<Record>, Fault> {
+    pub fn next<T>(&mut self, wake: &Receiver<T>) -> Result<Option<StreamRecord>, Fault> {
         while let Some(delivery) = receive(&mut self.consumer, wake, Duration::MAX)? {
-            if let Some(record) = Record::decode(&delivery, &self.name) {
+            if let Some(record) = StreamRecord::decode(&delivery, &self.name) {
                 return Ok(Some(record));
             }
         }

@@ -24,7 +24,7 @@ const MAX_JSON_BYTES: usize = 4 << 20;
 
 /// One change to the state that all workers of a queue share.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct StreamRecord {
     /// The record's unique ID, which is empty if an older version wrote the record.
     pub id: String,
     /// When the record was written, in seconds since 1970.
@@ -66,7 +66,7 @@ impl Change {
     }
 }
 
-impl Record {
+impl StreamRecord {
     /// Encodes the record as one or more messages. Only the last message carries the record's ID.
     pub(super) fn encode(&self) -> Vec<(Properties, Vec<u8>)> {
         let properties = Properties::persistent().with_timestamp(self.at);

@@ -1,7 +1,7 @@
 //! Appends records to the stream.
 
 use super::flag;
-use super::record::{Change, Record};
+use super::record::{Change, StreamRecord};
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
 use crate::queues::{
@@ -55,7 +55,7 @@ fn try_append(
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
-    let record = Record {
+    let record = StreamRecord {
         id: uuid::Uuid::now_v7().to_string(),
         at: now.as_secs(),
         change,

@@ -3,7 +3,7 @@
 use super::combinations::{Combinations, Link, MAX_COMBINATIONS, Values};
 use super::file::{open_list_file, read_error};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords, READ_SIZE, Reader, Record};
+use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE, Reader};
 use crate::base::{Fault, Kind};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -107,7 +107,7 @@ fn chunks(combinations: Combinations) -> impl Iterator<Item = Chunk> {
             size += body.len();
             chunk.bytes += 1;
             let end = b"\0";
-            chunk.records.push_back(Record::new(number, body, end));
+            chunk.records.push_back(ListRecord::new(number, body, end));
         }
         (chunk.bytes > 0).then_some(chunk)
     })

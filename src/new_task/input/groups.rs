@@ -1,6 +1,6 @@
 //! Joins the records of a list into groups, each of which becomes one task (`--group`).
 
-use super::record::{Chunk, Record};
+use super::record::{Chunk, ListRecord};
 use crate::base::{Fault, spawn};
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 use std::io;
@@ -74,7 +74,7 @@ impl Groups {
 
     /// Replaces the records of `chunk` with the groups that they complete.
     fn regroup(&mut self, mut chunk: Chunk) -> Chunk {
-        for Record { body, end, .. } in std::mem::take(&mut chunk.records) {
+        for ListRecord { body, end, .. } in std::mem::take(&mut chunk.records) {
             if self.body.len() + body.len() >= MAX_GROUP_BYTES {
                 chunk.records.extend(self.take_group());
             }
@@ -91,12 +91,12 @@ impl Groups {
         chunk
     }
 
-    fn take_group(&mut self) -> Option<Record> {
+    fn take_group(&mut self) -> Option<ListRecord> {
         if std::mem::take(&mut self.records) == 0 {
             return None;
         }
         self.number += 1;
-        Some(Record::new(
+        Some(ListRecord::new(
             self.number,
             std::mem::take(&mut self.body),
             b"",

@@ -2,7 +2,7 @@
 
 mod doubts;
 
-use super::record::{Chunk, EmptyRecords, READ_SIZE, Record, too_large};
+use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE, too_large};
 use crate::base::strip_bom;
 use crate::new_task::bounded_line::{self, LineEnd, MAX_LINE, without_boms};
 use doubts::Doubts;
@@ -155,7 +155,7 @@ impl<R: Read> LineReader<R> {
         } else {
             self.count += 1;
             let number = self.count;
-            chunk.records.push_back(Record::new(number, body, end));
+            chunk.records.push_back(ListRecord::new(number, body, end));
         }
         Ok(())
     }

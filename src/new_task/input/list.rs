@@ -5,7 +5,7 @@ use super::csv::{self, CsvOptions, CsvReader};
 use super::file::{self, open_list_file, read_error};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords, Reader, Record};
+use super::record::{Chunk, EmptyRecords, ListRecord, Reader};
 use crate::base::{Fault, Kind, escape, spawn};
 use crate::history::pipe_name;
 use crate::new_task::joblog::{LoggedTasks, list_mismatch};
@@ -81,7 +81,7 @@ impl ListSource {
 }
 
 /// Adds, removes or renumbers records before they are sent.
-pub type Filter = Box<dyn FnMut(&mut VecDeque<Record>) -> Result<(), Fault> + Send>;
+pub type Filter = Box<dyn FnMut(&mut VecDeque<ListRecord>) -> Result<(), Fault> + Send>;
 
 /// Which records of a list are sent.
 #[derive(Default)]

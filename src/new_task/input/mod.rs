@@ -19,4 +19,4 @@ pub use file::read_body;
 pub use groups::GroupGuard;
 pub use list::{Filter, ListSource, Selection, TaskList};
 pub use pending::{Pending, PendingTask};
-pub use record::{Chunk, EmptyRecords, Record};
+pub use record::{Chunk, EmptyRecords, ListRecord};

@@ -1,7 +1,7 @@
 //! The tasks that have not been passed to the publisher yet.
 
 use super::list::{Chunks, ListSource};
-use super::record::{Chunk, Record};
+use super::record::{Chunk, ListRecord};
 use crate::base::Fault;
 use crate::publisher::Content;
 use crate::task::{Task, TaskOptions, Template, headers};
@@ -48,7 +48,7 @@ impl Pending {
         pending
             .received
             .records
-            .push_back(Record::new(1, body, b"\n"));
+            .push_back(ListRecord::new(1, body, b"\n"));
         pending
     }
 
@@ -115,12 +115,12 @@ impl Pending {
         !self.is_halted && !self.received.records.is_empty()
     }
 
-    pub fn next_record(&mut self) -> Option<Record> {
+    pub fn next_record(&mut self) -> Option<ListRecord> {
         self.received.records.pop_front()
     }
 
     pub fn next_task(&mut self) -> Option<PendingTask> {
-        let Record {
+        let ListRecord {
             number,
             body,
             end,

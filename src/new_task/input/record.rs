@@ -13,7 +13,7 @@ pub(super) type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
 
 /// One entry of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct ListRecord {
     /// The position in the list, from 1. Empty records count only if they are kept.
     pub number: u64,
     pub body: Vec<u8>,
@@ -23,7 +23,7 @@ pub struct Record {
     pub same_output_as: Option<NonZeroU64>,
 }
 
-impl Record {
+impl ListRecord {
     pub fn new(number: u64, body: Vec<u8>, end: &'static [u8]) -> Self {
         Self {
             number,
@@ -45,7 +45,7 @@ pub enum EmptyRecords {
 /// Records that were read together.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Chunk {
-    pub records: VecDeque<Record>,
+    pub records: VecDeque<ListRecord>,
     /// Bytes of input consumed since the previous chunk.
     pub bytes: u64,
     /// The number of tasks to send from the whole list, if they were counted.

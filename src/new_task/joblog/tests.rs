@@ -1,7 +1,7 @@
 use super::format::Line;
 use super::*;
 use crate::base::fuzz;
-use crate::new_task::input::Record;
+use crate::new_task::input::ListRecord;
 use crate::task::TaskBody;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -30,7 +30,7 @@ fn fits(logged: &LoggedTasks, number: u64, body: &[u8]) -> bool {
     let body = body.to_vec();
     let end = b"\n";
     let mut chunk = Chunk {
-        records: [Record::new(number, body, end)].into(),
+        records: [ListRecord::new(number, body, end)].into(),
         ..Chunk::default()
     };
     logged.skip_logged(&mut chunk).is_ok()

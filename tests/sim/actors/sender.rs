@@ -1,8 +1,8 @@
 //! A simulated `new_task` that publishes a list of tasks in order.
 
 use super::publishing::{Output, Publishing, Results};
+use crate::sim::audit::{Audit, Origin, Sent};
 use crate::sim::fault::{RESULTS, SAFE_BODY_SIZE};
-use crate::sim::ledger::{Ledger, Origin, Sent};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{ActorEvent, ActorId, InFlight, Port, Role, Wakes, World};
 use std::collections::{BTreeMap, VecDeque};
@@ -24,7 +24,7 @@ pub enum Mode {
 /// A task to be sent.
 #[derive(Clone, Debug)]
 pub struct PlannedTask {
-    /// The task's key in the ledger.
+    /// The task's key in the audit.
     pub key: usize,
     pub task: Rc<Task>,
     pub to: Destination,
@@ -90,16 +90,16 @@ impl Sender {
         }
     }
 
-    pub fn handle(&mut self, world: &mut World, ledger: &mut Ledger, event: ActorEvent) {
+    pub fn handle(&mut self, world: &mut World, audit: &mut Audit, event: ActorEvent) {
         if self.is_over {
             return;
         }
         self.publishing.handle(world, event);
         loop {
-            let mut changed = self.drive(world, ledger);
+            let mut changed = self.drive(world, audit);
             changed |= self.feed(world);
             // Checking for room may have queued a request to the broker.
-            changed |= self.drive(world, ledger);
+            changed |= self.drive(world, audit);
             if !changed || self.is_over {
                 break;
             }
@@ -110,11 +110,11 @@ impl Sender {
     }
 
     /// Drives the core and returns whether it produced any output.
-    fn drive(&mut self, world: &mut World, ledger: &mut Ledger) -> bool {
+    fn drive(&mut self, world: &mut World, audit: &mut Audit) -> bool {
         let outputs = self.publishing.drive(world);
         let decided = !outputs.is_empty();
         for output in outputs {
-            self.take(world, ledger, output);
+            self.take(world, audit, output);
         }
         decided
     }
@@ -147,10 +147,10 @@ impl Sender {
         fed
     }
 
-    fn take(&mut self, world: &mut World, ledger: &mut Ledger, output: Output) {
+    fn take(&mut self, world: &mut World, audit: &mut Audit, output: Output) {
         match output {
             Output::Confirmed { number, .. } => {
-                self.publish_outcome(world, ledger, number, Sent::Confirmed);
+                self.publish_outcome(world, audit, number, Sent::Confirmed);
             }
             Output::Refused {
                 number,
@@ -164,53 +164,53 @@ impl Sender {
                     let task = &planned.task;
                     task.body.len() <= SAFE_BODY_SIZE
                         && task.properties.reply_to().is_none_or(|to| to == RESULTS)
-                        && ledger.origin(planned.key) != Origin::Large
+                        && audit.origin(planned.key) != Origin::Large
                 };
                 if scope == Scope::Message && self.open.get(&number).is_some_and(is_valid) {
-                    ledger.violation(format!("message {number} is refused: {fault}"));
+                    audit.violation(format!("message {number} is refused: {fault}"));
                 }
                 let sent = match scope {
                     Scope::Message => Sent::Refused,
                     Scope::Destination => Sent::Unsent,
                 };
-                self.publish_outcome(world, ledger, number, sent);
+                self.publish_outcome(world, audit, number, sent);
             }
             Output::Withdrawn { number, .. } => {
-                ledger.violation(format!("message {number} of a sender was withdrawn"));
+                audit.violation(format!("message {number} of a sender was withdrawn"));
             }
-            Output::Result(result) => self.result(world, ledger, &result),
+            Output::Result(result) => self.result(world, audit, &result),
             Output::GaveUp(fault) => {
                 world
                     .trace
                     .note(world.now, || format!("{:?} gives up: {fault}", self.port));
                 for (number, ..) in self.publishing.core.take_unfinished() {
-                    self.publish_outcome(world, ledger, number, Sent::Unsent);
+                    self.publish_outcome(world, audit, number, Sent::Unsent);
                 }
                 for planned in self.left.drain(..) {
-                    ledger.sent(planned.key, Sent::Never, world.now);
+                    audit.sent(planned.key, Sent::Never, world.now);
                 }
                 self.end(world);
             }
         }
     }
 
-    fn publish_outcome(&mut self, world: &mut World, ledger: &mut Ledger, number: u64, sent: Sent) {
+    fn publish_outcome(&mut self, world: &mut World, audit: &mut Audit, number: u64, sent: Sent) {
         if world.sabotage == Some(Sabotage::LosesPublishOutcomes) && world.random.chance(10) {
             return;
         }
         match self.open.remove(&number) {
-            Some(planned) => ledger.sent(planned.key, sent, world.now),
-            None => ledger.violation(format!("message {number} of a sender has two outcomes")),
+            Some(planned) => audit.sent(planned.key, sent, world.now),
+            None => audit.violation(format!("message {number} of a sender has two outcomes")),
         }
     }
 
-    fn result(&mut self, world: &mut World, ledger: &mut Ledger, result: &Task) {
+    fn result(&mut self, world: &mut World, audit: &mut Audit, result: &Task) {
         let id = result.properties.correlation_id();
         let key = id.and_then(|id| id.parse().ok());
         let Some(key) = key else {
-            return ledger.violation("a result without its task".to_owned());
+            return audit.violation("a result without its task".to_owned());
         };
-        ledger.answered(key, result);
+        audit.answered(key, result);
         let number = self.open.iter().find(|(_, planned)| planned.key == key);
         if let Some((number, _)) = number {
             let number = *number;

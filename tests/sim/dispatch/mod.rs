@@ -5,10 +5,10 @@ mod tests;
 
 use crate::consumer::core::{OnFailure, PrefetchMode};
 use crate::sim::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
+use crate::sim::audit::{Audit, Origin, body};
 use crate::sim::broker::{Broker, Series, Settings};
 use crate::sim::fault::WORK;
 use crate::sim::fleet::FleetPlan;
-use crate::sim::ledger::{Ledger, Origin, body};
 use crate::sim::random::Random;
 use crate::sim::world::{DispatchEvent, Trace, Turn, World};
 use std::cmp::Reverse;
@@ -95,8 +95,8 @@ impl Dispatch {
         let world = &mut World::new(broker, Random::new(1), Trace::Off, epoch);
         world.fixed_latency = Some(latency);
         let tasks = runs.len();
-        let ledger = &mut Ledger::new(0);
-        let mut sender = Sender::new(sending(runs, ledger), count, WORK, world);
+        let audit = &mut Audit::new(0);
+        let mut sender = Sender::new(sending(runs, audit), count, WORK, world);
         world.fault_at(START, 0);
         (1..count).for_each(|actor| world.fault_at(START + others_delay, actor));
         let mut workers = Vec::new();
@@ -106,16 +106,16 @@ impl Dispatch {
                     workers.push(WorkerActor::new(plan.clone(), (actor, 0), WORK, world));
                 }
                 Turn::Actor(port, what) if port.actor == count => {
-                    sender.handle(world, ledger, what);
+                    sender.handle(world, audit, what);
                 }
                 Turn::Actor(port, what) => {
-                    workers[port.actor].handle(world, ledger, port.role, what);
+                    workers[port.actor].handle(world, audit, port.role, what);
                 }
                 Turn::Nothing => {}
             }
         }
         let dispatch = Self::of(world, plan.slots);
-        assert_eq!(ledger.violations(), [""; 0]);
+        assert_eq!(audit.violations(), [""; 0]);
         assert_eq!(dispatch.starts.len(), tasks, "each runs once");
         assert_eq!(world.broker.unsettled() + world.broker.stored(WORK), 0);
         dispatch
@@ -154,10 +154,10 @@ impl Dispatch {
     }
 }
 
-fn sending(runs: Vec<Duration>, ledger: &mut Ledger) -> SenderPlan {
+fn sending(runs: Vec<Duration>, audit: &mut Audit) -> SenderPlan {
     let template = Template::new(&TaskOptions::default());
     let planned_tasks = runs.into_iter().map(|run| {
-        let key = ledger.add(Kind::Takes(run), Origin::Ours);
+        let key = audit.add(Kind::Takes(run), Origin::Ours);
         let task = Rc::new(template.task(body(key, 0)));
         let to = Destination::Work;
         PlannedTask { key, task, to }

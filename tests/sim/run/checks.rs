@@ -16,25 +16,25 @@ impl Run {
             OnFailure::Retry => u64::from(self.scenario.retries),
             _ => 0,
         };
-        let undone = self.ledger.undone(|kind| match kind {
+        let undone = self.audit.undone(|kind| match kind {
             Kind::Succeeds => true,
             Kind::Flaky(times) => times <= retries,
             _ => false,
         });
         let long_ago = self.world.now.saturating_sub(PROGRESS_DEADLINE);
         let late = undone.into_iter();
-        let late = late.filter(|key| self.ledger.was_confirmed_by(*key, long_ago));
+        let late = late.filter(|key| self.audit.was_confirmed_by(*key, long_ago));
         let late: Vec<usize> = late.collect();
         if !late.is_empty() {
             let text = format!("dead letters that are refused hold up tasks {late:?}");
-            self.ledger.violation(text);
+            self.audit.violation(text);
         }
     }
 
     /// Whether nothing is left to do.
     pub(super) fn is_quiet(&self) -> bool {
         let broker = &self.world.broker;
-        !self.ledger.is_running()
+        !self.audit.is_running()
             && self.senders.iter().all(Sender::is_done)
             && broker.unsettled() == 0
             && broker
@@ -55,23 +55,23 @@ impl Run {
             left.extend(queues.map(|name| format!("{name} holds {}", broker.stored(name))));
             let senders = self.senders.iter().filter(|sender| !sender.is_done());
             left.extend(senders.map(|sender| format!("a sender: {}", sender.unfinished())));
-            self.ledger.violation(format!("stuck: {}", left.join("; ")));
+            self.audit.violation(format!("stuck: {}", left.join("; ")));
         }
         let dead = self.world.broker.messages(&format!("{WORK}.dead"));
         let dropped = self.world.broker.take_dropped();
         let movable = self.scenario.smallest_limit();
-        self.ledger.close(&dead, &dropped, movable);
+        self.audit.close(&dead, &dropped, movable);
         let kind = self.scenario.schedule_kind;
         if matches!(kind, ScheduleKind::BadHost | ScheduleKind::BadInputs) {
-            self.ledger.check_only_bad_tasks_died(&dead);
+            self.audit.check_only_bad_tasks_died(&dead);
         }
-        if kind == ScheduleKind::BadInputs && !self.ledger.has_breaker_opened() {
-            self.ledger.check_single_runs();
+        if kind == ScheduleKind::BadInputs && !self.audit.has_breaker_opened() {
+            self.audit.check_single_runs();
         }
         let results = self.world.broker.messages(RESULTS);
-        self.ledger.check_results(&self.scenario.kept(), &results);
-        if self.scenario.is_fault_free() && self.ledger.violations().is_empty() {
-            self.ledger.check_single_runs();
+        self.audit.check_results(&self.scenario.kept(), &results);
+        if self.scenario.is_fault_free() && self.audit.violations().is_empty() {
+            self.audit.check_single_runs();
         }
     }
 }

@@ -7,9 +7,9 @@ mod plan;
 mod waiting;
 
 use crate::sim::actors::{Sender, WorkerActor};
+use crate::sim::audit::Audit;
 use crate::sim::broker::{Broker, Settings, Time};
 use crate::sim::fault::{RESULTS, WORK};
-use crate::sim::ledger::Ledger;
 use crate::sim::random::Random;
 use crate::sim::sabotage::Sabotage;
 use crate::sim::scenario::{Scenario, ScheduleKind};
@@ -57,19 +57,19 @@ pub struct Report {
 /// Runs the schedule of a seed.
 pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     let mut random = Random::new(seed);
-    let (mut scenario, mut ledger) = Scenario::new(&mut random);
-    crate::sim::bad_hosts::replace(&mut scenario, &mut ledger, seed);
+    let (mut scenario, mut audit) = Scenario::new(&mut random);
+    crate::sim::bad_hosts::replace(&mut scenario, &mut audit, seed);
     crate::sim::fleet::extend(&mut scenario, seed);
     crate::sim::steering::extend(&mut scenario, seed);
     crate::sim::held_delays::replace(&mut scenario, seed);
-    crate::sim::ordinary::replace(&mut scenario, &mut ledger, seed);
-    crate::sim::bad_inputs::replace(&mut scenario, &mut ledger, seed);
+    crate::sim::ordinary::replace(&mut scenario, &mut audit, seed);
+    crate::sim::bad_inputs::replace(&mut scenario, &mut audit, seed);
     let round_trips = crate::sim::distances::draw(&scenario, seed);
-    let mut run = Run::new(scenario, ledger, random, round_trips, sabotage, record);
+    let mut run = Run::new(scenario, audit, random, round_trips, sabotage, record);
     run.run_to_end();
     Report {
         seed,
-        violations: run.ledger.violations().to_vec(),
+        violations: run.audit.violations().to_vec(),
         trace: run.world.trace.take(),
         events: run.events,
     }
@@ -77,7 +77,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
 
 struct Run {
     world: World,
-    ledger: Ledger,
+    audit: Audit,
     scenario: Scenario,
     senders: Vec<Sender>,
     workers: Vec<WorkerActor>,
@@ -95,7 +95,7 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(40);
 impl Run {
     fn new(
         scenario: Scenario,
-        ledger: Ledger,
+        audit: Audit,
         mut random: Random,
         round_trips: BTreeMap<ActorId, Duration>,
         sabotage: Option<Sabotage>,
@@ -157,7 +157,7 @@ impl Run {
             .collect();
         let mut run = Self {
             world,
-            ledger,
+            audit,
             senders,
             workers,
             plans: Vec::new(),
@@ -220,9 +220,9 @@ impl Run {
             return self.waiter_turn(port, event);
         }
         let world = &mut self.world;
-        let ledger = &mut self.ledger;
+        let audit = &mut self.audit;
         if let Some(sender) = self.senders.get_mut(port.actor) {
-            sender.handle(world, ledger, event);
+            sender.handle(world, audit, event);
             return;
         }
         let index = port.actor - self.senders.len();
@@ -231,7 +231,7 @@ impl Run {
             return;
         }
         let was = worker.state.clone();
-        worker.handle(world, ledger, port.role, event);
+        worker.handle(world, audit, port.role, event);
         self.restart_if_exited(port.actor, &was);
     }
 }

@@ -7,7 +7,7 @@ use crate::sim::sabotage::Sabotage;
 use crate::sim::steering::Steering;
 use crate::sim::world::{ActorId, CONTROL_LATENCY, ControlEvent};
 use std::time::Duration;
-use work_queue::control::stream::{Change, Record};
+use work_queue::control::stream::{Change, StreamRecord};
 use work_queue::queues::Cancelled;
 
 /// How often a listener asks whether the stream exists.
@@ -50,7 +50,7 @@ impl Run {
             if planned.task.has_generated_id() && self.world.random.chance(share) {
                 let is_target = self.world.sabotage != Some(Sabotage::CancelsOthers);
                 if is_target || self.world.random.chance(90) {
-                    self.ledger.cancel(planned.key);
+                    self.audit.cancel(planned.key);
                 }
                 ids.push(planned.task.id().to_owned());
             }
@@ -61,7 +61,7 @@ impl Run {
     /// Appends a record to the stream, and asks the workers to confirm it.
     fn append(&mut self, change: Change) {
         let id = self.world.control.records.len().to_string();
-        self.world.control.records.push(Record {
+        self.world.control.records.push(StreamRecord {
             id: id.clone(),
             at: self.world.now.as_secs(),
             change,

@@ -48,7 +48,7 @@ impl Run {
                 if fault.contains("no queue") && self.scenario.deletes_the_work_queue() => {}
             ProcessState::Ended("failed", fault) => {
                 let text = format!("worker {actor} ended: {fault:?}");
-                self.ledger.violation(text);
+                self.audit.violation(text);
             }
             ProcessState::Running | ProcessState::Crashed | ProcessState::Ended(..) => {}
         }
@@ -72,7 +72,7 @@ impl Run {
         let plan = std::mem::replace(&mut self.plans[number], Plan::RepairAll);
         match plan {
             Plan::Fault(fault) => {
-                let (effect, repair) = fault.apply(&mut self.world, &mut self.ledger);
+                let (effect, repair) = fault.apply(&mut self.world, &mut self.audit);
                 if self.world.broker.power() == Power::Frozen {
                     for id in self.world.connections(None) {
                         let at = self.world.now + HEARTBEAT_TIMEOUT;
@@ -106,7 +106,7 @@ impl Run {
             } => {
                 let actor = &mut self.workers[worker];
                 if actor.state == ProcessState::Running && actor.generation() == generation {
-                    actor.steer(&mut self.world, &mut self.ledger, input);
+                    actor.steer(&mut self.world, &mut self.audit, input);
                     self.restart_if_exited(self.senders.len() + worker, &ProcessState::Running);
                 }
             }
@@ -125,19 +125,19 @@ impl Run {
             self.world
                 .trace
                 .note(self.world.now, || format!("worker {actor} is killed"));
-            worker.kill(&mut self.world, &mut self.ledger, InFlight::Some);
+            worker.kill(&mut self.world, &mut self.audit, InFlight::Some);
             worker.state = ProcessState::Crashed;
         }
     }
 
     fn stop(&mut self, actor: ActorId) {
         let worker = &mut self.workers[actor - self.senders.len()];
-        worker.signal(&mut self.world, &mut self.ledger);
+        worker.signal(&mut self.world, &mut self.audit);
     }
 
     fn set_host(&mut self, actor: ActorId, host: Host) {
         let worker = &mut self.workers[actor - self.senders.len()];
-        worker.set_host(&mut self.world, &mut self.ledger, host);
+        worker.set_host(&mut self.world, &mut self.audit, host);
     }
 
     fn start(&mut self, actor: ActorId) {

@@ -97,7 +97,7 @@ impl Run {
             (None, _) => return,
             (Some(Ok(())), None) => return self.declare_finished(),
             (Some(Err(fault)), None) => {
-                return self.ledger.violation(format!("`wait` fails: {fault}"));
+                return self.audit.violation(format!("`wait` fails: {fault}"));
             }
             (Some(Ok(())), Some(watcher)) => Input::JobFinished {
                 watcher,
@@ -119,7 +119,7 @@ impl Run {
     fn declare_finished(&mut self) {
         if self.world.control.has_active_senders {
             let text = "a sender is still sending after the job was declared finished";
-            self.ledger.violation(text.to_owned());
+            self.audit.violation(text.to_owned());
         }
         // The manual says that `wait` cannot see retries that the work queue refuses. Those that a
         // restart holds back are awaited while the workers that saw it are there.
@@ -130,7 +130,7 @@ impl Run {
             self.waiting.has_missed_held_tasks || self.world.broker.has_refused_transfers();
         if are_known || !are_held {
             let dead = self.world.broker.messages(&format!("{WORK}.dead"));
-            self.ledger.declare_finished(&dead);
+            self.audit.declare_finished(&dead);
         }
     }
 
@@ -148,7 +148,7 @@ impl Run {
         let is_overdue = self.world.now > quiet_since + deadline;
         if is_overdue {
             let text = format!("`{who}` has not returned {deadline:?} after the last task");
-            self.ledger.violation(text);
+            self.audit.violation(text);
         }
         is_overdue
     }

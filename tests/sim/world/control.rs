@@ -12,7 +12,7 @@ use crate::sim::fault::WORK;
 use crate::sim::random::Random;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use work_queue::control::stream::{Change, Pause, Record};
+use work_queue::control::stream::{Change, Pause, StreamRecord};
 use work_queue::queues::{Auxiliary, Cancelled};
 
 /// An event of the control plane for an actor.
@@ -34,7 +34,7 @@ pub enum ControlEvent {
 
 pub struct Control {
     /// The stream. A record's ID is its index.
-    pub records: Vec<Record>,
+    pub records: Vec<StreamRecord>,
     /// The stream cannot be read before this time.
     pub unreadable_until: Time,
     /// The workers that listen for requests, by their consuming connection.

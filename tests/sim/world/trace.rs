@@ -25,7 +25,7 @@ impl Trace {
     }
 }
 
-/// A worker event for dispatch statistics. Numbers are ledger keys.
+/// A worker event for dispatch statistics. Numbers are audit keys.
 #[derive(Clone, Copy, Debug)]
 pub enum DispatchEvent {
     Consumes,

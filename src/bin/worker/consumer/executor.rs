@@ -1,6 +1,6 @@
 //! One interface to the two ways of doing a task: running a command, or simulating work.
 
-use super::core::{Job, StopSignal};
+use super::core::{DeliveredTask, StopSignal};
 use super::simulator::Simulator;
 use super::slots::Slots;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl Executor {
         }
     }
 
-    pub fn start(&mut self, slot: usize, job: Job) {
+    pub fn start(&mut self, slot: usize, job: DeliveredTask) {
         match self {
             Self::Commands(slots) => slots.start(slot, job),
             Self::Simulated(simulator) => simulator.start(slot, &job.task.body),

@@ -2,7 +2,7 @@
 
 mod describe;
 
-use super::core::{ExitStatus, Input, Job, TaskEvent};
+use super::core::{DeliveredTask, ExitStatus, Input, TaskEvent};
 use super::inbox::Outbox;
 use super::run_output::RunOutput;
 use crate::sink::{
@@ -90,7 +90,7 @@ impl<'a> Outcomes<'a> {
         });
     }
 
-    pub fn on_lines(&self, job: &Job, lines: &Output) {
+    pub fn on_lines(&self, job: &DeliveredTask, lines: &Output) {
         self.sink
             .report(&Progress::Lines(self.position(job)), lines);
     }
@@ -132,7 +132,7 @@ impl<'a> Outcomes<'a> {
 
     /// Reports `event` to the sink, and records the task's outcome if no further attempt follows. The stdout of an
     /// attempt that is not the last is printed only if output is live.
-    pub fn on_event(&mut self, job: &Job, event: &TaskEvent) {
+    pub fn on_event(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
             if position.is_none() && !std::mem::replace(&mut self.has_seen_added_task, true) {
@@ -197,7 +197,7 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    fn position(&self, job: &Job) -> Option<u64> {
+    fn position(&self, job: &DeliveredTask) -> Option<u64> {
         job.task.position_in(self.sink.settings().batches.latest())
     }
 

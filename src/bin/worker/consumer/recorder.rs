@@ -1,7 +1,9 @@
 //! Turns the events of tasks into records of the history.
 
 use super::config::Config;
-use super::core::{Ack, Disposition, Event, ExitStatus, Job, Outcome as RunOutcome, TaskEvent};
+use super::core::{
+    Ack, DeliveredTask, Disposition, Event, ExitStatus, Outcome as RunOutcome, TaskEvent,
+};
 use super::inbox::Outbox;
 use crate::sink::Batches;
 use crate::stderr::{last_bytes, shorten, visible_lines};
@@ -19,7 +21,7 @@ const CUT_MARK: &str = "…";
 
 /// An attempt that is running or has just ended.
 struct Run {
-    job: Job,
+    job: DeliveredTask,
     started: Instant,
     /// Present once the command has exited.
     end: Option<End>,
@@ -34,7 +36,7 @@ struct End {
 }
 
 impl Run {
-    fn is_of(&self, job: &Job) -> bool {
+    fn is_of(&self, job: &DeliveredTask) -> bool {
         Arc::ptr_eq(&self.job.task, &job.task)
     }
 
@@ -124,7 +126,7 @@ impl Recorder {
         self.writer.close(timeout)
     }
 
-    fn task(&mut self, job: &Job, event: &TaskEvent) {
+    fn task(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         if let Some(index) = self.settling.iter().position(|run| run.is_of(job)) {
             let run = self.settling.remove(index);
             match event {
@@ -182,7 +184,7 @@ impl Recorder {
         }
     }
 
-    fn begin(&mut self, job: &Job) {
+    fn begin(&mut self, job: &DeliveredTask) {
         let slot = job.slot.unwrap_or_default();
         if self.slots.len() <= slot {
             self.slots.resize_with(slot + 1, || None);
@@ -198,13 +200,18 @@ impl Recorder {
         }
     }
 
-    fn take(&mut self, job: &Job) -> Option<Run> {
+    fn take(&mut self, job: &DeliveredTask) -> Option<Run> {
         self.slots.get_mut(job.slot?)?.take_if(|run| run.is_of(job))
     }
 
     /// Removes the attempt of `job`, and sets its duration to `elapsed`, as measured by the core. Events of short
     /// tasks arrive in batches, so the times at which they arrive say little.
-    fn take_judged(&mut self, job: &Job, elapsed: Duration, status: &ExitStatus) -> Option<Run> {
+    fn take_judged(
+        &mut self,
+        job: &DeliveredTask,
+        elapsed: Duration,
+        status: &ExitStatus,
+    ) -> Option<Run> {
         let mut run = self.take(job)?;
         if run.end.is_none() {
             // Simulated work has no command.
@@ -242,7 +249,7 @@ impl Recorder {
         });
     }
 
-    fn record_without_run(&self, job: &Job, outcome: Outcome, error: Option<String>) {
+    fn record_without_run(&self, job: &DeliveredTask, outcome: Outcome, error: Option<String>) {
         self.writer.record(&Attempt {
             outcome,
             start_ms: now_ms(),

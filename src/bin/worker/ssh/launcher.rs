@@ -5,7 +5,7 @@ mod frames;
 use super::abandoned::Abandoned;
 use super::fleet::Fleet;
 use super::host::Host;
-use super::job::{Config, Job};
+use super::host_setup::{Config, HostSetup};
 use super::keeper::Keeper;
 use super::notice::Notice;
 use super::outcomes::Outcomes;
@@ -51,7 +51,7 @@ struct Connection {
 }
 
 struct Launcher<'a> {
-    job: Arc<Job>,
+    job: Arc<HostSetup>,
     hosts: &'a [Host],
     connections: Vec<Option<Connection>>,
     /// Each host's latest worker.
@@ -79,7 +79,7 @@ pub fn run(
     report: &mut Report,
 ) -> Result<ExitCode> {
     let hosts = config.args.hosts()?;
-    let mut job = Job::new(config, &hosts, report)?;
+    let mut job = HostSetup::new(config, &hosts, report)?;
     job.run = sink.map(|sink| sink.settings().clone());
     let job = Arc::new(job);
     // Report an unreachable broker here, because a worker would only see its tunnel close.

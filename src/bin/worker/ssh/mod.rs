@@ -4,7 +4,7 @@
 //! launcher ─► ssh ─► bootstrap.sh ─► agent ─► worker ─► commands
 //! ```
 //!
-//! - `args` has the options, `host` parses lists of hosts, and `job` describes what they run.
+//! - `args` has the options, `host` parses lists of hosts, and `host_setup` describes what they run.
 //! - `supervisor` makes the decisions, without I/O; `launcher` carries them out, and `fleet` asks the
 //!   broker on its behalf.
 //! - `session` is one `ssh` process. It starts with `install`, whose `bootstrap.sh` copies this executable
@@ -31,8 +31,8 @@ mod clock;
 mod fleet;
 mod gate;
 mod host;
+mod host_setup;
 mod install;
-mod job;
 mod keeper;
 mod launcher;
 mod notice;
@@ -47,7 +47,7 @@ mod uplink;
 
 pub use agent::serve_launcher;
 pub use args::{HOST_LIST_TIP, RemoteArgs};
-pub use job::{Config, Hosted};
+pub use host_setup::{Config, Hosted};
 pub use keeper::keep_connections;
 pub use launcher::run;
 pub use supervisor::Settings;

@@ -3,8 +3,8 @@
 use super::client::{self, SshConfig};
 use super::gate::Pass;
 use super::host::Host;
+use super::host_setup::HostSetup;
 use super::install::read_line;
-use super::job::Job;
 use super::notice::{Listener, Notice};
 use super::protocol::{Frame, PING_INTERVAL, Packet, Predecessor, READY, Request};
 use super::renewal::Renewals;
@@ -47,7 +47,7 @@ pub(super) struct Session {
 
 impl Session {
     pub fn start(
-        job: &Arc<Job>,
+        job: &Arc<HostSetup>,
         host: &Host,
         predecessor: Option<Predecessor>,
         listener: Listener,
@@ -155,7 +155,7 @@ fn write_requests(
 
 /// The thread that starts a session's process, and reads its stdout.
 struct Link {
-    job: Arc<Job>,
+    job: Arc<HostSetup>,
     host: Host,
     predecessor: Option<Predecessor>,
     process: Arc<Mutex<Process>>,

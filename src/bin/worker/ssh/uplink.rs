@@ -1,7 +1,7 @@
 //! The sink of a worker that `worker run -S` has started. Outcomes go to the launcher through stdout, and its
 //! notices arrive from the agent through a pipe, as JSON lines.
 
-use super::job::Hosted;
+use super::host_setup::Hosted;
 use crate::sink::{
     JobSettings, Live, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
 };

@@ -15,7 +15,7 @@ mod tests;
 pub use layout::CsvOptions;
 pub use rows::Quotes;
 
-use super::record::{Chunk, EmptyRecords, READ_SIZE, Record};
+use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE};
 use header::Header;
 use rows::{QUOTES_ADVICE, Row, Rows};
 use sample::Cell;
@@ -116,7 +116,7 @@ impl CsvReader {
                 size += body.len();
                 chunk
                     .records
-                    .push_back(Record::new(self.count, body, b"\n"));
+                    .push_back(ListRecord::new(self.count, body, b"\n"));
             }
             if size >= READ_SIZE || !self.rows.has_buffered_line() {
                 return Ok(());

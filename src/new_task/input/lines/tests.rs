@@ -14,7 +14,7 @@ impl Read for Trickle<'_> {
     }
 }
 
-fn read(input: &[u8], separator: u8, step: usize) -> (Vec<Record>, u64) {
+fn read(input: &[u8], separator: u8, step: usize) -> (Vec<ListRecord>, u64) {
     let mut records = LineReader::new(Trickle(input, step), separator, EmptyRecords::Skip);
     let mut all = Vec::new();
     let mut bytes = 0;
@@ -86,7 +86,7 @@ fn fuzz_records() {
                 written.extend_from_slice(record.end);
             }
             let reread = read(&written, separator, step).0;
-            let bodies = |records: &[Record]| -> Vec<Vec<u8>> {
+            let bodies = |records: &[ListRecord]| -> Vec<Vec<u8>> {
                 records.iter().map(|record| record.body.clone()).collect()
             };
             prop_assert_eq!(bodies(&reread), bodies(&records));

@@ -2,7 +2,7 @@
 
 use super::super::{channel_fault, may_be_false};
 use super::{Consuming, Step};
-use crate::consumer::core::{Counts, Input, Job};
+use crate::consumer::core::{Counts, DeliveredTask, Input};
 use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{InFlight, World};
@@ -42,7 +42,7 @@ impl Consuming {
                 if world.sabotage == Some(Sabotage::MergesIdenticalTasks) {
                     task = with_id_from_body(task);
                 }
-                let job = Job::new(task, redelivered);
+                let job = DeliveredTask::new(task, redelivered);
                 self.taken.retain(|(task, _)| Arc::strong_count(task) > 1);
                 self.taken.push((Arc::clone(&job.task), serial));
                 Some(Input::Delivery(job, token))

@@ -3,11 +3,11 @@
 use super::super::command::Kind;
 use super::{Host, ProcessState, Run, WorkerActor};
 use crate::consumer::core::{
-    Action, CannotRun, ConsumeOn, Event, ExitStatus, Input, Job, Outcome, Outgoing, PublishOutcome,
-    TaskEvent,
+    Action, CannotRun, ConsumeOn, DeliveredTask, Event, ExitStatus, Input, Outcome, Outgoing,
+    PublishOutcome, TaskEvent,
 };
 use crate::consumer::fleet::core::Notice;
-use crate::sim::ledger::{Ledger, Origin};
+use crate::sim::audit::{Audit, Origin};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{ActorEvent, DispatchEvent, InFlight, World};
 use std::rc::Rc;
@@ -17,23 +17,23 @@ use work_queue::queues::Destination;
 use work_queue::task::headers;
 
 impl WorkerActor {
-    pub(super) fn act(&mut self, world: &mut World, ledger: &mut Ledger, action: Action) {
+    pub(super) fn act(&mut self, world: &mut World, audit: &mut Audit, action: Action) {
         match action {
             Action::Connect => {
                 self.consuming.reconnect(world);
             }
             Action::Consume(ConsumeOn::New) => self.consuming.open(world),
-            Action::Consume(ConsumeOn::Same) => self.consume(world, ledger),
+            Action::Consume(ConsumeOn::Same) => self.consume(world, audit),
             Action::CancelConsumer => self.consuming.cancel(world),
             Action::Start(..) if self.host == Host::Busy => {
-                ledger.violation(format!("{:?} starts a task on a busy host", self.port));
+                audit.violation(format!("{:?} starts a task on a busy host", self.port));
             }
-            Action::Start(slot, job) => self.start(world, ledger, slot, &job),
+            Action::Start(slot, job) => self.start(world, audit, slot, &job),
             Action::CheckPeers | Action::RequestPermit | Action::Prepare(_) => {
                 self.requests.push(action);
             }
             Action::CheckOutput(..) => {
-                ledger.violation(format!("{:?} checks an output without --output", self.port));
+                audit.violation(format!("{:?} checks an output without --output", self.port));
             }
             Action::Watch(occupation) => self.watching = Some(occupation),
             Action::StopWatching => self.watching = None,
@@ -55,13 +55,13 @@ impl WorkerActor {
                 self.consuming.requeue(world, token);
             }
             Action::Count(queues) => self.consuming.count(world, queues),
-            Action::Report(event) => self.report(world, ledger, event),
+            Action::Report(event) => self.report(world, audit, event),
             Action::Exit(end) => {
                 // Closing the connection requeues all unsettled deliveries.
                 self.consuming.end(world, InFlight::All);
                 self.publishing.end(world, InFlight::All);
                 for slot in self.runs.keys() {
-                    ledger.ended(self.port.actor, *slot, None);
+                    audit.ended(self.port.actor, *slot, None);
                 }
                 let fault = end.fault.map(|fault| fault.to_string());
                 world.trace.note(world.now, || {
@@ -73,7 +73,7 @@ impl WorkerActor {
         }
     }
 
-    pub(super) fn report(&mut self, world: &mut World, ledger: &mut Ledger, event: Event) {
+    pub(super) fn report(&mut self, world: &mut World, audit: &mut Audit, event: Event) {
         world.trace.note(world.now, || {
             format!("{:?} reports {event:.200?}", self.port)
         });
@@ -83,15 +83,15 @@ impl WorkerActor {
         match event {
             Event::Task(_, TaskEvent::Received) if self.plan.fleet.start_interval.is_some() => {
                 if !self.has_permit {
-                    ledger.violation(format!("{:?} starts a task without a permit", self.port));
+                    audit.violation(format!("{:?} starts a task without a permit", self.port));
                 }
                 self.has_permit = false;
             }
-            Event::Task(job, TaskEvent::Skipped) => ledger.skipped(&job.task),
-            Event::Task(job, TaskEvent::Dropped) => ledger.dropped(&job.task),
-            Event::Task(job, TaskEvent::Cancelled) => ledger.cancelled(&job.task),
+            Event::Task(job, TaskEvent::Skipped) => audit.skipped(&job.task),
+            Event::Task(job, TaskEvent::Dropped) => audit.dropped(&job.task),
+            Event::Task(job, TaskEvent::Cancelled) => audit.cancelled(&job.task),
             Event::CircuitOpened { .. } => {
-                ledger.breaker_opened(self.port.actor, self.status(world).failures_in_a_row);
+                audit.breaker_opened(self.port.actor, self.status(world).failures_in_a_row);
             }
             _ => {}
         }
@@ -125,7 +125,13 @@ impl WorkerActor {
         self.consuming.acknowledge(world, &tokens, joint);
     }
 
-    pub(super) fn start(&mut self, world: &mut World, ledger: &mut Ledger, slot: usize, job: &Job) {
+    pub(super) fn start(
+        &mut self,
+        world: &mut World,
+        audit: &mut Audit,
+        slot: usize,
+        job: &DeliveredTask,
+    ) {
         let task = &job.task;
         if world.sabotage == Some(Sabotage::AcksBeforeReply) && self.plan.is_persistent {
             let outcome = Outcome::from(ExitStatus::Exit(0));
@@ -137,14 +143,14 @@ impl WorkerActor {
             self.feed(world, Input::NotStarted(slot, why));
             return;
         }
-        let key = crate::sim::ledger::key(task);
-        self.check_start(world, ledger, task);
+        let key = crate::sim::audit::key(task);
+        self.check_start(world, audit, task);
         let attempt = headers::attempt(task);
-        let kind = key.map_or(Kind::Succeeds, |key| ledger.kind(key));
-        let before = key.map_or(0, |key| match ledger.origin(key) {
-            // Identical tasks share a ledger record, so its run count does not apply.
+        let kind = key.map_or(Kind::Succeeds, |key| audit.kind(key));
+        let before = key.map_or(0, |key| match audit.origin(key) {
+            // Identical tasks share an audit record, so its run count does not apply.
             Origin::Foreign if matches!(kind, Kind::Flaky(_)) => attempt - 1,
-            _ => ledger.runs(key),
+            _ => audit.runs(key),
         });
         let (mut took, mut outcome) = kind.run(before, &mut world.random);
         if self.plan.is_persistent {
@@ -166,10 +172,10 @@ impl WorkerActor {
             )
         });
         if self.runs.contains_key(&slot) {
-            ledger.violation(format!("slot {slot} has two tasks at once"));
+            audit.violation(format!("slot {slot} has two tasks at once"));
         }
         world.mark(self.port, key.map(DispatchEvent::Started));
-        ledger.started(self.port.actor, slot, task, self.consuming.serial(task));
+        audit.started(self.port.actor, slot, task, self.consuming.serial(task));
         self.run += 1;
         let number = self.run;
         let run = Run {
@@ -181,7 +187,7 @@ impl WorkerActor {
         let ended = ActorEvent::Ended { slot, run: number };
         let begins_at = self.load(slot, world.now);
         if let Some(interval) = self.plan.fleet.start_interval {
-            ledger.began(begins_at, interval);
+            audit.began(begins_at, interval);
         }
         world.notify(begins_at + took, self.port, ended);
     }
@@ -196,7 +202,7 @@ impl WorkerActor {
         if to == Destination::Work {
             world.mark(
                 self.port,
-                crate::sim::ledger::key(&task).map(DispatchEvent::Released),
+                crate::sim::audit::key(&task).map(DispatchEvent::Released),
             );
         }
         if sabotage == Some(Sabotage::CountsRetryTwice) && matches!(to, Destination::Delay(_)) {

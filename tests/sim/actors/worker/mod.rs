@@ -14,8 +14,8 @@ use crate::consumer::core::{
 };
 use crate::consumer::fleet::core::{Fleet, Notice};
 use crate::requests::Distance;
+use crate::sim::audit::{Audit, key};
 use crate::sim::fleet::FleetPlan;
-use crate::sim::ledger::{Ledger, key};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
 use settings::{config, fleet_settings, settings};
@@ -194,20 +194,20 @@ impl WorkerActor {
     }
 
     /// Passes an input from a peer check or the rate limit to the core.
-    pub fn steer(&mut self, world: &mut World, ledger: &mut Ledger, input: Input) {
+    pub fn steer(&mut self, world: &mut World, audit: &mut Audit, input: Input) {
         self.has_permit = matches!(input, Input::Permit { expires } if expires >= world.instant());
         self.feed(world, input);
-        self.drive(world, ledger);
+        self.drive(world, audit);
         self.has_permit = false;
     }
 
-    pub fn signal(&mut self, world: &mut World, ledger: &mut Ledger) {
+    pub fn signal(&mut self, world: &mut World, audit: &mut Audit) {
         self.feed(world, Input::Signal);
-        self.drive(world, ledger);
+        self.drive(world, audit);
     }
 
     /// Marks the host as busy or free.
-    pub fn set_host(&mut self, world: &mut World, ledger: &mut Ledger, host: Host) {
+    pub fn set_host(&mut self, world: &mut World, audit: &mut Audit, host: Host) {
         if self.state == ProcessState::Running {
             self.host = host;
             let input = match host {
@@ -215,49 +215,43 @@ impl WorkerActor {
                 Host::Free => Input::EndHold(HoldCause::HostBusy),
             };
             self.feed(world, input);
-            self.drive(world, ledger);
+            self.drive(world, audit);
         }
     }
 
     /// Kills the worker and its commands.
-    pub fn kill(&mut self, world: &mut World, ledger: &mut Ledger, in_flight: InFlight) {
+    pub fn kill(&mut self, world: &mut World, audit: &mut Audit, in_flight: InFlight) {
         self.consuming.end(world, in_flight);
         self.publishing.end(world, in_flight);
         for (slot, _) in std::mem::take(&mut self.runs) {
-            ledger.ended(self.port.actor, slot, None);
+            audit.ended(self.port.actor, slot, None);
         }
     }
 
-    pub fn handle(
-        &mut self,
-        world: &mut World,
-        ledger: &mut Ledger,
-        role: Role,
-        event: ActorEvent,
-    ) {
+    pub fn handle(&mut self, world: &mut World, audit: &mut Audit, role: Role, event: ActorEvent) {
         if self.state != ProcessState::Running {
             return;
         }
         match (role, event) {
             (Role::Publishing, event) => self.publishing.handle(world, event),
             (Role::Consuming, ActorEvent::Ended { slot, run }) => {
-                self.ended(world, ledger, slot, run);
+                self.ended(world, audit, slot, run);
             }
-            (Role::Consuming, ActorEvent::Control(event)) => self.on_control(world, ledger, *event),
+            (Role::Consuming, ActorEvent::Control(event)) => self.on_control(world, audit, *event),
             (Role::Consuming, event) => {
                 let input = self.consuming.handle(world, event);
-                self.on_connection_input(world, ledger, input.unwrap_or(Input::Time));
+                self.on_connection_input(world, audit, input.unwrap_or(Input::Time));
             }
         }
-        self.drive(world, ledger);
+        self.drive(world, audit);
     }
 
-    fn on_connection_input(&mut self, world: &mut World, ledger: &mut Ledger, input: Input) {
+    fn on_connection_input(&mut self, world: &mut World, audit: &mut Audit, input: Input) {
         match &input {
             Input::Delivery(job, _) => {
                 let serial = self.consuming.serial(&job.task);
                 world.mark(self.port, key(&job.task).map(DispatchEvent::Delivered));
-                ledger.delivered(&job.task, serial);
+                audit.delivered(&job.task, serial);
                 self.deliveries += 1;
                 self.feed(world, input);
             }
@@ -280,35 +274,35 @@ impl WorkerActor {
             }
             Input::Opened { .. } => {
                 self.feed(world, input);
-                self.join_fleet(world, ledger);
-                self.consume(world, ledger);
+                self.join_fleet(world, audit);
+                self.consume(world, audit);
             }
             Input::ConnectionLost(_) => {
                 self.feed(world, input);
-                self.leave_fleet(world, ledger);
+                self.leave_fleet(world, audit);
             }
             _ => {
                 self.feed(world, input);
-                self.notify_fleet(world, ledger, Notice::Time);
+                self.notify_fleet(world, audit, Notice::Time);
             }
         }
     }
 
     /// Executes the actions of all cores until none has any.
-    fn drive(&mut self, world: &mut World, ledger: &mut Ledger) {
+    fn drive(&mut self, world: &mut World, audit: &mut Audit) {
         while self.state == ProcessState::Running {
-            self.execute_fleet_actions(world, ledger);
+            self.execute_fleet_actions(world, audit);
             let mut acted = false;
             while let Some(action) = self.core.poll() {
                 acted = true;
-                self.act(world, ledger, action);
+                self.act(world, audit, action);
                 if self.state != ProcessState::Running {
                     return;
                 }
             }
             for output in self.publishing.drive(world) {
                 acted = true;
-                self.take(world, ledger, output);
+                self.take(world, audit, output);
             }
             if !acted {
                 break;
@@ -326,7 +320,7 @@ impl WorkerActor {
         }
     }
 
-    fn ended(&mut self, world: &mut World, ledger: &mut Ledger, slot: usize, number: u64) {
+    fn ended(&mut self, world: &mut World, audit: &mut Audit, slot: usize, number: u64) {
         if self.runs.get(&slot).is_none_or(|run| run.number != number) {
             return;
         }
@@ -335,12 +329,12 @@ impl WorkerActor {
         };
         let Some(mut outcome) = run.outcome else {
             // The command crashes its worker.
-            ledger.ended(self.port.actor, slot, None);
-            self.kill(world, ledger, InFlight::Sent);
+            audit.ended(self.port.actor, slot, None);
+            self.kill(world, audit, InFlight::Sent);
             self.state = ProcessState::Crashed;
             return;
         };
-        ledger.ended(self.port.actor, slot, Some(&outcome));
+        audit.ended(self.port.actor, slot, Some(&outcome));
         world.mark(self.port, Some(DispatchEvent::Ended));
         world.trace.note(world.now, || {
             format!(
@@ -355,7 +349,7 @@ impl WorkerActor {
         let next = self.core.next_tasks().next().cloned();
         if let Some(job) = next.filter(|_| !outcome.may_stop_worker() && number % 4 != 0) {
             self.feed(world, Input::FinishedAndContinued(slot, outcome));
-            self.start(world, ledger, slot, &job);
+            self.start(world, audit, slot, &job);
             return self.feed(world, Input::Time);
         }
         self.feed(world, Input::Finished(slot, outcome));
@@ -365,7 +359,7 @@ impl WorkerActor {
         self.core.handle(moment(world), input);
     }
 
-    fn take(&mut self, world: &mut World, ledger: &mut Ledger, output: Output) {
+    fn take(&mut self, world: &mut World, audit: &mut Audit, output: Output) {
         let (number, outcome) = match output {
             Output::Confirmed { number, queue } => (number, PublishOutcome::Confirmed(queue)),
             Output::Refused { number, fault, .. } => (number, PublishOutcome::Refused(fault)),
@@ -375,7 +369,7 @@ impl WorkerActor {
             },
             Output::Result(_) => return,
             Output::GaveUp(fault) => {
-                return ledger.violation(format!("the publisher of a worker gave up: {fault}"));
+                return audit.violation(format!("the publisher of a worker gave up: {fault}"));
             }
         };
         match world.sabotage {
@@ -383,7 +377,7 @@ impl WorkerActor {
             Some(Sabotage::AcksBeforeConfirm) => return,
             _ => {}
         }
-        ledger.publish_outcome(self.port.actor, self.port.generation, number);
+        audit.publish_outcome(self.port.actor, self.port.generation, number);
         self.feed(world, Input::PublishOutcome(number, outcome));
     }
 }

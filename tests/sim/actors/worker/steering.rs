@@ -5,8 +5,8 @@ use super::settings::policy;
 use crate::consumer::core::Input;
 use crate::consumer::fleet::core::{Action, Command, Notice, Outbound, StreamEvent};
 use crate::requests::WorkerStatus;
+use crate::sim::audit::{Audit, key};
 use crate::sim::broker::Time;
-use crate::sim::ledger::{Ledger, key};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{ControlEvent, DispatchEvent, World};
 use std::time::Duration;
@@ -29,25 +29,20 @@ pub struct Obligations {
 
 impl WorkerActor {
     /// Joins the fleet, if this is the first channel of a connection.
-    pub(super) fn join_fleet(&mut self, world: &mut World, ledger: &mut Ledger) {
+    pub(super) fn join_fleet(&mut self, world: &mut World, audit: &mut Audit) {
         if self.obligations.connected.is_none() {
             self.obligations.connected = Some((world.now, world.control.records.len()));
             self.obligations.is_informed = false;
-            self.notify_fleet(world, ledger, Notice::Connected);
+            self.notify_fleet(world, audit, Notice::Connected);
         }
     }
 
-    pub(super) fn leave_fleet(&mut self, world: &mut World, ledger: &mut Ledger) {
+    pub(super) fn leave_fleet(&mut self, world: &mut World, audit: &mut Audit) {
         self.obligations.connected = None;
-        self.notify_fleet(world, ledger, Notice::Disconnected);
+        self.notify_fleet(world, audit, Notice::Disconnected);
     }
 
-    pub(super) fn on_control(
-        &mut self,
-        world: &mut World,
-        ledger: &mut Ledger,
-        event: ControlEvent,
-    ) {
+    pub(super) fn on_control(&mut self, world: &mut World, audit: &mut Audit, event: ControlEvent) {
         let Some(notice) = self.threads.handle(world, event) else {
             return;
         };
@@ -55,32 +50,32 @@ impl WorkerActor {
             self.obligations.is_informed |= *generation == self.threads.generation
                 && matches!(event, StreamEvent::Absent | StreamEvent::UpToDate(_));
         }
-        self.notify_fleet(world, ledger, notice);
+        self.notify_fleet(world, audit, notice);
     }
 
-    pub(super) fn notify_fleet(&mut self, world: &mut World, ledger: &mut Ledger, notice: Notice) {
+    pub(super) fn notify_fleet(&mut self, world: &mut World, audit: &mut Audit, notice: Notice) {
         if !matches!(notice, Notice::Time) {
             let text = || format!("{:?} notices {notice:.100?}", self.port);
             world.trace.note(world.now, text);
         }
         self.fleet.handle(world.instant(), notice);
-        self.execute_fleet_actions(world, ledger);
+        self.execute_fleet_actions(world, audit);
     }
 
-    pub(super) fn execute_fleet_actions(&mut self, world: &mut World, ledger: &mut Ledger) {
+    pub(super) fn execute_fleet_actions(&mut self, world: &mut World, audit: &mut Audit) {
         while let Some(action) = self.fleet.poll() {
             match action {
                 Action::Input(input) => self.feed(world, input),
                 Action::Warn(text) => world.trace.note(world.now, || text),
                 Action::QueryStatus(pending) => {
                     for event in self.core.take_events() {
-                        self.report(world, ledger, event);
+                        self.report(world, audit, event);
                     }
                     let notice = Notice::Status(pending, Box::new(self.status(world)));
                     self.fleet.handle(world.instant(), notice);
                 }
                 Action::Command(command) => {
-                    self.check_confirmation(world, ledger, &command);
+                    self.check_confirmation(world, audit, &command);
                     self.threads.execute(world, self.consuming.wire(), command);
                 }
             }
@@ -106,7 +101,7 @@ impl WorkerActor {
     }
 
     /// A request to read a record has the record's index as its correlation ID.
-    fn check_confirmation(&mut self, world: &mut World, ledger: &mut Ledger, command: &Command) {
+    fn check_confirmation(&mut self, world: &mut World, audit: &mut Audit, command: &Command) {
         let Command::Send(Outbound::Reply { to, reply }) = command else {
             return;
         };
@@ -117,7 +112,7 @@ impl WorkerActor {
             // A task seldom starts at just this moment, so the mere possibility is reported.
             if world.control.is_still_paused(index + 1) && self.core.may_consume() {
                 let worker = self.port.actor;
-                ledger.violation(format!(
+                audit.violation(format!(
                     "worker {worker} confirms a pause before it obeys it"
                 ));
             }
@@ -125,7 +120,7 @@ impl WorkerActor {
     }
 
     /// Starts a consumer on the open channel, if the core allows it.
-    pub(super) fn consume(&mut self, world: &mut World, ledger: &mut Ledger) {
+    pub(super) fn consume(&mut self, world: &mut World, audit: &mut Audit) {
         let is_hasty = world.sabotage == Some(Sabotage::ConsumesBeforeReadingPause);
         if !self.core.may_consume() && !is_hasty {
             return self.feed(world, Input::ConsumerWithheld);
@@ -137,7 +132,7 @@ impl WorkerActor {
             self.obligations.records = self.obligations.records.max(records);
             if world.control.is_still_paused(records) {
                 let worker = self.port.actor;
-                ledger.violation(format!(
+                audit.violation(format!(
                     "worker {worker} consumes from a queue that was paused before it connected"
                 ));
             }
@@ -147,7 +142,7 @@ impl WorkerActor {
     }
 
     /// Checks that no record that the worker must obey forbids starting `task`.
-    pub(super) fn check_start(&self, world: &World, ledger: &mut Ledger, task: &Task) {
+    pub(super) fn check_start(&self, world: &World, audit: &mut Audit, task: &Task) {
         let records = self.obligations.records;
         let obstacle = if world.control.is_still_paused(records) {
             "the queue is paused"
@@ -158,7 +153,7 @@ impl WorkerActor {
         };
         let worker = self.port.actor;
         let task = key(task);
-        ledger.violation(format!(
+        audit.violation(format!(
             "worker {worker} starts task {task:?}, although it has confirmed or must have read that {obstacle}"
         ));
     }

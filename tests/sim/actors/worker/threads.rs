@@ -165,7 +165,7 @@ impl Threads {
         if position != Some(end) {
             for index in position.unwrap_or(0)..end {
                 let record = world.control.records[index].clone();
-                self.report(world, StreamEvent::Record(record));
+                self.report(world, StreamEvent::StreamRecord(record));
             }
             let pause = world.control.pause_after(end);
             self.report(world, StreamEvent::UpToDate(pause));

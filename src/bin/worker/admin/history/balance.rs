@@ -1,6 +1,6 @@
 //! Compares the history with the queue, to find the tasks that are in neither.
 
-use crate::observe::history::{Gap, Ledger, Totals};
+use crate::observe::history::{Accounts, Gap, Totals};
 use crate::observe::{Count, Snapshot};
 
 pub struct Balance {
@@ -15,11 +15,11 @@ pub struct Balance {
 }
 
 impl Balance {
-    /// Compares `ledger` with `snapshot`. The ledger must have been read after the snapshot was taken. `sent_before` is
-    /// the ledger's count of sent tasks from before the snapshot, so it includes no task that was sent later.
-    pub fn new(ledger: &Ledger, snapshot: Option<&Snapshot>, sent_before: u64) -> Self {
+    /// Compares `accounts` with `snapshot`. The accounts must have been read after the snapshot was taken. `sent_before` is
+    /// their count of sent tasks from before the snapshot, so it includes no task that was sent later.
+    pub fn new(accounts: &Accounts, snapshot: Option<&Snapshot>, sent_before: u64) -> Self {
         let workers = snapshot.map_or(&[][..], |snapshot| &snapshot.workers);
-        let (totals, gaps) = ledger.account(workers);
+        let (totals, gaps) = accounts.account(workers);
         let left = match snapshot {
             Some(snapshot) if snapshot.blind_spots().is_empty() => {
                 Count::Exactly(snapshot.remaining())

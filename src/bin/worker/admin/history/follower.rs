@@ -57,7 +57,7 @@ impl Follower {
         let read = self
             .reader
             .read(connection, |_, _| ControlFlow::Continue(()));
-        let ledger = self.reader.ledger();
+        let accounts = self.reader.accounts();
         let is_missing = match &read {
             Ok(exists) => !exists,
             Err(fault) => !fault.is_transient(),
@@ -66,13 +66,13 @@ impl Follower {
         if is_missing || (read.is_err() && self.sent.is_none()) {
             return None;
         }
-        let sent = ledger.account(&[]).0.sent;
+        let sent = accounts.account(&[]).0.sent;
         let balance = Balance::new(
-            ledger,
+            accounts,
             Some(snapshot),
             self.sent.replace(sent).unwrap_or(sent),
         );
-        let late = ledger.late_successes(workers);
+        let late = accounts.late_successes(workers);
         let done = balance.totals.done.saturating_add(late);
         // Records that a worker has lost do not matter if every task has an outcome.
         let is_harmless = |gap: &Gap| match gap {
@@ -98,8 +98,11 @@ impl Follower {
             .all(|gap| matches!(gap, Gap::Late(..)) || !gap.hides_outcomes());
         Some(Recorded {
             done: count(done, is_exact),
-            failed: count(ledger.failed_attempts(workers), is_exact && has_all_records),
-            failures: ledger.failures().clone(),
+            failed: count(
+                accounts.failed_attempts(workers),
+                is_exact && has_all_records,
+            ),
+            failures: accounts.failures().clone(),
             retrying: balance.totals.retrying,
         })
     }

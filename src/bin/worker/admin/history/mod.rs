@@ -96,7 +96,7 @@ fn read(
             |connection| read_new(&mut reader, connection),
         );
         read?;
-        let sent_before = reader.ledger().account(&[]).0.sent;
+        let sent_before = reader.accounts().account(&[]).0.sent;
         let mut outages = Outages::new(Instant::now());
         let snapshot = match display_snapshot(&mut observer, &mut outages, connection) {
             Ok(mut snapshot) => {
@@ -120,7 +120,7 @@ fn read(
         );
         read?;
         loop {
-            let balance = Balance::new(reader.ledger(), snapshot.as_ref(), sent_before);
+            let balance = Balance::new(reader.accounts(), snapshot.as_ref(), sent_before);
             let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
             if !is_late || Instant::now() >= deadline {
                 let workers = snapshot.map(|it| it.workers).unwrap_or_default();

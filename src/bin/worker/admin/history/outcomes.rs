@@ -41,5 +41,5 @@ pub fn awaiting_retry(config: &Config, lists: Option<Batches>) -> u64 {
     };
     let read = reader.read(&mut connection, |_, _| ControlFlow::Continue(()));
     let _ = connection.close();
-    read.map_or(0, |_| reader.ledger().account(&[]).0.retrying)
+    read.map_or(0, |_| reader.accounts().account(&[]).0.retrying)
 }

@@ -4,7 +4,7 @@
 use super::recently_finished::is_same_task;
 use super::settlement::AttemptReport;
 use super::tasks::{Held, IN_SLOT, Stage};
-use super::{Ack, Disposition, Event, Job, TaskEvent, Worker};
+use super::{Ack, DeliveredTask, Disposition, Event, TaskEvent, Worker};
 use std::time::Duration;
 use work_queue::amqp::AckToken;
 use work_queue::base::{Fault, Kind};
@@ -20,7 +20,7 @@ const MAX_DELIVERY_COUNT: u64 = 15;
 const MAX_STUCK_AGE: Duration = Duration::from_secs(20 * 60);
 
 impl Worker {
-    pub(super) fn on_delivery(&mut self, job: Job, token: AckToken) {
+    pub(super) fn on_delivery(&mut self, job: DeliveredTask, token: AckToken) {
         self.estimator.record_delivery(&job.task);
         self.consumer.delivered(token);
         self.exit.on_delivery(&job.task, job.redelivered, self.now);
@@ -138,6 +138,6 @@ impl Worker {
     }
 }
 
-fn redeliveries(job: &Job) -> u64 {
+fn redeliveries(job: &DeliveredTask) -> u64 {
     headers::redeliveries(&job.task, job.redelivered)
 }

@@ -1,7 +1,7 @@
 //! The core's interface: [`Input`]s go in, [`Action`]s and [`Event`]s come out.
 
+use super::delivered_task::DeliveredTask;
 use super::exit_status::{CannotRun, ExitStatus, Outcome};
-use super::job::Job;
 use super::policy::Disposition;
 use crate::requests::{Distance, TerminatedTask, WorkerStatus};
 use crate::sink::{Batches, Halt};
@@ -43,7 +43,7 @@ pub enum Input {
     Consuming,
     /// The reply to [`Action::Consume`] if [`super::Worker::may_consume`] is false. The channel is open.
     ConsumerWithheld,
-    Delivery(Job, AckToken),
+    Delivery(DeliveredTask, AckToken),
     /// The reply to [`Action::CancelConsumer`]. Follows the consumer's last delivery.
     ConsumerStopped,
     /// The broker cancelled the consumer, for this reason: the queue was deleted or moved, or an
@@ -174,7 +174,7 @@ pub enum Action {
     /// Have this free slot check whether the task must run, or whether its file under `--output` is up to date.
     CheckOutput(usize, Arc<Task>),
     /// Run the task in this slot.
-    Start(usize, Job),
+    Start(usize, DeliveredTask),
     /// Signal all running commands.
     Signal(StopSignal),
     /// Terminate the command in this slot, if it still runs this task.
@@ -292,7 +292,7 @@ pub enum Event {
     Consuming {
         is_first: bool,
     },
-    Task(Job, TaskEvent),
+    Task(DeliveredTask, TaskEvent),
     /// The cancellation with the timestamp `cancelled_at` has terminated a running task.
     Terminated {
         cancelled_at: u64,

@@ -10,7 +10,7 @@
 //! own delivery limit, which discards silently since RabbitMQ 4.0, is not reached either.
 
 use super::settlement::{AttemptReport, Settlement};
-use super::{BreakerMode, Disposition, ExitStatus, Job, Settings};
+use super::{BreakerMode, DeliveredTask, Disposition, ExitStatus, Settings};
 use bytes::Bytes;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -30,7 +30,7 @@ const TRUNCATED: &str = "task-truncated";
 /// Builds the next message to publish for `settlement`, and returns it with its destination.
 pub(super) fn next(
     settings: &Settings,
-    job: &Job,
+    job: &DeliveredTask,
     settlement: &Settlement,
     now: SystemTime,
 ) -> (Destination, Task) {

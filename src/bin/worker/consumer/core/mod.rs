@@ -43,6 +43,7 @@ mod auto_ack;
 mod budget;
 mod cancellations;
 mod consumer;
+mod delivered_task;
 mod exit;
 mod exit_status;
 mod finished_inputs;
@@ -51,7 +52,6 @@ mod fuzz;
 mod halt;
 mod health;
 mod interface;
-mod job;
 mod long_tasks;
 pub mod messages;
 mod outcome;
@@ -79,13 +79,13 @@ use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 use tasks::{Held, POSTPONED, Stage, Tasks};
 
+pub use delivered_task::DeliveredTask;
 pub use exit::{DISTANT, watcher_id};
 pub use exit_status::{CannotRun, ExitStatus, Outcome};
 pub use interface::{
     Action, ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Occupation, Outgoing,
     PeerSurvey, PublishOutcome, StopReason, StopSignal, TaskEvent,
 };
-pub use job::Job;
 pub use policy::{Disposition, FailurePolicy, OnFailure};
 pub use settings::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
 

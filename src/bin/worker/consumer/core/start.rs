@@ -7,7 +7,7 @@ use super::settlement::{AttemptReport, Settlement};
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
 use super::turns::Need;
-use super::{Ack, Action, CannotRun, Disposition, Event, Job, TaskEvent, Worker};
+use super::{Ack, Action, CannotRun, DeliveredTask, Disposition, Event, TaskEvent, Worker};
 use crate::requests::TerminatedTask;
 use crate::terms::WORKER;
 use std::ops::ControlFlow;
@@ -170,7 +170,7 @@ impl Worker {
 
     /// Returns the tasks that slots may start without waiting for the event loop, in order. The list is valid until
     /// the next input.
-    pub fn next_tasks(&self) -> impl Iterator<Item = &Job> {
+    pub fn next_tasks(&self) -> impl Iterator<Item = &DeliveredTask> {
         let is_order_certain = self.phase() == Phase::Consuming
             && self.settings.ack == Ack::After
             && self.is_full()
@@ -197,7 +197,7 @@ impl Worker {
         }
     }
 
-    fn mark_running(&mut self, mut held: Held, slot: usize) -> Job {
+    fn mark_running(&mut self, mut held: Held, slot: usize) -> DeliveredTask {
         self.budget.on_start();
         self.spend_permit();
         self.stop.on_task_start(self.now);

@@ -3,7 +3,7 @@
 //! Each task is in one [`Stage`], and each stage is a FIFO queue. All tasks of a stage have the same timeout, so
 //! only the first task needs a timer.
 
-use super::job::Job;
+use super::delivered_task::DeliveredTask;
 use super::settlement::Settlement;
 use Stage::{
     AckPending, Copying, Duplicate, Publishing, PublishingSlowly, Ready, Redelivered,
@@ -77,7 +77,7 @@ const TIMEOUTS: [(Stage, Duration); 8] = [
 /// A task that the worker holds, with its delivery and its progress.
 #[derive(Debug)]
 pub(super) struct Held {
-    pub job: Job,
+    pub job: DeliveredTask,
     /// The token that acknowledges the delivery; `None` once the connection that delivered the task is lost.
     pub token: Option<AckToken>,
     pub delivered_at: Instant,
@@ -99,7 +99,7 @@ pub(super) struct Held {
 }
 
 impl Held {
-    pub fn new(job: Job, token: AckToken, now: Instant) -> Self {
+    pub fn new(job: DeliveredTask, token: AckToken, now: Instant) -> Self {
         Self {
             job,
             token: Some(token),

@@ -98,7 +98,7 @@ impl Script {
             channel: self.channel,
             tag: self.tag,
         };
-        Input::Delivery(Job::new(task.clone(), redelivered), token)
+        Input::Delivery(DeliveredTask::new(task.clone(), redelivered), token)
     }
 
     fn deliver(&mut self, task: &Task) -> Vec<String> {

@@ -6,7 +6,8 @@
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
 use crate::consumer::core::{
-    Ack, Action, CannotRun, ConsumeOn, Exit, ExitStatus, Input, Job, Outgoing, PublishOutcome,
+    Ack, Action, CannotRun, ConsumeOn, DeliveredTask, Exit, ExitStatus, Input, Outgoing,
+    PublishOutcome,
 };
 use std::time::Duration;
 use work_queue::amqp::AckToken;
@@ -105,7 +106,7 @@ impl EventLoop<'_> {
         Ok(None)
     }
 
-    fn start(&mut self, slot: usize, job: Job) {
+    fn start(&mut self, slot: usize, job: DeliveredTask) {
         // Simulated work has no effects, so its lines can wait for the next flush.
         if !self.config.core.is_simulated {
             self.flush_and_detect_loss();

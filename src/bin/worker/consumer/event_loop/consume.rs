@@ -4,7 +4,7 @@
 use super::EventLoop;
 use super::actions::Transition;
 use crate::consumer::connection::{QueueConnection, Subscription};
-use crate::consumer::core::{Ack, ConsumeOn, Exit, Input, Job, StopReason};
+use crate::consumer::core::{Ack, ConsumeOn, DeliveredTask, Exit, Input, StopReason};
 use crate::consumer::fleet::core::Notice;
 use crate::consumer::inbox::Incoming;
 use crate::consumer::outcomes::Outcomes;
@@ -261,7 +261,7 @@ impl EventLoop<'_> {
         let Delivery {
             token, redelivered, ..
         } = delivery;
-        let job = Job::new(delivery.into(), redelivered);
+        let job = DeliveredTask::new(delivery.into(), redelivered);
         self.count_delivery(&job);
         self.input(Input::Delivery(job, token));
     }

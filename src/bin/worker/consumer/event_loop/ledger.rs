@@ -2,7 +2,7 @@
 
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
-use crate::consumer::core::{Input, Job, TaskEvent};
+use crate::consumer::core::{DeliveredTask, Input, TaskEvent};
 use crate::consumer::inbox::Incoming;
 use crate::consumer::outcomes::Outcomes;
 use crate::consumer::run_output::Lines;
@@ -19,7 +19,7 @@ impl EventLoop<'_> {
 
     /// Passes `event` to the run's ledger, unless stdout has failed. A task whose JSON event was not written does
     /// not count as finished, and must run again.
-    pub(super) fn record_outcome(&mut self, job: &Job, event: &TaskEvent) {
+    pub(super) fn record_outcome(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         if let Some(outcomes) = &mut self.outcomes {
             self.reporter.flush();
             if self.reporter.write_error().is_none() {

@@ -2,7 +2,7 @@
 
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
-use crate::consumer::core::{Event, ExitStatus, Job, Outcome, TaskEvent};
+use crate::consumer::core::{DeliveredTask, Event, ExitStatus, Outcome, TaskEvent};
 use crate::consumer::counters::{Counters, Throughput};
 use crate::consumer::fleet::core::Notice;
 use crate::consumer::monitoring::Snapshot;
@@ -62,7 +62,7 @@ impl Statistics {
         self.queue_length = None;
     }
 
-    fn record(&mut self, job: &Job, event: &TaskEvent, host: &str) {
+    fn record(&mut self, job: &DeliveredTask, event: &TaskEvent, host: &str) {
         self.counters.record(event);
         match event {
             TaskEvent::Received => self.throughput.sample(self.counters.done, Instant::now()),
@@ -155,7 +155,7 @@ impl EventLoop<'_> {
         self.reporter.command_output(slot, output)
     }
 
-    pub(super) fn count_delivery(&mut self, job: &Job) {
+    pub(super) fn count_delivery(&mut self, job: &DeliveredTask) {
         // A quorum queue also flags deliberate requeues, but does not count them.
         let is_redelivery = if self.is_quorum() {
             headers::count(&job.task, headers::DELIVERY_COUNT) > 0

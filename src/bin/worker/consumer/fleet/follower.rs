@@ -9,7 +9,7 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::{
     Backoff, Fault, InterruptHandle, WhenInterrupted, interrupt_handle, jittered, spawn,
 };
-use work_queue::control::stream::{self, Pause, Reader, Record};
+use work_queue::control::stream::{self, Pause, Reader, StreamRecord};
 use work_queue::queues::QueueName;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(200);
@@ -125,9 +125,9 @@ impl Follower {
         Ok(())
     }
 
-    fn forward(&self, record: Record, pause: &mut Option<Pause>) {
+    fn forward(&self, record: StreamRecord, pause: &mut Option<Pause>) {
         record.update(pause);
-        self.report(StreamEvent::Record(record));
+        self.report(StreamEvent::StreamRecord(record));
     }
 
     fn report(&self, event: StreamEvent) {

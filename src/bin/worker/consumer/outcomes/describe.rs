@@ -1,13 +1,13 @@
 //! Describes the end of an attempt in the terms of a sink.
 
-use crate::consumer::core::{Disposition, ExitStatus, Job, TaskEvent};
+use crate::consumer::core::{DeliveredTask, Disposition, ExitStatus, TaskEvent};
 use crate::sink::{Attempt, Ending, Failure};
 use crate::stderr::describe_failure;
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::task::{TaskBody, headers, line};
 
 /// Returns how the task has ended, or `None` if `event` does not end the task.
-pub(super) fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
+pub(super) fn ending(job: &DeliveredTask, event: &TaskEvent) -> Option<Ending> {
     match event {
         TaskEvent::Done { .. } if headers::attempt(&job.task) > 1 => Some(Ending::Retried),
         TaskEvent::Done { .. } => Some(Ending::Done),
@@ -25,7 +25,7 @@ pub(super) fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
 
 /// Describes the attempt that `event` ends. A task that has failed without an exit code or a signal gets the code
 /// 1.
-pub(super) fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
+pub(super) fn attempt(job: &DeliveredTask, event: &TaskEvent, host: &str) -> Attempt {
     let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
     let (elapsed, (exit_code, signal)) = match event {
         TaskEvent::Done { elapsed, .. } => (*elapsed, (0, 0)),
@@ -56,7 +56,7 @@ pub(super) fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
 
 /// Describes why the attempt has failed, or returns `None` if it has not. `stderr` is the end of the command's
 /// stderr.
-pub(super) fn failure(job: &Job, event: &TaskEvent, stderr: &[u8]) -> Option<Failure> {
+pub(super) fn failure(job: &DeliveredTask, event: &TaskEvent, stderr: &[u8]) -> Option<Failure> {
     let (error, is_exit_1) = match event {
         TaskEvent::Failed { status, .. } => (
             describe_failure(&status.describe(), stderr),

@@ -4,7 +4,7 @@
 mod summary;
 mod task_events;
 
-use super::core::{Ack, Event, ExitStatus, Job, Outcome, StopReason, TaskEvent};
+use super::core::{Ack, DeliveredTask, Event, ExitStatus, Outcome, StopReason, TaskEvent};
 use super::counters::Counters;
 use super::run_output::{OutputStream, RunOutput};
 use super::simulator::simulated_duration;
@@ -135,7 +135,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    pub fn task(&mut self, job: &Job, event: &TaskEvent) {
+    pub fn task(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         if self.prints_only_output() {
             if let Some(text) = task_events::failure(&self.settings, job, event) {
                 self.warn(&text);
@@ -167,7 +167,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// Warns once if the command gets an input on stdin that its `worker run` passes as an argument.
-    fn check_passing(&mut self, job: &Job) {
+    fn check_passing(&mut self, job: &DeliveredTask) {
         let passing = || job.task.properties.header(headers::RUN);
         if self.settings.defaults_to_stdin
             && !self.settings.is_embedded

@@ -2,7 +2,7 @@
 
 use super::Settings;
 use crate::admin::columns::without_middle;
-use crate::consumer::core::{Ack, Disposition, ExitStatus, Job, TaskEvent};
+use crate::consumer::core::{Ack, DeliveredTask, Disposition, ExitStatus, TaskEvent};
 use anstyle::Style;
 use humantime::format_duration;
 use serde_json::json;
@@ -17,7 +17,12 @@ const GIVING_UP: &str = "giving up";
 const INPUT_WIDTH: usize = 80;
 
 /// Builds the line that `event` prints on stdout. Returns `None` if the event prints no line.
-pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style) -> Option<String> {
+pub fn line(
+    settings: &Settings,
+    job: &DeliveredTask,
+    event: &TaskEvent,
+    highlight: Style,
+) -> Option<String> {
     let host = || {
         settings
             .host
@@ -55,7 +60,7 @@ pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style)
 
 /// Builds the warning about a failed attempt. It replaces the usual line when stdout is reserved for the output of
 /// commands.
-pub fn failure(settings: &Settings, job: &Job, event: &TaskEvent) -> Option<String> {
+pub fn failure(settings: &Settings, job: &DeliveredTask, event: &TaskEvent) -> Option<String> {
     let reason = match event {
         TaskEvent::Failed {
             status,
@@ -94,7 +99,7 @@ fn consequence(ack: Ack, disposition: Disposition) -> String {
 }
 
 /// Builds the fields of the JSON event.
-pub fn fields(job: &Job, event: &TaskEvent) -> Fields {
+pub fn fields(job: &DeliveredTask, event: &TaskEvent) -> Fields {
     let slot = job.slot.map(|slot| json!({ "slot": slot + 1 }));
     let mut fields = slot.unwrap_or_default();
     fields["id"] = json!(job.task.id());

@@ -2,7 +2,7 @@
 
 mod stream;
 
-use super::core::{ExitStatus, Job, Outcome};
+use super::core::{DeliveredTask, ExitStatus, Outcome};
 use crate::sink::Output;
 use crossbeam_channel::Sender;
 use std::io;
@@ -31,7 +31,7 @@ impl From<ExitStatus> for RunOutput {
 
 /// Whole lines of a task that is still running.
 pub struct Lines {
-    pub job: Job,
+    pub job: DeliveredTask,
     /// The lines, which are either all from stdout or all from stderr.
     pub text: Output,
     /// The slot waits until this is dropped.

@@ -5,7 +5,7 @@ use super::environment::Environment;
 use super::lookup::find_program;
 use super::process::spawn::{Stdio, spawn};
 use super::shell::Shell;
-use crate::consumer::core::{CannotRun, ExitStatus, Job};
+use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus};
 use crate::sink::Tag;
 use crate::template::{
     Arguments, Input, Invocation, OutputTemplate, Surprises, Suspects, TagTemplate, Unfilled,
@@ -172,7 +172,7 @@ impl TaskCommand {
         self.arguments.split_quoted_csv(body)
     }
 
-    pub(super) fn surprise(&self, job: &Job) -> Option<&'static str> {
+    pub(super) fn surprise(&self, job: &DeliveredTask) -> Option<&'static str> {
         let is_program = |name: &[u8]| find_program(OsStr::from_bytes(name)).is_ok();
         self.surprises
             .as_ref()?
@@ -185,7 +185,7 @@ impl TaskCommand {
 
     /// Whether to warn that the command may take the input of `job` for an option. Only `worker run` warns about
     /// this.
-    pub(super) fn takes_input_as_option(&self, job: &Job) -> bool {
+    pub(super) fn takes_input_as_option(&self, job: &DeliveredTask) -> bool {
         self.is_for_run && self.arguments.have_value_as_option(input(0, Some(job)))
     }
 
@@ -199,7 +199,7 @@ impl TaskCommand {
     pub(super) fn spawn(
         &self,
         slot: usize,
-        job: Option<&Job>,
+        job: Option<&DeliveredTask>,
         staged: Option<&Path>,
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
@@ -215,7 +215,7 @@ impl TaskCommand {
     /// Classifies an error of [`Self::spawn`] as the task's failure or as a problem for all tasks.
     pub(super) fn spawn_failure(
         &self,
-        job: &Job,
+        job: &DeliveredTask,
         error: &io::Error,
     ) -> Result<ExitStatus, CannotRun> {
         let exists = Path::new(OsStr::from_bytes(self.path.to_bytes())).exists();
@@ -244,7 +244,7 @@ impl TaskCommand {
 }
 
 /// Returns the values that fill the placeholders in `slot`. `job` is `None` for a persistent command.
-pub(super) fn input(slot: usize, job: Option<&Job>) -> Input<'_> {
+pub(super) fn input(slot: usize, job: Option<&DeliveredTask>) -> Input<'_> {
     Input {
         body: job.map_or(&[], |job| job.task.item()),
         number: job.and_then(|job| job.task.number()),

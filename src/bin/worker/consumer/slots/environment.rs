@@ -3,7 +3,7 @@
 //! The common part is built once. Copying it per task would cost more than the rest of starting a command.
 
 use super::config::EnvironmentConfig;
-use crate::consumer::core::Job;
+use crate::consumer::core::DeliveredTask;
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -27,7 +27,7 @@ const WITHHELD: [&str; 9] = [
 ];
 
 /// A function that returns the value of a variable for a task, or `None` if the variable stays unset.
-type Value = fn(&Job) -> Option<u64>;
+type Value = fn(&DeliveredTask) -> Option<u64>;
 
 /// The numeric variables that describe a task.
 const NUMBERS: [(&str, Value); 5] = [
@@ -74,7 +74,7 @@ impl Environment {
     }
 
     /// Returns the variables that describe `slot` and `job`. `job` is `None` for a persistent command.
-    pub fn specific(&self, slot: usize, job: Option<&Job>) -> Vec<CString> {
+    pub fn specific(&self, slot: usize, job: Option<&DeliveredTask>) -> Vec<CString> {
         let mut all = vec![variable("WORKER_SLOT", (slot + 1).to_string())];
         all.extend(
             self.slot_variable
@@ -115,7 +115,7 @@ fn is_inside(file: &Path, directory: &Path) -> bool {
         .any(|path| resolve(path).starts_with(&directory))
 }
 
-fn job_variables(job: &Job) -> Vec<CString> {
+fn job_variables(job: &DeliveredTask) -> Vec<CString> {
     let mut all = vec![variable("TASK_ID", job.task.id())];
     for (name, value) in NUMBERS {
         all.extend(value(job).map(|number| variable(name, number.to_string())));
@@ -199,7 +199,7 @@ mod tests {
         for (name, value) in [("A", "1"), ("b", "2"), ("a", "3\0 4")] {
             task.properties = task.properties.with_header(name, value.to_owned());
         }
-        let mut all = job_variables(&Job::new(task, false));
+        let mut all = job_variables(&DeliveredTask::new(task, false));
         all.retain(|variable| variable.to_bytes().starts_with(HEADER_PREFIX.as_bytes()));
         assert_eq!(
             all,

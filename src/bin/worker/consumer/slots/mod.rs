@@ -30,7 +30,7 @@ pub use process::suspension::Suspension;
 pub use process::watchdog::run_if_watchdog;
 pub use shell::Shell;
 
-use super::core::{Job, Moment, StopSignal};
+use super::core::{DeliveredTask, Moment, StopSignal};
 use super::inbox::Outbox;
 use super::run_output::RunOutput;
 use crossbeam_channel::{Sender, unbounded};
@@ -165,7 +165,7 @@ impl Slots {
     }
 
     /// Starts a task in an idle slot. The line that announces the task must have been printed.
-    pub fn start(&self, slot: usize, job: Job) {
+    pub fn start(&self, slot: usize, job: DeliveredTask) {
         // The task may be cancelled before the slot's thread receives it.
         self.controls[slot].assign(&job.task);
         self.send(slot, Request::Run(job));
@@ -185,7 +185,7 @@ impl Slots {
 
     /// Puts `jobs` in the ready queue, unless each task must be announced before it starts. Returns whether the queue
     /// holds any tasks.
-    pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> bool {
+    pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a DeliveredTask>) -> bool {
         !self.shared.output.needs_announcement_first() && self.shared.ready.offer(jobs)
     }
 

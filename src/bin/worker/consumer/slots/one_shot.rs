@@ -6,7 +6,7 @@ use super::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
 use super::process::deadline::Deadline;
 use super::process::session;
 use super::slot::{Request, Slot};
-use crate::consumer::core::{CannotRun, ExitStatus, Job, Outcome};
+use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Outcome};
 use crate::consumer::run_output::RunOutput;
 use crate::template::Unfilled;
 use crossbeam_channel::Receiver;
@@ -103,7 +103,7 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
 /// Starts the command for a job, feeds it, collects its output and reaps it.
 fn run(
     slot: &Slot,
-    job: &Job,
+    job: &DeliveredTask,
     staged: Option<&Path>,
     buffer: &mut [u8],
     read_delay: Duration,

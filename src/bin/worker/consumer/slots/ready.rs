@@ -5,7 +5,7 @@
 
 use super::lock;
 use super::process::control::Control;
-use crate::consumer::core::{CannotRun, Input, Job, Moment};
+use crate::consumer::core::{CannotRun, DeliveredTask, Input, Moment};
 use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::RunOutput;
 use std::collections::VecDeque;
@@ -30,7 +30,7 @@ pub(super) struct ReadyQueue {
 
 #[derive(Default)]
 struct State {
-    jobs: VecDeque<Job>,
+    jobs: VecDeque<DeliveredTask>,
     /// The finished runs after which a slot took its next job from the queue, in order, each with the slot and the
     /// time.
     continued: Vec<(usize, Moment, RunOutput)>,
@@ -54,7 +54,7 @@ impl ReadyQueue {
     }
 
     /// Adds `jobs` to the queue. Returns whether the queue holds any jobs.
-    pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> bool {
+    pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a DeliveredTask>) -> bool {
         let mut state = lock(&self.state);
         state.jobs.extend(jobs.take(CAPACITY).cloned());
         let has_jobs = !state.jobs.is_empty();
@@ -109,7 +109,7 @@ impl ReadyQueue {
         slot: usize,
         control: &Control,
         run: Result<RunOutput, CannotRun>,
-    ) -> Option<Job> {
+    ) -> Option<DeliveredTask> {
         let may_continue = run.as_ref().is_ok_and(|run| !run.outcome.may_stop_worker());
         // Temporary files must not pile up while the loop sleeps.
         let holds_file = run.as_ref().is_ok_and(|run| run.output.holds_file());

@@ -6,7 +6,7 @@ use super::process::child::{Child, Stdin};
 use super::process::control::Control;
 use super::process::witness::{STOP_SIGNAL_LAG, Witness};
 use super::ready::ReadyQueue;
-use crate::consumer::core::{CannotRun, ExitStatus, Input, Job};
+use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Input};
 use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{OutputStream, RunOutput};
 use rustix::process::Signal;
@@ -20,7 +20,7 @@ use work_queue::task::Task;
 
 /// A message to a slot's thread.
 pub(super) enum Request {
-    Run(Job),
+    Run(DeliveredTask),
     /// Start the persistent command if necessary, and report when it waits for a task.
     Prepare,
     /// Report whether this task needs a process, or can be skipped under `--output`.
@@ -133,7 +133,7 @@ impl Slot {
     }
 
     /// Creates the collector for a job's output.
-    pub fn capture(&self, job: &Job) -> Capture<'_> {
+    pub fn capture(&self, job: &DeliveredTask) -> Capture<'_> {
         let plan = &self.shared.output;
         let timeout = self.command().limits().timeout;
         let begin = |logs| LogDir::begin(logs, self.index, &job.task, &self.control, timeout);
@@ -161,7 +161,7 @@ impl Slot {
     /// Starts the command. Its stdout is a pipe unless it inherits one of the worker's streams.
     pub fn spawn(
         &self,
-        job: &Job,
+        job: &DeliveredTask,
         staged: Option<&Path>,
         stdin: Stdin<'_>,
         inherited: Option<OutputStream>,
@@ -203,7 +203,7 @@ impl Slot {
     }
 
     /// Reports a run, and returns the next job from the ready queue.
-    pub fn complete(&self, mut run: Result<RunOutput, CannotRun>) -> Option<Job> {
+    pub fn complete(&self, mut run: Result<RunOutput, CannotRun>) -> Option<DeliveredTask> {
         if let Some(run) = run
             .as_mut()
             .ok()

@@ -57,11 +57,14 @@ impl Rig {
     }
 
     fn start(&self, slot: usize, body: &str) {
-        self.slots.start(slot, Job::new(task(body), false));
+        self.slots
+            .start(slot, DeliveredTask::new(task(body), false));
     }
 
     fn offer(&self, bodies: &[&str]) {
-        let jobs = bodies.iter().map(|body| Job::new(task(body), false));
+        let jobs = bodies
+            .iter()
+            .map(|body| DeliveredTask::new(task(body), false));
         assert!(self.slots.offer(jobs.collect::<Vec<_>>().iter()));
     }
 

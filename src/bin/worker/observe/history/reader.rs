@@ -1,6 +1,6 @@
-//! Reads the history into a ledger. Reading removes nothing from a stream.
+//! Reads the history into accounts. Reading removes nothing from a stream.
 
-use super::ledger::Ledger;
+use super::accounts::Accounts;
 use super::scope::Scope;
 use crate::sink::Batches;
 use std::ops::ControlFlow;
@@ -10,7 +10,7 @@ use work_queue::control::stream::{find_latest, read_from};
 use work_queue::history::{Attempt, Header};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-/// If the ledger grows beyond this many tasks, the reader clears it and reads the stream again from the start. The
+/// If the accounts grow beyond this many tasks, the reader clears them and reads the stream again from the start. The
 /// stream itself holds far fewer tasks.
 const MAX_TASKS: usize = 3_000_000;
 
@@ -24,7 +24,7 @@ struct Position {
 /// Reads a queue's history incrementally: each read continues where the previous read ended.
 pub struct Reader {
     stream: String,
-    ledger: Ledger,
+    accounts: Accounts,
     position: Option<Position>,
     /// The input lists of a job. If this is set, the first read may skip the records that precede the latest list.
     lists: Option<Batches>,
@@ -34,7 +34,7 @@ impl Reader {
     pub fn new(work: &QueueName, scope: Scope) -> Self {
         Self {
             stream: Auxiliary::History.name(work),
-            ledger: Ledger::new(scope),
+            accounts: Accounts::new(scope),
             position: None,
             lists: None,
         }
@@ -48,12 +48,12 @@ impl Reader {
 
     /// Makes the next read start with the oldest message.
     pub fn rewind(&mut self) {
-        self.ledger.clear();
+        self.accounts.clear();
         self.position = None;
     }
 
-    pub fn ledger(&self) -> &Ledger {
-        &self.ledger
+    pub fn accounts(&self) -> &Accounts {
+        &self.accounts
     }
 
     /// Reads the records that are new since the last call, and passes each to `on_attempt`, which
@@ -67,7 +67,7 @@ impl Reader {
             self.rewind();
             return Ok(false);
         }
-        if self.ledger.tasks() > MAX_TASKS {
+        if self.accounts.tasks() > MAX_TASKS {
             self.rewind();
         }
         let mut first = match self.lists.take() {
@@ -107,12 +107,12 @@ impl Reader {
                             ControlFlow::Break(())
                         };
                     }
-                    None if offset > 0 => self.ledger.mark_trimmed(),
+                    None if offset > 0 => self.accounts.mark_trimmed(),
                     _ => {}
                 }
                 let first_line = first_line.to_vec();
                 self.position = Some(Position { offset, first_line });
-                self.ledger.add(message, &mut *on_attempt)
+                self.accounts.add(message, &mut *on_attempt)
             },
         )?;
         Ok(is_joined)

@@ -1,7 +1,7 @@
 //! Chooses the job that `--resume` continues.
 
 use super::broker::Broker;
-use super::counts::INCOMPLETE;
+use super::figures::INCOMPLETE;
 use super::lookup::{jobs_elsewhere, on_other_machine};
 use super::store::Job;
 use super::word::display;

@@ -3,8 +3,8 @@
 mod offline;
 
 use super::broker::{Broker, admin_config, store, with_connection};
-use super::counts::{Figures, Progress, State};
 use super::delete::delete_jobs;
+use super::figures::{Figures, Progress, State};
 use super::lookup::jobs_elsewhere;
 use super::next_step;
 use super::other_workers::Others;

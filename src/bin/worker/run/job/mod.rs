@@ -6,7 +6,7 @@
 //!   list. `whole_line` rebuilds the command line from the record.
 //! - A `lock` with its `heartbeat` keeps two calls from running the same job. A `line_lock` keeps them from both
 //!   starting it.
-//! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
+//! - `figures` follow from the ledger, to which `other_workers` adds the outcomes in the history.
 //!   `line_jobs` combines the ledgers of the jobs that have one line.
 //! - `outputs` assigns each file of `--output` to one input, and `restarts` finds the inputs that were started again.
 //! - `choice` finds the job for `--resume`, and `lookup` finds the job for `--job`. A job belongs to a `place`, its
@@ -18,11 +18,11 @@
 
 pub(super) mod broker;
 pub(super) mod choice;
-pub(super) mod counts;
 pub(super) mod crowding;
 pub(super) mod delete;
 pub(super) mod destination;
 pub(super) mod directory;
+pub(super) mod figures;
 mod heartbeat;
 pub mod ledger;
 pub(super) mod line_jobs;

@@ -1,7 +1,7 @@
 //! Prints how to continue a stopped job, for `worker status` and `worker jobs`.
 
 use super::broker::{Broker, admin_config};
-use super::counts::{Figures, State};
+use super::figures::{Figures, State};
 use super::store::Job;
 use crate::admin;
 use work_queue::amqp::connector::Connector;

@@ -20,7 +20,7 @@ use std::num::NonZeroU64;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{self, Component, Path, PathBuf};
 use work_queue::base::{Fault, Kind};
-use work_queue::new_task::Record;
+use work_queue::new_task::ListRecord;
 
 /// An entry in the file of owners: the digest of an output, the digest of its input, and the input's position in
 /// little-endian order. This format is stored on disk.
@@ -61,7 +61,7 @@ impl Owners {
 
     /// Claims the output of `record`, and returns the entries to store. If another input owns that output, marks
     /// `record` with the owner's position and returns no entries.
-    pub fn claim(&mut self, record: &mut Record) -> Vec<Entry> {
+    pub fn claim(&mut self, record: &mut ListRecord) -> Vec<Entry> {
         // If the input has no valid output name, the worker reports the error.
         let Some(name) = self.name_of(&record.body) else {
             return Vec::new();
@@ -172,7 +172,7 @@ impl Outputs {
 
     /// Claims and stores the outputs of `records`, and marks the records whose output has another owner. Fails if the
     /// list has a column named `out`.
-    pub fn claim(&mut self, records: &mut VecDeque<Record>) -> Result<(), Fault> {
+    pub fn claim(&mut self, records: &mut VecDeque<ListRecord>) -> Result<(), Fault> {
         if let Some(first) = records.front().filter(|_| !self.has_checked_columns) {
             self.has_checked_columns = true;
             if self.owners.template.hides_field(&first.body) {

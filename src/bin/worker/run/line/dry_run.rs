@@ -9,13 +9,13 @@ use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
 use work_queue::base::{ExitCode, Fault, Kind, escape};
-use work_queue::new_task::Record;
+use work_queue::new_task::ListRecord;
 use work_queue::output::stdout_fault;
 
 /// Prints the commands of the `records`, except those whose output is up to date.
 pub fn print_commands(
     plan: &Plan,
-    records: impl Iterator<Item = Result<Record, Fault>>,
+    records: impl Iterator<Item = Result<ListRecord, Fault>>,
 ) -> anyhow::Result<ExitCode> {
     let command = &plan.worker.command;
     let display = command.display()?;

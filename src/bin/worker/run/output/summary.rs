@@ -3,7 +3,7 @@
 use super::failures::Failures;
 use crate::admin::{self, columns::compact};
 use crate::run::job::broker::Broker;
-use crate::run::job::counts::{DOUBTFUL, Figures, INCOMPLETE, State};
+use crate::run::job::figures::{DOUBTFUL, Figures, INCOMPLETE, State};
 use crate::run::job::ledger::{Counts, Totals};
 use crate::run::job::record::End;
 use crate::run::job::restarts::Restarted;

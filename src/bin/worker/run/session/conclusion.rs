@@ -5,7 +5,7 @@ use super::sink::LedgerSink;
 use crate::admin::{self, Action, Consent};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, with_connection};
-use crate::run::job::counts::{Figures, Progress, State};
+use crate::run::job::figures::{Figures, Progress, State};
 use crate::run::job::ledger::Totals;
 use crate::run::job::other_workers::Others;
 use crate::run::job::record::End;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{iter, mem};
 use work_queue::base::{Fault, Kind};
-use work_queue::new_task::{Filter, List, NewTaskArgs, Record};
+use work_queue::new_task::{Filter, List, ListRecord, NewTaskArgs};
 use work_queue::output::{Report, Verbosity};
 
 /// The limits, in inputs and in bytes, of the sample that decides which job a list belongs to.
@@ -32,18 +32,18 @@ pub enum Content {
 pub struct OpenList {
     list: List,
     /// The records that were read for the sample.
-    peeked: VecDeque<Record>,
+    peeked: VecDeque<ListRecord>,
 }
 
 pub struct Feed {
     list: List,
-    peeked: VecDeque<Record>,
+    peeked: VecDeque<ListRecord>,
     matcher: Matcher,
     review: Review,
     /// The number of inputs that the job had before this list.
     inputs_before: u64,
     /// The records that are numbered and not passed on yet.
-    ahead: VecDeque<Record>,
+    ahead: VecDeque<ListRecord>,
 }
 
 impl OpenList {
@@ -61,7 +61,7 @@ impl OpenList {
     }
 
     /// Returns the first inputs, and whether they are the whole list. On a pipe, this waits only for the first records.
-    pub fn sample(&mut self, report: &Report) -> Result<(&VecDeque<Record>, bool), Fault> {
+    pub fn sample(&mut self, report: &Report) -> Result<(&VecDeque<ListRecord>, bool), Fault> {
         let wanted = if self.list.may_stall() {
             1
         } else {
@@ -118,7 +118,7 @@ impl Feed {
             let Some((count, records)) = self.read(report)? else {
                 break;
             };
-            let must_run = |record: &Record| !ledger.has_succeeded(record.number);
+            let must_run = |record: &ListRecord| !ledger.has_succeeded(record.number);
             // A record that was skipped as too large counts as work, so that the sender reports it.
             if records.iter().any(must_run) || self.list.has_skipped_record() {
                 content = Content::Work;
@@ -135,7 +135,7 @@ impl Feed {
         mut self,
         ledger: &Ledger,
         report: &Report,
-    ) -> impl Iterator<Item = Result<Record, Fault>> {
+    ) -> impl Iterator<Item = Result<ListRecord, Fault>> {
         iter::from_fn(move || {
             while self.ahead.is_empty() {
                 self.matcher.take_new();
@@ -152,7 +152,7 @@ impl Feed {
 
     /// Reads and numbers the next records. Returns how many were read, and the records that must still run or print
     /// their output. Returns `None` at the end of the list.
-    fn read(&mut self, report: &Report) -> Result<Option<(usize, VecDeque<Record>)>, Fault> {
+    fn read(&mut self, report: &Report) -> Result<Option<(usize, VecDeque<ListRecord>)>, Fault> {
         let records = if self.peeked.is_empty() {
             self.list.read(report)?
         } else {
@@ -206,7 +206,7 @@ impl Feed {
         let inputs = Arc::new(AtomicU64::new(self.inputs_before));
         let (job, count) = (job.clone(), Arc::clone(&inputs));
         let (review, report) = (self.review, report.for_thread(Verbosity::Normal));
-        let filter = move |records: &mut VecDeque<Record>| {
+        let filter = move |records: &mut VecDeque<ListRecord>| {
             matcher
                 .assign(records, &mut review.observer())
                 .map_err(refusal)?;

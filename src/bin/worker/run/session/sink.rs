@@ -25,7 +25,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use work_queue::base::{Fault, WhenInterrupted};
-use work_queue::new_task::Record;
+use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
 /// The ledger of a running session. The sender's thread has a clone.
@@ -149,7 +149,7 @@ impl LedgerSink {
 
     /// Enters the next `records` of a later list in the ledger, and removes the records that have succeeded. `removed`
     /// describes the records that the matcher has already removed.
-    pub fn admit(&self, records: &mut VecDeque<Record>, removed: &Removed) {
+    pub fn admit(&self, records: &mut VecDeque<ListRecord>, removed: &Removed) {
         let state = &mut *self.state();
         let before = state.ledger.totals().inputs;
         let inherited = removed.inherited.iter();

@@ -3,7 +3,7 @@
 use super::notices;
 use crate::helper::Role;
 use crate::sink::Notice;
-use crate::ssh::job::is_setting;
+use crate::ssh::host_setup::is_setting;
 use crate::ssh::protocol::Assignment;
 use anyhow::{Context as _, Result};
 use crossbeam_channel::Sender;

@@ -34,7 +34,7 @@ fn a_dead_letter_records_the_failure() {
 /// A broken host that probes with a task must not hide that the task kills the healthy ones.
 #[test]
 fn a_failure_that_uses_no_retry_keeps_the_redeliveries() {
-    let job = Job::new(with_redeliveries(&task("x"), 7), false);
+    let job = DeliveredTask::new(with_redeliveries(&task("x"), 7), false);
     let after = |disposition| {
         let settlement = Settlement {
             disposition,

@@ -4,7 +4,7 @@ use crate::consumer::core::{Event, Input};
 use crate::requests::{Reply, Request, TerminatedTask, WorkerStatus};
 use std::collections::BTreeSet;
 use work_queue::base::Fault;
-use work_queue::control::stream::{Pause, Record};
+use work_queue::control::stream::{Pause, StreamRecord};
 
 /// Something that the fleet's threads or the worker report.
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ pub enum StreamEvent {
     Exists,
     /// The worker cannot find out whether the stream exists.
     Unknown,
-    Record(Record),
+    StreamRecord(StreamRecord),
     /// All stored records have been reported, and this pause is in force.
     UpToDate(Option<Pause>),
     Unreadable(Fault),

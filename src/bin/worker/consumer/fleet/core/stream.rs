@@ -5,7 +5,7 @@ use super::stream_state::StreamState;
 use super::{Access, Command, Fleet, StreamEvent};
 use crate::consumer::core::{HoldCause, Input};
 use work_queue::base::{Fault, Kind, Limit, escape};
-use work_queue::control::stream::{Change, Pause, Record};
+use work_queue::control::stream::{Change, Pause, StreamRecord};
 use work_queue::queues::Cancellation;
 
 const UNREADABLE: &str = "cannot read which tasks are cancelled or whether the queue is paused";
@@ -83,7 +83,7 @@ impl Fleet {
             StreamEvent::Unknown => self.set_stream(StreamState::Absent),
             StreamEvent::Exists if self.stream.has_follower => self.set_stream(reading),
             StreamEvent::Exists => self.restart_stream(reading),
-            StreamEvent::Record(record) => self.on_record(record),
+            StreamEvent::StreamRecord(record) => self.on_record(record),
             StreamEvent::UpToDate(pause) => {
                 self.stream.has_warned = false;
                 self.stream.error = None;
@@ -99,7 +99,7 @@ impl Fleet {
     }
 
     /// Applies a cancellation. A pause waits until the stream has been read, since a resume may follow.
-    fn on_record(&mut self, Record { id, at, change }: Record) {
+    fn on_record(&mut self, StreamRecord { id, at, change }: StreamRecord) {
         let outcome = match change {
             Change::Cancel(_) if !self.settings.obeys_cancellations => Outcome::Ignored,
             Change::Cancel(tasks) => {

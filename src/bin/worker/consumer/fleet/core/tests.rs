@@ -2,7 +2,7 @@ use super::*;
 use crate::requests::TerminatedTask;
 use std::time::Duration;
 use work_queue::base::{Kind, Reply as BrokerReply};
-use work_queue::control::stream::{Change, Pause, Record};
+use work_queue::control::stream::{Change, Pause, StreamRecord};
 use work_queue::queues::Cancelled;
 
 const NOTHING: [&str; 0] = [];
@@ -83,7 +83,11 @@ impl Script {
 
     fn record(&mut self, change: Change) -> Vec<String> {
         let id = "record".to_owned();
-        self.stream(StreamEvent::Record(Record { id, at: 5, change }))
+        self.stream(StreamEvent::StreamRecord(StreamRecord {
+            id,
+            at: 5,
+            change,
+        }))
     }
 
     fn request(&mut self, request: Request) -> Vec<String> {

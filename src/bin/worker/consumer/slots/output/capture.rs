@@ -3,7 +3,7 @@
 use super::live::LiveOutput;
 use super::log::AttemptLog;
 use super::plan::OutputPlan;
-use crate::consumer::core::{ExitStatus, Job};
+use crate::consumer::core::{DeliveredTask, ExitStatus};
 use crate::consumer::inbox::Outbox;
 use crate::consumer::run_output::{CommandOutput, OutputStream, RunOutput};
 use crate::consumer::slots::command::input;
@@ -77,7 +77,7 @@ impl<'a> Capture<'a> {
     pub(in crate::consumer::slots) fn new(
         plan: &'a OutputPlan,
         slot: usize,
-        job: &Job,
+        job: &DeliveredTask,
         log: Option<AttemptLog<'a>>,
         outbox: &Outbox,
         control: &'a Control,

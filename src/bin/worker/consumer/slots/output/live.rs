@@ -1,6 +1,6 @@
 //! Hands the whole lines of a running task to the event loop, for `worker run --line-buffer`.
 
-use crate::consumer::core::Job;
+use crate::consumer::core::DeliveredTask;
 use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{Lines, OutputStream};
 use crate::consumer::slots::lock;
@@ -19,7 +19,7 @@ const BULK_SIZE: usize = 512;
 
 pub(super) struct LiveOutput<'a> {
     pub control: &'a Control,
-    pub job: Job,
+    pub job: DeliveredTask,
     pub outbox: Outbox,
 }
 

@@ -8,7 +8,7 @@ use super::program::Program;
 use super::second_reply::SecondReplyDetector;
 use super::stall::StallDetector;
 use super::{Reply, codec, interrupted};
-use crate::consumer::core::{CannotRun, ExitStatus, Job, Outcome};
+use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Outcome};
 use crate::consumer::inbox::Incoming;
 use crate::consumer::slots::config::Protocol;
 use crate::consumer::slots::output::Capture;
@@ -134,7 +134,7 @@ impl Runner<'_> {
         }
     }
 
-    fn run_until_idle(&mut self, job: Job) {
+    fn run_until_idle(&mut self, job: DeliveredTask) {
         self.check_idle_program();
         self.register(Entry::Running);
         let mut next = Some(job);
@@ -187,7 +187,11 @@ impl Runner<'_> {
         }
     }
 
-    fn run(&mut self, job: &Job, capture: &mut Capture<'_>) -> Result<ExitStatus, CannotRun> {
+    fn run(
+        &mut self,
+        job: &DeliveredTask,
+        capture: &mut Capture<'_>,
+    ) -> Result<ExitStatus, CannotRun> {
         loop {
             if self.early_shifts >= MAX_EARLY_SHIFTS {
                 return Err(broken_protocol());

@@ -4,7 +4,7 @@ use super::Ledger;
 use ring::digest::{Context, SHA256, digest};
 use std::collections::VecDeque;
 use std::mem;
-use work_queue::new_task::Record;
+use work_queue::new_task::ListRecord;
 
 /// The first 128 bits of an input's SHA-256.
 pub type Digest = [u8; 16];
@@ -113,8 +113,8 @@ impl Matcher {
     /// succeeded and whose output is printed.
     pub fn assign(
         &mut self,
-        records: &mut VecDeque<Record>,
-        observe: &mut impl FnMut(&Record, Match),
+        records: &mut VecDeque<ListRecord>,
+        observe: &mut impl FnMut(&ListRecord, Match),
     ) -> Result<(), Mismatch> {
         for mut record in mem::take(records) {
             let mut found = Vec::new();
@@ -122,7 +122,7 @@ impl Matcher {
                 Known::Values(values) => {
                     let digest = digest_of(&record.body);
                     if let Some(number) = values.take(&digest) {
-                        records.extend(self.keep(Record { number, ..record }, observe));
+                        records.extend(self.keep(ListRecord { number, ..record }, observe));
                         continue;
                     }
                     Some(digest)
@@ -144,7 +144,11 @@ impl Matcher {
     }
 
     /// Returns the record of an earlier input, unless nothing is left to do or to print.
-    fn keep(&mut self, record: Record, observe: &mut impl FnMut(&Record, Match)) -> Option<Record> {
+    fn keep(
+        &mut self,
+        record: ListRecord,
+        observe: &mut impl FnMut(&ListRecord, Match),
+    ) -> Option<ListRecord> {
         let index = usize::try_from(record.number).unwrap_or(usize::MAX);
         let standing = self
             .standings
@@ -166,10 +170,10 @@ impl Matcher {
     /// Gives a new input its position, and returns its record unless another job has done the input.
     fn add(
         &mut self,
-        mut record: Record,
+        mut record: ListRecord,
         digest: Digest,
-        observe: &mut impl FnMut(&Record, Match),
-    ) -> Option<Record> {
+        observe: &mut impl FnMut(&ListRecord, Match),
+    ) -> Option<ListRecord> {
         self.new.push(digest);
         self.inputs += 1;
         record.number = self.inputs;
@@ -290,7 +294,7 @@ impl Groups {
     }
 
     /// Removes the lines of earlier groups from `body`, and returns the groups that they complete.
-    fn take(&mut self, body: &mut Vec<u8>) -> Result<Vec<Record>, Mismatch> {
+    fn take(&mut self, body: &mut Vec<u8>) -> Result<Vec<ListRecord>, Mismatch> {
         let (mut found, mut taken) = (Vec::new(), 0);
         for line in body.split_inclusive(|byte| Some(byte) == body.last()) {
             let Some((position, digest)) = self.expected.front().copied() else {
@@ -301,7 +305,11 @@ impl Groups {
             self.hash.update(line);
             self.lines += 1;
             if truncated(self.hash.clone().finish()) == digest {
-                found.push(Record::new(position.into(), mem::take(&mut self.body), b""));
+                found.push(ListRecord::new(
+                    position.into(),
+                    mem::take(&mut self.body),
+                    b"",
+                ));
                 (self.hash, self.lines) = (Context::new(&SHA256), 0);
                 self.expected.pop_front();
             } else if self.lines >= self.size {

@@ -13,7 +13,7 @@ use crate::run::session::feed::OpenList;
 use std::collections::{HashSet, VecDeque};
 use std::path::{Path, PathBuf};
 use work_queue::base::Fault;
-use work_queue::new_task::Record as Input;
+use work_queue::new_task::ListRecord;
 use work_queue::new_task::joblog::has_content;
 use work_queue::output::Report;
 
@@ -151,7 +151,7 @@ impl Gathered {
 
 /// Returns how many groups of `job` the `sample` begins with. This needs a matcher, because the groups of a list that
 /// has grown have different sizes.
-fn count_groups(job: &Job, mut sample: VecDeque<Input>) -> Result<usize, Fault> {
+fn count_groups(job: &Job, mut sample: VecDeque<ListRecord>) -> Result<usize, Fault> {
     let (mut matcher, mut count) = (job.matcher(&Ledger::new(Order::AsFinished))?, 0);
     let assigned = matcher.assign(&mut sample, &mut |_, found| {
         count += usize::from(found != Match::New);

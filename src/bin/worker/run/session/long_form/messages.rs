@@ -4,7 +4,7 @@ use super::Call;
 use super::decision::{Refusal, Similarity};
 use super::gather::group;
 use crate::run::job::broker::Broker;
-use crate::run::job::counts::DOUBTFUL;
+use crate::run::job::figures::DOUBTFUL;
 use crate::run::job::ledger::Totals;
 use crate::run::job::store::Job;
 use crate::run::job::word::{Word, display};

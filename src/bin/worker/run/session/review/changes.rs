@@ -3,7 +3,7 @@
 use super::directories::Directories;
 use super::previous::{Previous, Seen, write_private};
 use crate::run::job::ledger::matching::Match;
-use crate::run::job::record::Record as JobRecord;
+use crate::run::job::record::Record;
 use crate::run::job::source::Source;
 use crate::run::job::store::Job;
 use crate::template::Syntax;
@@ -16,7 +16,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use work_queue::base::{counted, quoted};
-use work_queue::new_task::Record;
+use work_queue::new_task::ListRecord;
 use work_queue::output::Report;
 use work_queue::task::line;
 
@@ -70,7 +70,7 @@ struct Sample {
 impl Changes {
     /// Creates the check for a call with the record `line`. It knows no previous call until [`Self::compare_with`] is
     /// called.
-    pub fn new(line: &JobRecord) -> Self {
+    pub fn new(line: &Record) -> Self {
         let (workdir, command) = (line.workdir(), line.work().command_args());
         let base = workdir.map_or(Some(".".into()), |it| it.is_absolute().then_some(it));
         Self {
@@ -106,7 +106,7 @@ impl Changes {
         self.listing = jobs.get(continued).map(|job| job.file(LISTING));
     }
 
-    pub fn observe(&mut self, record: &Record, found: Match) {
+    pub fn observe(&mut self, record: &ListRecord, found: Match) {
         self.inputs += 1;
         if self.inputs <= FULLY_CHECKED && self.base.is_some() {
             for file in self.files(&record.body) {

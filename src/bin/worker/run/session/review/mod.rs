@@ -18,7 +18,7 @@ pub use spellings::Spellings;
 use crate::run::job::ledger::matching::Match;
 use crate::run::job::store::Job;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use work_queue::new_task::Record;
+use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
 /// The checks on the inputs of one list. Clones share their state, and the thread that reads the list has a clone.
@@ -41,7 +41,7 @@ impl Review {
     }
 
     /// Returns a function that checks each record passed to it. The review stays locked until that function is dropped.
-    pub fn observer(&self) -> impl FnMut(&Record, Match) {
+    pub fn observer(&self) -> impl FnMut(&ListRecord, Match) {
         let mut state = self.state();
         move |record, found| {
             state.changes.observe(record, found);

@@ -32,8 +32,8 @@ struct Job {
     printed: Vec<u64>,
 }
 
-fn records(bodies: &[&str]) -> VecDeque<Record> {
-    let record = |body: &&str| Record::new(0, body.as_bytes().to_vec(), b"");
+fn records(bodies: &[&str]) -> VecDeque<ListRecord> {
+    let record = |body: &&str| ListRecord::new(0, body.as_bytes().to_vec(), b"");
     bodies.iter().map(record).collect()
 }
 
@@ -88,7 +88,7 @@ impl Job {
                 let mut records = records(&[&input.to_string()]);
                 matcher.assign(&mut records, &mut |_, _| {}).unwrap();
                 self.digests.extend(matcher.take_new());
-                for Record { number, .. } in records {
+                for ListRecord { number, .. } in records {
                     assert_eq!(self.inputs.entry(number).or_insert(*input), input);
                     queue.extend((!ledger.has_succeeded(number)).then_some(number));
                     order.push(number);
@@ -193,7 +193,7 @@ fn regrouped(earlier: &[&str], later: &[&str]) -> Result<Vec<(u64, String)>, Mis
     let mut left = records(later);
     matcher.assign(&mut left, &mut |_, _| {})?;
     matcher.check_end()?;
-    let text = |it: Record| (it.number, String::from_utf8(it.body).unwrap());
+    let text = |it: ListRecord| (it.number, String::from_utf8(it.body).unwrap());
     Ok(left.into_iter().map(text).collect())
 }
 

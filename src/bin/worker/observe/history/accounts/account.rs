@@ -1,6 +1,6 @@
-//! Compares the tasks in a ledger's scope with what was sent, and finds the gaps.
+//! Compares the tasks in the scope of the accounts with what was sent, and finds the gaps.
 
-use super::{Ledger, WriterState};
+use super::{Accounts, WriterState};
 use crate::observe::history::gap::Gap;
 use crate::requests::WorkerStatus;
 use std::collections::{HashMap, HashSet};
@@ -34,7 +34,7 @@ impl Totals {
     }
 }
 
-impl Ledger {
+impl Accounts {
     /// Returns the totals and all gaps in the history. `workers` are the workers that are running now.
     ///
     /// With `--since`, the totals cover the batches that began since then, and every other task that

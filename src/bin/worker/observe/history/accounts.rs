@@ -32,7 +32,7 @@ struct TaskState {
     outcome: Outcome,
     replays: u32,
     was_retried: bool,
-    /// One of its attempts is in the ledger's scope.
+    /// One of its attempts is in the scope of the accounts.
     is_in_scope: bool,
 }
 
@@ -49,7 +49,7 @@ impl TaskState {
 }
 
 #[derive(Default)]
-pub struct Ledger {
+pub struct Accounts {
     writers: HashMap<String, WriterState>,
     tasks: HashMap<u128, TaskState>,
     failures: LatestFailures,
@@ -63,7 +63,7 @@ pub struct Ledger {
     ambiguous: u64,
 }
 
-impl Ledger {
+impl Accounts {
     pub(super) fn new(scope: Scope) -> Self {
         Self {
             scope,

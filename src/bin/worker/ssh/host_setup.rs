@@ -86,7 +86,7 @@ impl FromStr for Hosted {
 }
 
 /// What all hosts have in common.
-pub(super) struct Job {
+pub(super) struct HostSetup {
     /// `None` if no host needs ssh.
     pub installer: Option<Installer>,
     pub proxy_logins: Gate,
@@ -108,7 +108,7 @@ pub(super) struct Job {
     cacert: Option<Vec<u8>>,
 }
 
-impl Job {
+impl HostSetup {
     /// Builds the job from the launcher's command line. The workers colour their lines on stdout if `report` would.
     pub fn new(config: &Config, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;

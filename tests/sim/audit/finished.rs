@@ -1,10 +1,10 @@
 //! The rule that no earlier task runs after `worker wait` or `--until-done` has returned.
 
-use super::{Ledger, key};
+use super::{Audit, key};
 use std::rc::Rc;
 use work_queue::task::Task;
 
-impl Ledger {
+impl Audit {
     /// Records the decision that the job is finished. A task that has its outcome is exempt, since
     /// a disconnected worker may still run or publish a duplicate that nobody can see.
     pub fn declare_finished(&mut self, dead_letters: &[Rc<Task>]) {

@@ -72,7 +72,7 @@ struct Run {
 
 /// The history of all tasks.
 #[derive(Debug, Default)]
-pub struct Ledger {
+pub struct Audit {
     records: Vec<Record>,
     /// Running attempts, by worker and slot.
     running: BTreeMap<(ActorId, usize), Run>,
@@ -89,7 +89,7 @@ pub struct Ledger {
     violations: Vec<String>,
 }
 
-/// Parses a task's ledger key from the start of its body.
+/// Parses a task's audit key from the start of its body.
 pub fn key(task: &Task) -> Option<usize> {
     let end = task.body.iter().position(|byte| *byte == b':')?;
     std::str::from_utf8(&task.body[..end]).ok()?.parse().ok()
@@ -102,7 +102,7 @@ pub fn body(key: usize, size: usize) -> Vec<u8> {
     body
 }
 
-impl Ledger {
+impl Audit {
     pub fn new(retries: u32) -> Self {
         Self {
             retries: u64::from(retries),

@@ -1,10 +1,10 @@
 //! The rule that starts never exceed the rate.
 
-use super::Ledger;
+use super::Audit;
 use crate::sim::broker::Time;
 use std::time::Duration;
 
-impl Ledger {
+impl Audit {
     /// Records when a command of any worker begins a task, which may be after it was handed one.
     pub fn began(&mut self, at: Time, interval: Duration) {
         let mut nearby = self

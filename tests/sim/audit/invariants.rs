@@ -1,12 +1,12 @@
 //! The invariants that are checked at the end of a run.
 
-use super::{Ledger, Origin, key};
+use super::{Audit, Origin, key};
 use crate::sim::actors::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use work_queue::task::{Task, headers};
 
-impl Ledger {
+impl Audit {
     /// Checks that no confirmed task is lost, given the dead letters and the messages that quorum
     /// queues dropped. Bodies larger than `movable` could not be republished during some fault.
     pub fn close(&mut self, dead_letters: &[Rc<Task>], dropped: &[Rc<Task>], movable: usize) {

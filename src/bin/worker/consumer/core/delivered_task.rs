@@ -5,7 +5,7 @@ use work_queue::task::Task;
 
 /// One delivery of a task.
 #[derive(Clone, Debug)]
-pub struct Job {
+pub struct DeliveredTask {
     pub task: Arc<Task>,
     /// Whether the task may have been delivered before.
     pub redelivered: bool,
@@ -13,7 +13,7 @@ pub struct Job {
     pub slot: Option<usize>,
 }
 
-impl Job {
+impl DeliveredTask {
     pub fn new(task: Task, redelivered: bool) -> Self {
         Self {
             task: Arc::new(task),

@@ -49,15 +49,15 @@ fn worker(name: &str, attempts: &[Attempt<'_>]) -> Vec<Vec<u8>> {
 
 /// The totals, the gaps and the number of attempts.
 fn read(messages: &[Vec<u8>]) -> (Totals, Vec<Gap>, u64) {
-    let mut ledger = Ledger::default();
+    let mut accounts = Accounts::default();
     let mut attempts = 0;
     for message in messages {
-        let _ = ledger.add(message, |_, _| {
+        let _ = accounts.add(message, |_, _| {
             attempts += 1;
             ControlFlow::Continue(())
         });
     }
-    let (totals, gaps) = ledger.account(&[]);
+    let (totals, gaps) = accounts.account(&[]);
     (totals, gaps, attempts)
 }
 
@@ -123,8 +123,8 @@ fn equal_tasks_without_a_unique_id_are_a_gap() {
 /// A trimmed history that begins at minute 10. Then `BATCH` is sent in the given minutes, and one of
 /// its two tasks is done in the last of them.
 fn trimmed(minutes: [u64; 2], scope: Scope) -> (Totals, Vec<Gap>) {
-    let mut ledger = Ledger::new(scope);
-    ledger.mark_trimmed();
+    let mut accounts = Accounts::new(scope);
+    accounts.mark_trimmed();
     let mut add = |writer: &str, minute: u64, last, batch, attempts: &[Attempt<'_>]| {
         let header = Header {
             version: VERSION,
@@ -139,7 +139,7 @@ fn trimmed(minutes: [u64; 2], scope: Scope) -> (Totals, Vec<Gap>) {
         for attempt in attempts {
             push_line(&mut message, attempt);
         }
-        let _ = ledger.add(&message, |_, _| ControlFlow::Continue(()));
+        let _ = accounts.add(&message, |_, _| ControlFlow::Continue(()));
     };
     add("killed", 10, false, None, &[]);
     for (confirmed, minute) in (1..).zip(minutes) {
@@ -156,7 +156,7 @@ fn trimmed(minutes: [u64; 2], scope: Scope) -> (Totals, Vec<Gap>) {
         ..attempt(1, Outcome::Done, 0)
     };
     add("worker", minutes[1], true, None, &[done]);
-    ledger.account(&[])
+    accounts.account(&[])
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn a_scope_is_exact_only_where_it_holds_whole_batches_and_nothing_was_trimmed() 
 }
 
 #[test]
-fn fuzz_no_message_breaks_the_ledger() {
+fn fuzz_no_message_breaks_the_accounts() {
     let number = || prop_oneof![0..3_u64, Just(1 << 44), Just(u64::MAX)];
     let message = (0..3_u8, number(), number(), any::<bool>(), "[{}\n\"a]{0,4}");
     fuzz::check(&proptest::collection::vec(message, 0..8), |messages| {
