@@ -77,7 +77,7 @@ jobs:
       - run: cargo build --locked --all-targets
       - run: cargo test --locked --lib --bins
 
-  # This job has never run. scripts/check-macos shows on Linux that the code compiles.
+  # This job has never run. scripts/check/macos shows on Linux that the code compiles.
   macos:
     name: build and smoke test on macOS
     runs-on: macos-latest

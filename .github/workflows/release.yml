@@ -86,7 +86,7 @@ jobs:
           name: package-amd64
           path: target/package
       - run: scripts/setup broker
-      - run: sudo scripts/check-package --deb target/package/*.deb
+      - run: sudo scripts/check/package --deb target/package/*.deb
 
   archive:
     name: archive, ${{ matrix.target }}
@@ -114,7 +114,7 @@ jobs:
       - if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends musl-tools
       - run: scripts/ci/rustup "$TARGET"
-      - run: scripts/archive "$TARGET"
+      - run: scripts/release/archive "$TARGET"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: archive-${{ matrix.target }}

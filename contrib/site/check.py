@@ -1,4 +1,4 @@
-"""Checks a built site in Chromium. scripts/check-site runs it."""
+"""Checks a built site in Chromium. scripts/check/site runs it."""
 
 from __future__ import annotations
 

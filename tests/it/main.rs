@@ -18,8 +18,11 @@ mod worker;
 /// The subcommands of `worker`, which observe, steer and clean up a queue.
 mod admin;
 
-/// Starting a private broker, and workers over ssh.
-mod launch;
+/// Starting, watching and stopping the private broker.
+mod private_broker;
+
+/// Workers on other hosts, which `-S` starts.
+mod ssh;
 
 /// Connections, permissions, and the broker's faults, limits and versions.
 mod broker;

@@ -1,7 +1,7 @@
 //! The guide's pages for one machine, pasted in their order into the shell of a new user.
 
 use crate::env::{self, Ended, Shell};
-use crate::launch::owner::Owner;
+use crate::private_broker::owner::Owner;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub const SBATCH: &str = r#"sbatch() { if [ $# = 1 ]; then sh "$1"; else sh -c "
 /// A page starts the private broker, on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(180);
 
-/// The lines of a page that are typed, and those that it shows as their output. `scripts/check-package` runs the
+/// The lines of a page that are typed, and those that it shows as their output. `scripts/check/package` runs the
 /// blocks that need root.
 fn transcript(page: &str) -> (Vec<&str>, Vec<&str>) {
     let (mut typed, mut shown) = (Vec::new(), Vec::new());

@@ -2,7 +2,7 @@
 
 use super::guide::SBATCH;
 use crate::env;
-use crate::launch::require_rabbitmq;
+use crate::private_broker::require_rabbitmq;
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;

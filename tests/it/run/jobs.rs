@@ -1,6 +1,6 @@
 use super::User;
 use crate::env::{self, Admin, Terminal};
-use crate::launch::require_rabbitmq;
+use crate::private_broker::require_rabbitmq;
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;

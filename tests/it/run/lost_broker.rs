@@ -1,6 +1,6 @@
 use super::{User, outputs};
 use crate::env::{self, Admin};
-use crate::launch::require_rabbitmq;
+use crate::private_broker::require_rabbitmq;
 use std::time::Duration;
 
 #[test]

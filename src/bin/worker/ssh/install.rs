@@ -132,7 +132,7 @@ fn explain_unusable(cause: &str) -> String {
         format!("its file system may be mounted noexec; {CACHE_REMEDY}")
     } else {
         format!(
-            "install worker {VERSION} there, such as the static build of `scripts/archive ARCH-unknown-linux-musl`"
+            "install worker {VERSION} there, such as the static build of `scripts/release/archive ARCH-unknown-linux-musl`"
         )
     };
     format!("cannot run a copy of this worker ({cause}); {remedy}")

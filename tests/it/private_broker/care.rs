@@ -147,7 +147,7 @@ fn a_home_without_space_or_locks_is_named_with_the_remedy() {
     let owner = Owner::new();
     let mut compile = Command::new("cc");
     compile.args(["-o", "without_flock"]);
-    compile.arg(env::root().join("tests/it/launch/without_flock.c"));
+    compile.arg(env::root().join("tests/it/private_broker/without_flock.c"));
     env::spawn(owner.adopt(compile)).ended().expect(0);
     let mut command = Command::new(owner.path("without_flock"));
     command.args([env!("CARGO_BIN_EXE_worker"), "run", "echo", ":::", "a"]);

@@ -1,5 +1,5 @@
 //! Links that fall silent, and a launcher that is suspended. With a stopped sshd, nothing passes in either
-//! direction. `scripts/check-outages` drops real packets, and for minutes.
+//! direction. `scripts/check/outages` drops real packets, and for minutes.
 
 use super::hosts::Hosts;
 use crate::env::{self, Running};

@@ -1,6 +1,6 @@
 //! Jobs that nobody deletes, each of which keeps files open in the broker.
 
-use crate::launch::owner::Owner;
+use crate::private_broker::owner::Owner;
 use std::fs;
 
 /// So low that about ten jobs fill the broker.

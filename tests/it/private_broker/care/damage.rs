@@ -1,7 +1,7 @@
 //! Data that the broker cannot open, and the way out.
 
 use crate::env::{self, Ended};
-use crate::launch::owner::Owner;
+use crate::private_broker::owner::Owner;
 use std::fs;
 use std::process::Command;
 

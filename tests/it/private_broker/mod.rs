@@ -1,0 +1,29 @@
+//! `worker broker`. `scripts/check/broker-and-hosts` has the checks of conda-forge's RabbitMQ.
+
+/// Subcommands that name neither a broker nor a queue.
+mod bare_subcommands;
+
+/// `worker broker`, with the installed RabbitMQ.
+mod commands;
+
+/// A private broker that dies, is stopped or idles, and homes in which it cannot work.
+mod care;
+
+/// The directory and the failed starts of `worker broker`, with a fake RabbitMQ.
+mod directory;
+
+/// The effective settings of the private broker, on each series.
+mod settings;
+
+/// The fixture: a user with a private broker.
+pub mod owner;
+
+use crate::env;
+use std::process::Command;
+
+/// Installs RabbitMQ if it is missing. The shared broker may be a container or run elsewhere.
+pub fn require_rabbitmq() {
+    let mut setup = Command::new(env::root().join("scripts/setup"));
+    let output = setup.arg("broker").env_remove("AMQP_URL").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
