@@ -142,7 +142,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Resets the passively found queues after the channel that declared them was closed.
+    /// Forgets which queues a passive declare has found, because the channel of those checks was closed.
     pub(super) fn reset_found_queues(&mut self, fault: &Fault) {
         let is_missing = self.is_work_queue_missing(fault);
         if !is_missing {

@@ -9,8 +9,9 @@ use work_queue::history::now_ms;
 /// The subdirectory in which RabbitMQ stores all queues. The records and ledgers of jobs are outside this subdirectory.
 pub(super) const DATA_DIRECTORY: &str = "data";
 
-const CONSEQUENCES: &str = "That loses the tasks of `new_task`, dead letters, results and histories. Jobs keep their \
-    ledgers and continue from their lines, which `worker jobs` prints; such a line needs its list again, even if that came from a pipe. You can remove the moved data later";
+const CONSEQUENCES: &str = "That loses the tasks of `new_task`, dead letters, results and histories. Jobs remember \
+    their finished inputs, and continue from their lines, which `worker jobs` prints. Such a line needs the job's \
+    whole list again, even if that came from a pipe. You can remove the moved data later";
 
 /// The files that the user must move aside to get a working broker.
 #[derive(Clone, Copy, PartialEq, Eq)]

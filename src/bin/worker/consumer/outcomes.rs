@@ -24,7 +24,7 @@ struct Exited {
 pub struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
-    /// The notices for the core that have arrived.
+    /// The inputs for the core that the sink's notices have produced, until the core takes them.
     inputs: VecDeque<Input>,
     host: String,
     is_live: bool,

@@ -42,7 +42,7 @@ pub struct EntryArgs {
     #[command(flatten)]
     admin_flags: AdminFlags,
 
-    /// Join a running job of `worker run`, or select it for a subcommand; `last` is this directory's latest
+    /// Select or join a job of `worker run`; `last` is this directory's latest
     ///
     /// Without a subcommand, this worker or the hosts of its -S run the job's command, with the job's directory
     /// and options, until the job is done. A subcommand uses the job's queue and broker. Any broker but the

@@ -165,8 +165,8 @@ impl DelayFinder {
     }
 }
 
-/// Returns the delays that may follow the delay `ms`: backoff doubles a delay, and a publisher adds 1 ms to avoid
-/// an unusable queue.
+/// Returns the delays that may follow the delay `ms`. Backoff doubles a delay. Each delay has its own queue, so a
+/// publisher that cannot use a delay queue adds 1 ms to get another queue.
 fn successors(ms: u64) -> impl Iterator<Item = u64> {
     [ms.checked_mul(2), ms.checked_add(1)].into_iter().flatten()
 }

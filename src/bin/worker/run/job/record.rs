@@ -90,8 +90,8 @@ pub enum Kinship {
     SameLine,
     /// The list is read or passed in another way, as with an added `-0` or with quotes around the command.
     OtherReading,
-    /// The job's commands have run in the directory where the line's commands would run, but the job has another
-    /// working directory or `--workdir`.
+    /// The job's commands have run in the same real directory, but the job has reached it in another way: through a
+    /// link, or with `--workdir`.
     SameDirectory,
     /// The directory in which the job's commands ran seems to have moved to where the line's commands would run.
     Moved,

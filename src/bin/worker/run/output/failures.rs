@@ -24,7 +24,8 @@ const ERROR_WIDTH: usize = 200;
 pub struct Failures {
     /// The first error of the inputs that wait for a retry, by their position.
     retried: HashMap<u64, Failure>,
-    /// The first error of each failed input whose last error is different, keyed by the input's text.
+    /// For each input whose last attempt failed in another way than its first, the error of the first attempt. The key
+    /// is the input's text.
     first_errors: HashMap<String, String>,
     earliest: Vec<Failure>,
     count: u64,

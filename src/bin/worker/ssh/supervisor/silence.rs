@@ -21,7 +21,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
 /// most as long after an outage as the outage lasted.
 const MAX_RETRANSMISSION_TIME: Duration = Duration::from_secs(120);
 
-/// The state of handing tasks over to free workers, which all silent hosts share.
+/// The progress of moving the tasks of silent hosts to free workers. All silent hosts share this state.
 #[derive(Default)]
 pub(super) struct Takeover {
     /// Until then, no host is given up for a free worker.

@@ -6,7 +6,8 @@ use crate::consumer::slots::config::Protocol;
 use std::io::{self, Write as _};
 use std::rc::Rc;
 
-/// Passes log output to the worker's stderr, and notices stdout that breaks the protocol.
+/// Receives the output of an idle persistent command. It forwards log output to the worker's stderr, and detects any
+/// stdout that breaks the protocol.
 pub(super) struct IdleOutput {
     protocol: Protocol,
     second_replies: Rc<SecondReplyDetector>,
