@@ -5,6 +5,8 @@ import re
 from typing import Any
 
 REFERENCE = "docs/cli.md"
+# The search does not know that "retries" is a form of "retry", and would rank the option --retry-for first.
+KEYWORDS = {"docs/retries.md": ["retry"]}
 # These sections of a help text are tables or examples, and keep their layout.
 PREFORMATTED = ("exit status", "placeholders", "environment", "signals", "examples")
 # An option or argument with its indented description.
@@ -14,10 +16,10 @@ SUBCOMMAND = re.compile(r"^  ([a-z][a-z-]*) {2,}(.*)$", re.MULTILINE)
 
 def on_page_markdown(markdown: str, page: Any, **_context: object) -> str:
     """Replaces the help texts of the command reference by text that wraps, with a heading for each option."""
+    if keywords := KEYWORDS.get(page.file.src_uri):
+        page.meta["tags"] = keywords
     if page.file.src_uri != REFERENCE:
         return markdown
-    # Many options share a word with a topic, whose own page should be the first result of a search.
-    page.meta["search"] = {"boost": 0.5}
     return re.sub(r"^(#+ (.*)\n\n)```text\n((?s:.*?))^```", help_section, markdown, flags=re.MULTILINE)
 
 
