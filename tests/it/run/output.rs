@@ -55,7 +55,7 @@ fn failures_end_with_their_causes_and_with_commands_that_work() {
         .lines()
         .filter_map(|line| Some(line.split_once(" worker ")?.1));
     let mut hints: Vec<_> = hints.collect();
-    // The user must complete this line. `next_steps` runs it.
+    // The user must complete this line.
     assert_eq!(hints.remove(1), format!("{} 'COMMAND'", hints[0]));
     hints.rotate_left(1);
     let expected = ["cannot read", "end bad1"];

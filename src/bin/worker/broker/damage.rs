@@ -1,13 +1,10 @@
 //! Remedies for data that the broker cannot open.
 
-use super::state::STATE_FILE;
+use super::names::{DATA_DIRECTORY, STATE_FILE};
 use std::fs;
 use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, quoted};
 use work_queue::history::now_ms;
-
-/// The subdirectory in which RabbitMQ stores all queues. The records and ledgers of jobs are outside this subdirectory.
-pub(super) const DATA_DIRECTORY: &str = "data";
 
 const CONSEQUENCES: &str = "That loses the tasks of `new_task`, dead letters, results and histories. Jobs remember \
     their finished inputs, and continue from their lines, which `worker jobs` prints. Such a line needs the job's \

@@ -1,8 +1,9 @@
 //! The broker's directory, and the lock on it.
 
 use super::machine::Location;
+use super::names::STATE_FILE;
 use super::ownership::check_state_owner;
-use super::state::{STATE_FILE, State, cannot_use, load};
+use super::state::{State, cannot_use, load};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;

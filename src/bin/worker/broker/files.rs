@@ -1,8 +1,8 @@
 //! The broker's limit on open files. Each job keeps three to six files open until it is deleted, and a broker that
 //! runs out of files hangs, and damages the stream that it was creating.
 
-use super::damage::{DATA_DIRECTORY, Unusable, with_remedy};
-use super::node::NODE_NAME;
+use super::damage::{Unusable, with_remedy};
+use super::names::{DATA_DIRECTORY, NODE_NAME};
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::Path;

@@ -4,7 +4,8 @@
 //! No single fact identifies a machine. A laptop changes its name, nodes that boot one image may share
 //! a machine ID or get a new one with each boot, and a container has neither ID nor hardware.
 
-use super::state::{STATE_FILE, load};
+use super::names::STATE_FILE;
+use super::state::load;
 use crate::login::try_login;
 use ring::hmac;
 use serde::{Deserialize, Serialize};

@@ -5,11 +5,12 @@
 
 use super::address::free_port;
 use super::configuration::{self, PRELOAD_FILE, TIMERS_FILE};
-use super::damage::{DATA_DIRECTORY, remove_stray_indexes};
+use super::damage::remove_stray_indexes;
 use super::directory::Directory;
 use super::files::{check_not_exhausted, raised_limit};
 use super::flags::Flag;
 use super::installation::Installation;
+use super::names::{DATA_DIRECTORY, NODE_NAME};
 use super::resources::ADVANCED_FILE;
 use super::state::{State, cannot_use, secret};
 use crate::helper::Role;
@@ -30,8 +31,6 @@ pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
 /// The file that receives RabbitMQ's stdout and stderr, including the reason for a failed start. RabbitMQ's log is in
 /// `log/`.
 pub(super) const OUTPUT_FILE: &str = "output.log";
-
-pub(super) const NODE_NAME: &str = "work-queue@localhost";
 
 /// The shell code that writes its process ID to the file `$1`, starts epmd, runs the server script `$0`, and then kills
 /// epmd. If RabbitMQ started epmd itself, epmd would outlive RabbitMQ.

@@ -3,6 +3,7 @@
 use super::address::Address;
 use super::damage::{Unusable, with_remedy};
 use super::installation::Installation;
+use super::names::STATE_FILE;
 use super::ownership::foreign_owner;
 use super::resources::{OTHER_DISK, free_bytes, megabytes};
 use base64::Engine as _;
@@ -14,9 +15,6 @@ use std::fs;
 use std::io;
 use std::path::Path;
 use work_queue::base::{Fault, Kind};
-
-/// The file that holds the saved `State`. A directory without this file holds no broker.
-pub(super) const STATE_FILE: &str = "state.json";
 
 /// The broker's only user.
 pub(super) const USER: &str = "worker";

@@ -29,7 +29,7 @@ pub use line::help::describe;
 pub use line::spellings::tip;
 
 use crate::terms;
-use line::form::Form;
+use line::request::Form;
 use line::request::Request;
 use line::spellings;
 use session::{long_form, resume, start};

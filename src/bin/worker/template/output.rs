@@ -1,35 +1,21 @@
 //! The template of `--output`, which names the file that each input makes.
 
-use super::parse::{Segment, Syntax};
-use super::path::file_name;
-use super::values::{Input, MAX_PATH, Values};
+use super::parse::{OUT, OutputTemplate, Segment, Syntax};
+use super::values::{Input, Values};
 use memchr::memmem;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 use work_queue::base::escape;
 
-/// The name of the placeholder for the file that the command writes.
-pub(super) const OUT: &str = "out";
-
 pub const OUT_COLUMN: &str = "with --output, `{out}` is the file that the command writes, so no \
     column or field may be named `out`; rename it";
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutputTemplate {
-    text: Vec<u8>,
-    syntax: Syntax,
-}
 
 impl OutputTemplate {
     /// Creates the template from `text`. `syntax` is the command's placeholder syntax, without `{out}`.
     pub fn new(text: &[u8], syntax: Syntax) -> Self {
         let text = text.to_vec();
         Self { text, syntax }
-    }
-
-    pub(super) fn syntax(&self) -> &Syntax {
-        &self.syntax
     }
 
     /// Returns a usage error unless the template gives each input a name of its own that is the same in every call.
@@ -59,7 +45,7 @@ impl OutputTemplate {
 
     /// Returns the output path for the input with this `body`, or the reason why the input has no output.
     pub fn path(&self, body: &[u8]) -> Result<PathBuf, String> {
-        let name = self.name(&self.values(body)?)?;
+        let name = self.values(body)?.output_name(self)?;
         Ok(OsString::from_vec(name).into())
     }
 
@@ -73,26 +59,6 @@ impl OutputTemplate {
     /// tested.
     pub fn any_value(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
         self.syntax.any_path(body, test)
-    }
-
-    /// Fills the template with `values`, and fails unless the result is a file name. If `{}` stands for several
-    /// columns, their values are joined by spaces.
-    pub(super) fn name(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
-        let mut name = Vec::new();
-        for segment in self.syntax.parse(&self.text) {
-            name.extend(values.of(&segment)?.join(&b' '));
-        }
-        if name.len() >= MAX_PATH {
-            return Err(format!("the name of its output has {} bytes", name.len()));
-        }
-        // A slash in the template may mark a directory. An empty value must not name the directory before it.
-        if self.text.ends_with(b"/") {
-            name.pop();
-        }
-        if name.contains(&0) || matches!(file_name(&name), b"" | b"." | b"..") {
-            return Err(format!("its output `{}` is no file name", escape(&name)));
-        }
-        Ok(name)
     }
 
     fn values<'a>(&'a self, body: &'a [u8]) -> Result<Values<'a>, String> {
@@ -109,6 +75,7 @@ impl OutputTemplate {
 mod tests {
     use super::*;
     use crate::template::Arguments;
+    use crate::template::values::MAX_PATH;
     use std::cell::RefCell;
 
     fn template(text: &str, syntax: Syntax) -> OutputTemplate {

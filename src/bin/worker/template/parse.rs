@@ -1,6 +1,5 @@
 //! Splits an argument into literal text and placeholders.
 
-use super::output::{OUT, OutputTemplate};
 use super::path::{Modifier, WHOLE, split_modifier};
 
 /// The placeholders that are recognised.
@@ -45,6 +44,16 @@ pub(super) enum Segment {
     Out(Modifier),
 }
 
+/// The name of the placeholder for the file that the command writes.
+pub(super) const OUT: &str = "out";
+
+/// The value of `--output`, with the syntax of its placeholders. The module `output` fills it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutputTemplate {
+    pub(super) text: Vec<u8>,
+    pub(super) syntax: Syntax,
+}
+
 impl Segment {
     /// Whether the sender of the task chooses the text.
     pub fn is_input(&self) -> bool {
@@ -60,7 +69,7 @@ impl Segment {
 impl Syntax {
     /// Returns the syntax as it would be without `--output`.
     pub fn without_output(&self) -> &Self {
-        self.output().map_or(self, OutputTemplate::syntax)
+        self.output().map_or(self, |template| &template.syntax)
     }
 
     /// Returns the template of `--output`, if that option is given.
@@ -143,7 +152,7 @@ impl Syntax {
         }
         if let Some(template) = self.output() {
             let out = out_placeholder(rest).filter(|_| !before.ends_with(b"$"));
-            return out.or_else(|| template.syntax().placeholder(before, rest));
+            return out.or_else(|| template.syntax.placeholder(before, rest));
         }
         if let Some(text) = self.custom() {
             let is_here = rest.starts_with(text.as_bytes());

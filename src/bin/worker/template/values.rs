@@ -1,11 +1,12 @@
 //! The values that a task gives to placeholders.
 
 use super::fields::Fields;
-use super::output::OutputTemplate;
-use super::parse::{Segment, Syntax};
+use super::parse::{OutputTemplate, Segment, Syntax};
+use super::path::file_name;
 use memchr::memmem;
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use work_queue::base::escape;
 use work_queue::task::split_values;
 
 const NO_NUMBER: &str = "the task does not say its number, for {#}";
@@ -87,7 +88,7 @@ impl<'a> Values<'a> {
             Segment::Number => self.input.number.ok_or(NO_NUMBER)?.to_string().into_bytes(),
             Segment::Slot => (self.input.slot + 1).to_string().into_bytes(),
             Segment::Out(modifier) => match (self.staged, self.output) {
-                (None, Some(template)) => modifier(&template.name(self)?).to_vec(),
+                (None, Some(template)) => modifier(&self.output_name(template)?).to_vec(),
                 (staged, _) => modifier(staged.unwrap_or_default()).to_vec(),
             },
         };
@@ -98,6 +99,26 @@ impl<'a> Values<'a> {
     pub fn fields(&self) -> Option<&Fields<'a>> {
         let parse = || self.fields.get_or_init(|| Fields::parse(self.input.body));
         (*self.syntax == Syntax::Fields).then(parse)?.as_ref().ok()
+    }
+
+    /// Fills `template` with these values, and fails unless the result is a file name. If `{}` stands for several
+    /// columns, their values are joined by spaces.
+    pub(super) fn output_name(&self, template: &OutputTemplate) -> Result<Vec<u8>, String> {
+        let mut name = Vec::new();
+        for segment in template.syntax.parse(&template.text) {
+            name.extend(self.of(&segment)?.join(&b' '));
+        }
+        if name.len() >= MAX_PATH {
+            return Err(format!("the name of its output has {} bytes", name.len()));
+        }
+        // A slash in the template may mark a directory. An empty value must not name the directory before it.
+        if template.text.ends_with(b"/") {
+            name.pop();
+        }
+        if name.contains(&0) || matches!(file_name(&name), b"" | b"." | b"..") {
+            return Err(format!("its output `{}` is no file name", escape(&name)));
+        }
+        Ok(name)
     }
 
     pub fn columns(&self) -> impl Iterator<Item = &[u8]> {

@@ -1,9 +1,9 @@
 //! Where a job's list has come from, and how it was read. The inputs themselves are not recorded.
 
 use super::word::{Word, display};
-use crate::run::line::inputs::is_separator;
 use crate::run::line::name::{Name, is_one_of};
 use crate::run::line::request::Request;
+use crate::run::line::request::is_separator;
 use crate::run::line::scope::{Scope, within};
 use serde::{Deserialize, Serialize};
 use std::fs;

@@ -1,21 +1,11 @@
-//! The three forms of `worker run`, and where the command begins after `--resume`.
+//! Finds where the command begins after `--resume`.
 
 use super::args::RunArgs;
-use super::inputs::is_separator;
-use super::request::Request;
+use super::request::{Form, Request, is_separator};
 use super::spellings::is_program;
 use std::ffi::OsString;
 use work_queue::base::{escape, quoted};
 use work_queue::queues::QueueName;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    New,
-    /// `--resume [NAME]` continues a job as it is recorded.
-    Short,
-    /// `--resume COMMAND` runs what has not succeeded of the given list.
-    Long,
-}
 
 /// Returns `arguments`, with `--` inserted before the word after `--resume` if that word begins the command instead of
 /// naming a job. `parse` parses the arguments of a run, and its error says whether the failure is a usage error. Fails

@@ -1,21 +1,15 @@
 //! Separates the command from its lists, and writes the sender's command line.
 
 use super::name::{Name, is_one_of};
-use super::request::Request;
+use super::request::{Request, is_separator};
 use super::scope::{Scope, within};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
 
 /// The sender's confirm timeout. It is very long, because a broker that blocks the sender, as during a memory alarm,
 /// must not cut the list short.
 const CONFIRM_TIMEOUT: &str = "1year";
-
-pub fn is_separator(word: &OsStr) -> bool {
-    [":::", ":::+", "::::", "::::+"]
-        .iter()
-        .any(|it| word == *it)
-}
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
 pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), String> {

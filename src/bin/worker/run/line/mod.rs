@@ -2,7 +2,7 @@
 //!
 //! - `args` defines the arguments, and `spellings` adds GNU parallel's names for them. Each option has a `scope` and a
 //!   place in the `help`.
-//! - The `request` is what a line asks for. Its `form` is a new job, or one of the two forms of `--resume`.
+//! - The `request` is what a line asks for. `form` tells the name of a job from the start of a command.
 //! - `name` finds an option among the words of a line or of a record.
 //! - `options` has what only a run offers: halting, tags and live output.
 //! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `work` is the command with the

@@ -1,8 +1,8 @@
 //! Turns the command line of `worker run` into the command lines of the sender and the worker.
 
 use super::args::RunArgs;
-use super::form::Form;
 use super::name::{Name, is_one_of};
+use super::request::Form;
 use super::request::Request;
 use super::scope::{Scope, within};
 use super::work::Work;

@@ -1,16 +1,23 @@
 //! What a command line asks of `worker run`. The line is resolved once, and no later step reads its options anew.
 
 use super::args::RunArgs;
-use super::form::Form;
-use super::inputs::is_separator;
 use super::name::Name;
 use clap::ValueEnum as _;
 use rustix::fs::{FileType, fstat};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use work_queue::cli::GivenOption;
 use work_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    New,
+    /// `--resume [NAME]` continues a job as it is recorded.
+    Short,
+    /// `--resume COMMAND` runs what has not succeeded of the given list.
+    Long,
+}
 
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -100,6 +107,12 @@ impl Request {
             declare: Declare::Yes,
         }
     }
+}
+
+pub fn is_separator(word: &OsStr) -> bool {
+    [":::", ":::+", "::::", "::::+"]
+        .iter()
+        .any(|it| word == *it)
 }
 
 fn is_stdin_device() -> bool {

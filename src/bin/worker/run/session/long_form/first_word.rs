@@ -3,8 +3,8 @@
 
 use crate::run::job::lookup;
 use crate::run::job::word::{Word, display};
-use crate::run::line::inputs::is_separator;
 use crate::run::line::request::Request;
+use crate::run::line::request::is_separator;
 use crate::run::line::spellings::is_program;
 use std::env;
 use std::ffi::{OsStr, OsString};

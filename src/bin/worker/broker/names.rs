@@ -1,0 +1,9 @@
+//! The names that several modules need to find the broker's files.
+
+/// The file that holds the saved `State`. A directory without this file holds no broker.
+pub(super) const STATE_FILE: &str = "state.json";
+
+/// The subdirectory in which RabbitMQ stores all queues. The records and ledgers of jobs are outside this subdirectory.
+pub(super) const DATA_DIRECTORY: &str = "data";
+
+pub(super) const NODE_NAME: &str = "work-queue@localhost";
