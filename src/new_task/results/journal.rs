@@ -35,7 +35,7 @@ pub enum Found {
 }
 
 /// Returns the number of ready results and the merged state. The journal is locked while it is read.
-/// Its messages are consumed together, so that they do not cost a round trip each.
+/// The journal's messages are consumed together, so that they do not cost a round trip each.
 ///
 /// Fails with [`Kind::Queue`] if the result set does not exist.
 pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, State), Fault> {

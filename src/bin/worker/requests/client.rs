@@ -114,8 +114,8 @@ impl Client {
         sent.map(drop).inspect_err(|_| self.connection.discard())
     }
 
-    /// Sends `request` to all workers. Returns when all have replied, or when no reply has arrived for some time.
-    /// That time is `timeout` for a consumer near the broker, extended by [`Distance::reply_timeout`].
+    /// Sends `request` to all workers. Returns when all have replied, or when no reply has arrived for `timeout`.
+    /// Far from the broker, [`Distance::reply_timeout`] extends the timeout.
     pub fn broadcast(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
         let route = self.connector.options.route.clone();
         let sent = route.within_channel_limit(|| self.send(request, Replies::All, timeout));

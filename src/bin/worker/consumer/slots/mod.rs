@@ -51,7 +51,7 @@ pub struct Slots {
     controls: Vec<Arc<Control>>,
     shared: Arc<Shared>,
     watchdog: Option<Watchdog>,
-    /// The same controls as in `controls`, shared with the thread that suspends the commands.
+    /// The slots' controls, shared with the thread that suspends the commands.
     suspendable: Arc<Controls>,
     suspension: Arc<Suspension>,
     /// File descriptors reserved for other components.

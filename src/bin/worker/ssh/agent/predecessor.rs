@@ -1,7 +1,7 @@
 //! Terminates the job's previous worker on this host.
 //!
-//! That worker survives a connection reset that only the launcher has seen. Its suspended commands would keep their
-//! locks and memory while new commands run, and its tasks would not be requeued until its lease ended.
+//! The previous worker survives a connection reset that only the launcher has seen. Its suspended commands would keep
+//! their locks and memory while new commands run, and its tasks would not be requeued until its lease ended.
 
 use super::KILL_TIMEOUT;
 use crate::ssh::protocol::{Assignment, Frame, PING_INTERVAL};
