@@ -99,6 +99,21 @@ fn grace_bounds_the_wait_for_running_tasks() {
 }
 
 #[test]
+fn grace_does_not_change_the_exit_code_of_a_worker_that_has_finished() {
+    let admin = Admin::new(env::shared(), "grace");
+    admin.declare();
+    for end in ["--exit-when-empty", "--until-done", "--max-tasks=1"] {
+        admin.publish(&["task"]);
+        let worker = env::worker(
+            env::shared(),
+            &admin.queue,
+            &[end, "--grace", "0s", "--", "true"],
+        );
+        assert_eq!(worker.ended().expect(0).bodies("done"), ["task"], "{end}");
+    }
+}
+
+#[test]
 fn max_tasks_consumes_no_extra_tasks() {
     let broker = env::shared();
     for options in [["-j", "1"], ["-j", "2"], ["-p", "0"]] {

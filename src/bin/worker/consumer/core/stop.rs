@@ -50,6 +50,8 @@ pub(super) struct Stop {
     signals: u32,
     escalation: Escalation,
     escalates_at: Option<Instant>,
+    /// Whether the escalation began because `--grace` expired while no command was running.
+    was_idle_at_expiry: bool,
     /// Prefetched tasks may start until this time.
     starts_until: Option<Instant>,
     confirm_deadline: Option<Instant>,
@@ -84,6 +86,14 @@ impl Stop {
     /// Whether running commands are being terminated.
     pub fn is_forced(&self) -> bool {
         self.escalation != Escalation::None
+    }
+
+    /// Whether the shutdown has cut work short. If `--grace` expires while no command is running, the escalation
+    /// only limits the wait for the broker, and it interrupts nothing unless that limit is reached.
+    fn is_interrupted(&self) -> bool {
+        let is_harmless =
+            self.was_idle_at_expiry && self.signals < 2 && self.escalation != Escalation::Abandoned;
+        self.is_forced() && !is_harmless
     }
 
     pub fn has_exited(&self) -> bool {
@@ -243,8 +253,10 @@ impl Worker {
             self.stop.forbid_starts();
         }
         if self.stop.escalates_at.is_some_and(|at| at <= self.now) {
-            if !self.stop.is_forced() && self.running() > 0 {
-                self.warn("the grace period has expired (--grace)".to_owned());
+            match self.running() {
+                _ if self.stop.is_forced() => {}
+                0 => self.stop.was_idle_at_expiry = true,
+                _ => self.warn("the grace period has expired (--grace)".to_owned()),
             }
             self.escalate();
         }
@@ -363,18 +375,18 @@ impl Worker {
     pub(super) fn retract_exit(&mut self) {
         let is_clean =
             matches!(self.actions.back(), Some(Action::Exit(exit)) if exit.fault.is_none());
-        if is_clean && !self.stop.is_forced() {
+        if is_clean && !self.stop.is_interrupted() {
             self.actions.pop_back();
             self.stop.has_exited = false;
         }
     }
 
     fn exit(&mut self) {
-        let is_forced = self.stop.is_forced();
+        let is_interrupted = self.stop.is_interrupted();
         if self.settings.ack == Ack::Auto {
             self.report_lost_tasks();
         }
-        if self.tasks.has(SETTLING) && self.is_connected() && !is_forced {
+        if self.tasks.has(SETTLING) && self.is_connected() && !is_interrupted {
             let text = "the broker does not accept retries and dead letters";
             self.warn(format!("{text}; their tasks are requeued"));
         }
@@ -388,7 +400,7 @@ impl Worker {
         self.requeue_waiting();
         self.stop.has_exited = true;
         let mut fault = self.stop.fault.take();
-        if self.tally.unacknowledged > 0 && !is_forced {
+        if self.tally.unacknowledged > 0 && !is_interrupted {
             let tasks = counted(self.tally.unacknowledged, "finished task");
             let text = format!("{tasks} could not be acknowledged and will run again");
             fault = Some(match fault.or(self.stop.connection_loss.take()) {
@@ -398,7 +410,7 @@ impl Worker {
         }
         let reason = match self.stop.reason {
             _ if fault.is_some() => StopReason::Failed,
-            Some(reason) if !is_forced => reason,
+            Some(reason) if !is_interrupted => reason,
             _ => StopReason::Interrupted,
         };
         self.act(Action::Exit(Exit {

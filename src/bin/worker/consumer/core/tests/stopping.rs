@@ -154,6 +154,41 @@ fn a_command_that_ignores_signals_is_killed_and_then_abandoned() {
     );
 }
 
+/// A worker whose grace period has expired after a signal, while it had no task.
+fn idle_beyond_the_grace_period() -> Script {
+    let (mut settings, grace) = (settings(), Duration::from_secs(3));
+    settings.exit.grace = Some(grace);
+    let mut script = Script::new(settings);
+    script.on(Input::Signal);
+    let mut waited = Duration::ZERO;
+    while waited < grace {
+        let (time, actions) = script.wait_for_timer();
+        assert!(actions.is_empty(), "{actions:?}");
+        waited += time;
+    }
+    script
+}
+
+#[test]
+fn a_grace_period_that_terminates_no_command_is_no_interruption() {
+    let mut script = idle_beyond_the_grace_period();
+    assert_eq!(script.on(Input::ConsumerStopped), ["end signal"]);
+}
+
+#[test]
+fn the_grace_period_limits_the_wait_for_a_silent_broker() {
+    let mut script = idle_beyond_the_grace_period();
+    assert_eq!(script.wait_for_timer().1, ["kill"]);
+    assert_eq!(script.wait_for_timer().1, ["end interrupted"]);
+}
+
+#[test]
+fn a_second_signal_after_the_grace_period_is_an_interruption() {
+    let mut script = idle_beyond_the_grace_period();
+    script.on(Input::Signal);
+    assert_eq!(script.on(Input::ConsumerStopped), ["end interrupted"]);
+}
+
 #[test]
 fn draining_times_out_if_the_broker_confirms_nothing() {
     let mut script = Script::new(settings());
