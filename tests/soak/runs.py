@@ -2,13 +2,15 @@
 
 Rule 8: a run starts no task that was not on its list. Exit code 0 means that every input has succeeded and is in
 the output, with --keep-order in the order of the list. Exit code 1 needs an input that fails. With --output, each final
-name is whole after every call, no whole file is made again, and a finished job leaves nothing else.
+name is whole after every call, no whole file is made again, and a finished job leaves nothing else. The same
+holds while `worker --job` works on the job.
 """
 
 import json
 import shutil
 import signal
 import subprocess
+import threading
 import time
 from collections import Counter
 from pathlib import Path
@@ -107,6 +109,9 @@ class Run:
 
     def call(self, words, stdin="", signals=()):
         """Returns the exit code and stderr of one `worker run`."""
+        return self.execute(words, stdin, signals)
+
+    def execute(self, words, stdin, signals):
         line = [BIN / "worker", "run", *self.options, "-j", self.random.choice("124"), *words]
         with (self.folder / "out").open("a") as out, (self.folder / "errors").open("a+") as errors:
             before = errors.tell()
@@ -210,8 +215,45 @@ class RunWithFiles(Run):
         self.figures.update(runs_succeeded=1, runs_with_files=1)
 
 
+class JoinedRun(RunWithFiles):
+    """A job with --output that `worker --job` joins during each call. The joined worker drains after the call."""
+
+    def execute(self, words, stdin, signals):
+        has_ended = threading.Event()
+        joining = threading.Thread(target=self.join, args=(has_ended,))
+        joining.start()
+        try:
+            code, errors = super().execute(words, stdin, signals)
+            if code == 0 and self.files() != self.inputs:
+                self.wrong("exit code 0 before the joined worker has made its files")
+            return code, errors
+        finally:
+            has_ended.set()
+            joining.join()
+
+    def join(self, has_ended):
+        """Starts a worker, and starts it again whenever it exits, since it may come before the job exists."""
+        line = [BIN / "worker", "--job", "last", *self.options, "-j", "2"]
+        with (self.folder / "joined").open("a") as log:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log, "process_group": 0}
+            while not has_ended.wait(0.3):
+                worker = subprocess.Popen(line, cwd=self.folder, env=self.environment, **streams)
+                while worker.poll() is None and not has_ended.wait(0.1):
+                    pass
+                worker.terminate()
+                try:
+                    worker.wait(STUCK)
+                except subprocess.TimeoutExpired:
+                    worker.kill()
+                    self.wrong("the joined worker does not end")
+
+    def check_success(self):
+        super().check_success()
+        self.figures.update(joined_runs=int(any("this worker: " in line for line in self.lines("joined"))))
+
+
 def run_until_ended(soak, numbers):
     while not soak.ended.is_set():
         number = next(numbers)
-        kind = RunWithFiles if soak.chance(f"files{number}").random() < 0.3 else Run
+        [kind] = soak.chance(f"files{number}").choices([JoinedRun, RunWithFiles, Run], [3, 3, 14])
         soak.figures.append(kind(soak, number).run())
