@@ -1,4 +1,4 @@
-//! Bounds requests that a cluster leaves unanswered while a node is down.
+//! Puts a short timeout on requests that a RabbitMQ cluster may leave unanswered while one of its nodes is down.
 //!
 //! RabbitMQ 4 takes a minute to report that a classic queue's node is dead, and longer if the node is
 //! frozen. A request about such a queue stalls its channel, so each request gets its own channel and
@@ -12,18 +12,18 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// The shorter timeout that applies while an earlier request is stalled. A node is then probably down,
-/// and `worker status` must not wait for the full timeout on each queue.
+/// The shorter request timeout that applies while an earlier request has timed out and is still unanswered. A node of
+/// the cluster is then probably down, and `worker status` must not wait for the full timeout on each queue.
 const TIMEOUT_DURING_STALL: Duration = Duration::from_millis(250);
 
-/// The round trips that are added to the timeout: three to open, use and close a channel, and a fourth
-/// as a margin.
+/// The number of round trips to the broker that are added to a request's timeout: three to open, use and close a
+/// channel, and a fourth as a margin.
 const ROUND_TRIPS: u32 = 4;
 
 impl Connection {
-    /// Runs `request` on another thread, with a short timeout. Returns `None` if `request` times out,
-    /// or if an earlier request about the same `subject` is still unanswered. The connection stays
-    /// usable.
+    /// Runs `request` on another thread, with a short timeout that leaves the connection usable. Returns `None` if
+    /// `request` times out, or if an earlier request about the same `subject`, such as a queue's name, is still
+    /// unanswered.
     pub fn request_briefly<T: Send + 'static>(
         &self,
         subject: &str,

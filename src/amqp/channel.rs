@@ -12,16 +12,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Numbers the channels of this process, so that a delivery tag is never used on the wrong channel.
+/// The number that the next channel of this process gets. Deliveries carry their channel's number, so that a delivery
+/// tag is never used on the wrong channel.
 static NEXT_EPOCH: AtomicU64 = AtomicU64::new(0);
 
-/// The number of messages that are coalesced into one write. The I/O thread is held back while they are
-/// queued, so their frames, usually three per message, must fit into that thread's queue.
+/// The number of published messages that are combined into one write to the socket. amiquip's I/O thread is paused
+/// while these messages are queued, so their frames, usually three per message, must fit into that thread's queue.
 const MESSAGES_PER_WRITE: usize = 32;
 
 /// An open channel. Dropping it closes it.
 pub struct Channel {
-    /// amiquip's channel, or `None` once closed.
+    /// The underlying channel of the AMQP library amiquip, or `None` once the channel is closed.
     client: Option<amiquip::Channel>,
     pub(super) kill_switch: Arc<KillSwitch>,
     epoch: u64,
@@ -29,7 +30,7 @@ pub struct Channel {
     pub(super) unsettled: RefCell<BTreeMap<u64, amiquip::Delivery>>,
     /// The acknowledgement mode of the current consumer.
     pub(super) ack_mode: Cell<AckMode>,
-    /// Whether this is a background channel, whose requests have a long timeout.
+    /// Whether this channel is for background work, which means that its requests have a long timeout.
     pub(super) is_background: bool,
     /// Whether dropping the channel returns before the broker has closed it.
     pub(super) closes_in_background: bool,
@@ -48,14 +49,15 @@ impl Channel {
         }
     }
 
-    /// Turns the channel into a background channel. Its requests get a long timeout and ignore
-    /// cancellation, so that a slow request does not abort the shared connection.
+    /// Marks the channel as used for background work. Its requests then get a long timeout and ignore the user's
+    /// interrupt, so that a slow request does not abort the connection, which other channels share.
     pub fn into_background(mut self) -> Self {
         self.is_background = true;
         self
     }
 
-    /// Gives `requests` the timeout of a foreground request, even on a background channel.
+    /// Runs `requests` with the normal request timeout, even if this is a background channel, whose timeout is
+    /// otherwise much longer.
     pub fn with_usual_timeout<T>(&self, requests: impl FnOnce() -> T) -> T {
         let _guard = self.kill_switch.guard_with_grace(RPC_TIMEOUT, RPC_TIMEOUT);
         requests()
@@ -70,7 +72,8 @@ impl Channel {
         }
     }
 
-    /// Converts amiquip's delivery and tracks it until it is settled.
+    /// Converts amiquip's delivery to this crate's type. With manual acknowledgement, the channel also remembers the
+    /// delivery until it is acknowledged or requeued.
     pub(super) fn track_delivery(&self, mut delivery: amiquip::Delivery) -> Delivery {
         let tag = delivery.delivery_tag();
         let received = Delivery {
@@ -94,7 +97,7 @@ impl Channel {
         self.epoch
     }
 
-    /// Whether a delivery is still to be settled.
+    /// Whether any delivery on this channel has been neither acknowledged nor requeued.
     pub fn has_unsettled(&self) -> bool {
         !self.unsettled.borrow().is_empty()
     }
@@ -105,7 +108,7 @@ impl Channel {
         client.ok_or(amiquip::Error::ClientClosedChannel)
     }
 
-    /// Runs the synchronous request `call`. The kill switch aborts the connection if `call` times out.
+    /// Runs the synchronous request `call`, and aborts the whole connection if `call` times out.
     pub(super) fn request<'a, T>(
         &'a self,
         call: impl FnOnce(&'a amiquip::Channel) -> amiquip::Result<T>,
@@ -115,8 +118,9 @@ impl Channel {
         Ok(self.client().and_then(call)?)
     }
 
-    /// Acknowledges deliveries in as few frames as possible, ignoring tokens that are already
-    /// settled or belong to another channel. After an error, treat all of them as unacknowledged.
+    /// Acknowledges the deliveries of `tokens` in as few AMQP frames as possible. Ignores tokens that were already
+    /// acknowledged or requeued, or that belong to another channel. After an error, treat all the deliveries as
+    /// unacknowledged.
     pub fn ack_all(&self, tokens: impl IntoIterator<Item = AckToken>) -> Result<(), Fault> {
         let own = tokens
             .into_iter()
@@ -145,8 +149,8 @@ impl Channel {
         Ok(delivery.nack(self.client()?, true)?)
     }
 
-    /// Frees the memory of the deliveries between the first and the last of `tokens`, which must be in
-    /// delivery order. Afterwards, only [`Self::requeue_up_to`] can settle the freed deliveries.
+    /// Frees the memory of the deliveries between the first and the last of `tokens`, which must be in delivery order.
+    /// The freed deliveries cannot be acknowledged afterwards, and only [`Self::requeue_up_to`] can requeue them.
     ///
     /// The first delivery stays tracked, so that [`Self::ack_all`] cannot cover the freed deliveries
     /// with a multiple acknowledgement. The caller must therefore requeue the first delivery too.
@@ -159,7 +163,7 @@ impl Channel {
         }
     }
 
-    /// Requeues `last` and all earlier unsettled deliveries in one frame.
+    /// Requeues `last` and all earlier unacknowledged deliveries with a single `basic.nack`.
     pub fn requeue_up_to(&self, last: AckToken) -> Result<(), Fault> {
         let mut unsettled = self.unsettled.borrow_mut();
         let later = unsettled.split_off(&(last.tag + 1));
@@ -196,7 +200,7 @@ impl Channel {
 
 impl Drop for Channel {
     fn drop(&mut self) {
-        // Dropping amiquip's channel waits for the broker's `close-ok`.
+        // Dropping amiquip's channel waits for the broker's `close-ok`, so it needs a timeout or a thread of its own.
         let Some(client) = self.client.take() else {
             return;
         };
@@ -210,7 +214,7 @@ impl Drop for Channel {
     }
 }
 
-/// A series of publishes under one kill switch guard.
+/// A series of publishes that share one timeout and are combined into few writes to the socket.
 pub struct Burst<'a> {
     channel: &'a Channel,
     count: usize,
@@ -246,7 +250,7 @@ impl Burst<'_> {
         let gate = &self.channel.kill_switch.wire.gate;
         if self.count % MESSAGES_PER_WRITE == 0 {
             if self.count > 0 {
-                // Release the previous batch.
+                // Let the I/O thread write the messages that have been queued so far.
                 gate.open();
             }
             gate.close();

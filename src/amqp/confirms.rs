@@ -27,10 +27,11 @@ pub enum PublishEvent {
         tag: u64,
         /// Whether the confirm also covers all earlier messages.
         multiple: bool,
-        /// Ack or nack.
+        /// Whether the broker accepted (ack) or refused (nack) the messages.
         confirm: Confirm,
     },
-    /// A message was unroutable. This event precedes the message's confirm, which is still an ack.
+    /// The broker returned a message that it could not route to any queue. This event precedes the message's confirm,
+    /// which is an ack nevertheless.
     Returned {
         /// The message's routing key.
         queue: String,
@@ -49,17 +50,18 @@ pub enum PublishEvent {
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "values are short-lived")]
 pub enum ConfirmsEvent<T> {
-    /// A confirm, a returned message or a change in blocking.
+    /// The broker confirmed or returned a message, or it blocked or unblocked publishing.
     Event(PublishEvent),
     /// A delivery to the reply consumer (see [`Confirms::receive_replies_from`]).
     Reply(Delivery),
-    /// The broker cancelled the reply consumer because its queue was deleted or is moving.
+    /// The broker cancelled the consumer that receives replies, because its queue was deleted or is moving.
     ConsumerCancelled,
-    /// An item from the caller's inbox, or `None` if the inbox is disconnected.
+    /// An item arrived on the `inbox` receiver that the caller passed in. `None` means that the receiver is
+    /// disconnected.
     Inbox(Option<T>),
     /// The channel or the connection is gone.
     Closed,
-    /// The user wants to stop.
+    /// The user has interrupted the program.
     Cancelled,
     /// The deadline has passed.
     Timeout,
@@ -71,24 +73,26 @@ pub struct Confirms<'a> {
     receiver: Receiver<amiquip::Confirm>,
     returns: Receiver<Return>,
     blocked: Receiver<ConnectionBlockedNotification>,
-    /// A confirm held back until the returns that precede it have been reported.
+    /// A confirm that has been received but not yet reported. Any returned messages that arrived before it are reported
+    /// first.
     held_confirm: Option<amiquip::Confirm>,
-    /// The reply consumer's messages. Never ready if there is no such consumer.
+    /// The messages for the consumer that receives replies on this channel. Without such a consumer, nothing ever
+    /// arrives here.
     replies: Receiver<ConsumerMessage>,
-    /// Whether a cancellation of the reply consumer is yet to be reported.
+    /// Whether the broker has cancelled the consumer of replies, and the caller has not been told yet.
     is_cancelled: bool,
-    /// The channel's close reason, if amiquip delivered it to the reply consumer.
+    /// Why the broker closed the channel, if amiquip reported the reason to the consumer of replies.
     cause: Option<Fault>,
 }
 
 impl Channel {
-    /// Enables publisher confirms without waiting for the reply.
+    /// Enables publisher confirms on this channel, without waiting for the broker's reply.
     pub fn confirms(&self, connection: &Connection) -> Result<Confirms<'_>, Fault> {
         let client = self.client()?;
         let confirms = client.listen_for_publisher_confirms()?;
         let returns = client.listen_for_returns()?;
-        // Coalesce `confirm.select` with any publish that follows immediately: a packet costs the
-        // broker as much as a message.
+        // Delay the write briefly, so that `confirm.select` shares a packet with any publish that follows immediately.
+        // A packet costs the broker as much as a message.
         self.kill_switch.wire.gate.close();
         client.enable_publisher_confirms_nowait()?;
         Ok(Confirms {
@@ -154,7 +158,7 @@ impl Connection {
         };
         drop(confirms);
         if let Some(reason) = alarm {
-            // A blocked connection cannot close its channel.
+            // While the broker blocks the connection, the channel cannot be closed, so abort the connection instead.
             self.abort();
             let text = format!("the broker accepts no messages for now ({reason})");
             return Err(Fault::new(Kind::NotAccepted, text));
@@ -180,7 +184,7 @@ impl Confirms<'_> {
         self.replies = consuming.messages.clone();
     }
 
-    /// Waits for a broker event, an item in `inbox`, cancellation or the deadline.
+    /// Waits for an event from the broker, an item in `inbox`, the user's interrupt or the deadline.
     pub fn wait<T>(
         &mut self,
         inbox: &Receiver<T>,
@@ -226,8 +230,8 @@ impl Confirms<'_> {
         if let Ok(event) = self.blocked.try_recv() {
             return Some(blocking_event(event));
         }
-        // amiquip queues a return before the same message's confirm, but on a separate receiver.
-        // Taking the confirm first guarantees that its return is visible.
+        // amiquip queues a returned message before that message's confirm, but on a separate receiver. Take the confirm
+        // first: if its message was returned, the check of `returns` below is then sure to see it.
         self.held_confirm = self
             .held_confirm
             .take()
@@ -250,13 +254,14 @@ impl Confirms<'_> {
         })
     }
 
-    /// Returns a pending delivery to the reply consumer without blocking.
+    /// Returns the next delivery that the consumer of replies has received, if there is any. Does not block.
     pub fn try_reply(&mut self) -> Option<Delivery> {
         let message = self.replies.try_recv().ok()?;
         self.convert_reply(Some(message))
     }
 
-    /// Converts a message of the reply consumer. Returns `None` if the consumer has ended.
+    /// Extracts the delivery from a `message` for the consumer of replies. If the consumer has ended instead, records
+    /// why and returns `None`.
     fn convert_reply(&mut self, message: Option<ConsumerMessage>) -> Option<Delivery> {
         let end = match self.channel.convert_message(message) {
             Ok(delivery) => return Some(delivery),
@@ -268,10 +273,10 @@ impl Confirms<'_> {
         None
     }
 
-    /// Takes the channel's close reason from the reply consumer. amiquip reports the reason only once,
-    /// so this returns `None` if the reason went to another caller.
+    /// Returns why the broker closed the channel, if amiquip reported the reason to the consumer of replies. amiquip
+    /// reports the reason only once, so this returns `None` if the reason went to another caller.
     pub fn take_cause(&mut self) -> Option<Fault> {
-        // The reason may be queued after unread deliveries.
+        // Discard the unread deliveries, because the reason for the close may be queued behind them.
         while self.try_reply().is_some() {}
         self.cause.take()
     }

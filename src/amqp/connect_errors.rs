@@ -25,7 +25,8 @@ pub(super) fn handshake_failed(
         return protocol_violation(endpoint, *violation);
     }
     match wire.close.get() {
-        // A close that follows `connection.open-ok` is not a refusal of the login.
+        // If the broker closed the connection after `connection.open-ok`, it had accepted the login, so this is not a
+        // refusal.
         Some(reason) if wire.opened.load(Ordering::Relaxed) => return closed(reason),
         Some(reason) => return refusal::explain_handshake(endpoint, reason.clone()),
         None => {}
@@ -38,8 +39,8 @@ pub(super) fn handshake_failed(
         Error::UnsupportedAuthMechanism { available, .. } => {
             unsupported_mechanism(endpoint, &available)
         }
-        // The socket was closed after the credentials were sent. A broker that refuses the credentials
-        // gives a reason, whereas a broker that is shutting down does not.
+        // The socket was closed without a reason after the credentials were sent. A broker that refuses the credentials
+        // gives a reason, so this broker is more likely starting or shutting down.
         Error::InvalidCredentials | Error::UnexpectedSocketClose => cannot_connect(
             endpoint,
             "the connection was closed during the handshake; the broker may be starting or stopping",
@@ -108,7 +109,7 @@ pub(super) fn unreachable(endpoint: &Endpoint, failures: &[(SocketAddr, io::Erro
     }
 }
 
-/// The timeout description for a broker that does not respond.
+/// The text with which an error message describes a broker that did not respond before the timeout.
 pub(super) const NO_RESPONSE: &str = "no answer";
 
 /// Builds the fault for an expired `--connect-timeout`. `problem` describes the step that timed out.

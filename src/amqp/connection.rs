@@ -15,16 +15,16 @@ use std::time::Duration;
 /// RabbitMQ's major and minor version, such as `(4, 3)`. An unknown version is `(0, 0)`.
 pub type BrokerVersion = (u16, u16);
 
-/// The message for a connection that the kill switch aborted.
+/// The error message for a connection that this client aborted because a request timed out.
 const TIMED_OUT: &str = "the broker did not reply in time; the connection was closed";
 
 /// An open connection.
 pub struct Connection {
     /// amiquip's connection, or `None` after `close`.
     pub(super) client: Arc<Mutex<Option<amiquip::Connection>>>,
-    /// False for a handle from [`Connection::share`].
+    /// Whether this handle may close the connection. It is false for a handle from [`Connection::share`].
     pub(super) is_owner: bool,
-    /// Whether new channels are background channels.
+    /// Whether the channels that this handle opens are for background work, which gives their requests a long timeout.
     pub(super) is_background: bool,
     pub(super) blocked: Receiver<ConnectionBlockedNotification>,
     pub(super) kill_switch: Arc<KillSwitch>,
@@ -37,13 +37,14 @@ pub struct Connection {
     pub(super) route: Route,
     /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
-    /// Whether the next channel passively declares [`super::OpenOptions::expected_queue`].
+    /// Whether opening the next channel also checks, with a passive declare, that
+    /// [`super::OpenOptions::expected_queue`] exists.
     pub checks_queue: bool,
 }
 
 impl Connection {
-    /// Returns a handle through which another thread opens background channels. Closing or dropping
-    /// the handle leaves the connection open.
+    /// Returns a second handle to this connection, for another thread. Channels that are opened through the handle have
+    /// a long request timeout. Closing or dropping the handle leaves the connection open.
     pub fn share(&self) -> Self {
         Self {
             client: Arc::clone(&self.client),
@@ -96,7 +97,7 @@ impl Connection {
         self.kill_switch.wire.frame_max.load(Ordering::Relaxed) as usize
     }
 
-    /// Returns the spare channel, or opens a new channel if there is no spare.
+    /// Returns an open channel: the unused channel in `self.spare` if there is one, and otherwise a new channel.
     pub fn channel(&mut self) -> Result<Channel, Fault> {
         if let Some(mut channel) = self.spare.take() {
             channel.is_background = false;
@@ -125,8 +126,8 @@ impl Connection {
         }
     }
 
-    /// Like [`Connection::channel`], but aborts the connection if the broker blocks it meanwhile:
-    /// a blocked connection gets no reply until the alarm clears.
+    /// Like [`Connection::channel`], but aborts the connection if the broker blocks it meanwhile. A blocked connection
+    /// would get no reply until the broker's memory or disk alarm clears.
     pub fn channel_unless_blocked(&mut self) -> Result<Channel, Fault> {
         let (finished, when_finished) = bounded::<()>(0);
         let (report_alarm, alarm) = bounded(1);
@@ -152,9 +153,9 @@ impl Connection {
         Err(Fault::new(Kind::Lost, text))
     }
 
-    /// Returns the most specific cause of a `fault` on this connection. amiquip reports a cause
-    /// only to the first caller, so this checks the recorded `connection.close` first and the
-    /// result of closing the connection last.
+    /// Returns the most specific known cause of `fault`, an error on this connection. amiquip reports a cause only to
+    /// the first caller, so this method looks for a recorded `connection.close` from the broker, and failing that,
+    /// closes a dead connection to obtain amiquip's error.
     pub fn diagnose(&mut self, fault: Fault) -> Fault {
         if fault.kind != Kind::Lost || fault.reply().is_some() {
             return fault;
@@ -178,8 +179,8 @@ impl Connection {
         !wire.is_dropped.load(Ordering::Acquire) && wire.close.get().is_none()
     }
 
-    /// Returns the total number of bytes written. While this number grows, a reply may be late only
-    /// because its request is queued behind unsent data.
+    /// Returns the total number of bytes written to the connection. While this number grows, a late reply need not mean
+    /// that the broker is stuck: the request may still be queued behind unsent data.
     pub fn written(&self) -> u64 {
         self.kill_switch.wire.written.load(Ordering::Relaxed)
     }
@@ -195,7 +196,7 @@ impl Connection {
         let was_alive = self.is_alive();
         match self.close_client() {
             None => Ok(()),
-            // The broker may answer a background channel's request just after its `close-ok`.
+            // The broker may answer a pending background request just after its `close-ok`. That frame is harmless.
             Some(amiquip::Error::FrameUnexpected)
                 if was_alive && self.kill_switch.wire.close.get().is_none() =>
             {
@@ -211,7 +212,8 @@ impl Connection {
         if !self.is_owner {
             return None;
         }
-        // The guard also covers the wait for a shared handle that is opening a channel.
+        // Start the timeout before locking the client, because another handle may hold the lock while it opens a
+        // channel.
         let _guard = self.kill_switch.guard(CLOSE_TIMEOUT);
         let client = self.client().take()?;
         client.close().err()
@@ -226,7 +228,8 @@ fn parse_version(version: &str) -> Option<BrokerVersion> {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // amiquip's drop would wait indefinitely for the broker's `close-ok`.
+        // Shut down the socket of an open connection, because amiquip's drop would wait indefinitely for the broker's
+        // `close-ok`.
         let is_closed = self.client.try_lock().is_ok_and(|client| client.is_none());
         if self.is_owner && !is_closed {
             self.kill_switch.abort();

@@ -46,9 +46,9 @@ impl fmt::Display for RetryFor {
 pub struct Connector {
     /// The nodes of one broker. Never empty.
     pub endpoints: Vec<Endpoint>,
-    /// The settings for each attempt.
+    /// The settings for each attempt to connect.
     pub options: OpenOptions,
-    /// How long to keep trying.
+    /// How long to keep retrying while the broker cannot be reached.
     pub retry_for: RetryFor,
     /// The password file, which is reread for each connection because the password may be rotated.
     pub password_file: Option<PathBuf>,
@@ -63,7 +63,7 @@ pub struct Connector {
 /// A progress event from [`Connector::connect_on_thread`].
 #[allow(clippy::large_enum_variant, reason = "one of them exists at a time")]
 pub enum Connecting {
-    /// An attempt failed and will be retried.
+    /// An attempt to connect failed and will be retried.
     Retrying(Fault),
     /// The connection is open.
     Done(Connection),
@@ -75,11 +75,11 @@ pub enum Connecting {
 /// secret within two minutes, and a directory service restarts in less time.
 const LOGIN_RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
 
-/// The backoff between refused logins. More frequent attempts could lock the account.
+/// The shortest wait before a refused login is retried. More frequent attempts could lock the account.
 const MIN_LOGIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_LOGIN_BACKOFF: Duration = Duration::from_secs(30);
 
-/// How long a healthy node of a cluster may need for a handshake, beyond the usual time.
+/// How much longer than usual a cluster node may take to accept a connection and still count as responsive.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Connector {
@@ -91,7 +91,8 @@ impl Connector {
         }
     }
 
-    /// Connects like [`Self::connect_with`], but runs no operation and does not report retries.
+    /// Connects to the first available node of the broker, and silently retries transient failures until `retry_for`
+    /// expires.
     pub fn connect(&self) -> Result<Connection, Fault> {
         self.connect_with(None, Ok, |_| {})
     }
@@ -147,8 +148,8 @@ impl Connector {
                     let lacked_channels = route.lacks_channels();
                     match operation(connection) {
                         Ok(value) => return Ok(value),
-                        // The operation has run into a channel limit. Retry immediately: the next
-                        // connection is not pipelined, so it needs fewer channels.
+                        // The operation has run into the broker's limit on channels. Retry immediately: the next
+                        // connection sends its requests one at a time, so it needs fewer channels.
                         Err(_) if !lacked_channels && route.lacks_channels() => continue,
                         Err(fault) => (fault, false),
                     }
@@ -186,8 +187,8 @@ impl Connector {
         }
     }
 
-    /// Probes the nodes in order, and makes later connections start with the first node that responds
-    /// promptly. Does nothing if there is only one node.
+    /// Tries to connect to the broker's nodes in order, and makes later connections start with the first node that
+    /// responds promptly. Does nothing if there is only one node.
     pub fn prefer_responsive_node(&self) {
         if self.endpoints.len() > 1 {
             let first = self.endpoints.iter().find(|node| self.responds(node));
@@ -246,8 +247,8 @@ impl Connector {
         }
         let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
         let fault = Fault::new(Kind::Unreachable, texts.join("; "));
-        // Keep the broker's reply about a limit, because callers react to a limit by releasing optional
-        // connections.
+        // If a node refused the connection because a limit was reached, keep its reply in the fault. Callers react to
+        // such a reply by closing the connections that they can do without.
         let limited = failures.iter().find(|failure| failure.is_limit());
         Err(match limited.and_then(Fault::reply) {
             Some(reply) => fault.with_reply(reply.clone()),
@@ -255,8 +256,8 @@ impl Connector {
         })
     }
 
-    /// Rereads the password file. Returns `None`, which keeps the initial password, if the file is
-    /// unreadable or is a pipe.
+    /// Rereads the password file. Returns `None` if there is no such file, or if it is unreadable or a pipe. The caller
+    /// then keeps the initial password.
     fn password(&self) -> Option<Password> {
         let path = self.password_file.as_ref()?;
         path.is_file().then(|| Password::read(path).ok())?

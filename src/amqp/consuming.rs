@@ -13,11 +13,12 @@ use crossbeam_channel::{Receiver, never, select};
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
-/// The consumer argument for [`ConsumeOptions::timeout`].
+/// The name of the consumer argument that passes the acknowledgement timeout, [`ConsumeOptions::timeout`], to the
+/// broker.
 const CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
 
-/// The message for a broker that ignores the prefetch. Its fault is not [`Kind::Lost`], because the
-/// client aborted the connection and the cause needs no further diagnosis.
+/// The error message for a broker that delivers more than the prefetch limit allows. The fault with this message is not
+/// [`Kind::Lost`], because the client itself aborted the connection and the cause needs no further diagnosis.
 const PREFETCH_EXCEEDED: &str =
     "the broker sent far more tasks than --prefetch allows; the connection was closed";
 
@@ -26,7 +27,7 @@ const PREFETCH_EXCEEDED: &str =
 pub enum Prefetch {
     /// No limit: the broker dispatches round-robin, even to busy consumers.
     Unlimited,
-    /// At this count, the broker waits for an acknowledgement before it delivers more.
+    /// Once this many deliveries are unacknowledged, the broker waits for an acknowledgement before it delivers more.
     AtMost(NonZeroU16),
 }
 
@@ -60,7 +61,7 @@ impl ConsumeOptions {
     }
 }
 
-/// The prefetch of stream consumers.
+/// The maximum number of unacknowledged deliveries for a consumer that reads a RabbitMQ stream.
 const STREAM_PREFETCH: Prefetch = Prefetch::AtMost(NonZeroU16::new(1000).unwrap());
 
 /// The event that ended [`Consuming::wait`].
@@ -69,7 +70,7 @@ const STREAM_PREFETCH: Prefetch = Prefetch::AtMost(NonZeroU16::new(1000).unwrap(
 pub enum ConsumerEvent<T> {
     /// A message was delivered.
     Delivery(Delivery),
-    /// An item from the caller's inbox.
+    /// An item arrived on the `inbox` receiver that the caller passed in.
     Inbox(T),
     /// The broker cancelled the consumer, for example because the queue was deleted. The channel
     /// remains open.
@@ -83,14 +84,17 @@ pub enum ConsumerEvent<T> {
 /// A running consumer on a channel.
 pub struct Consuming<'a> {
     channel: &'a Channel,
-    /// `None` for [`Channel::without_consumer`].
+    /// amiquip's consumer, or `None` if this value is a placeholder from [`Channel::without_consumer`].
     consumer: Option<Consumer<'a>>,
-    /// The consumer's incoming messages. Never ready once the consumer has ended.
+    /// The consumer's incoming messages. Once the consumer has ended, this is replaced by a receiver on which nothing
+    /// arrives.
     pub(super) messages: Receiver<ConsumerMessage>,
     blocked: Receiver<ConnectionBlockedNotification>,
-    /// The most unsettled deliveries to expect. More deliveries mean that the broker ignores the prefetch.
+    /// The maximum number of unacknowledged deliveries to expect. More deliveries mean that the broker ignores the
+    /// prefetch limit.
     max_unsettled: usize,
-    /// Whether the consumer was cancelled. Otherwise amiquip cancels it on drop, without a timeout.
+    /// Whether the consumer has been cancelled. If it has not, it must be cancelled before it is dropped, because
+    /// amiquip's drop would cancel it without a timeout.
     is_cancelled: bool,
 }
 
@@ -167,8 +171,8 @@ impl Channel {
             arguments: arguments.into_table(),
             ..ConsumerOptions::default()
         };
-        // Direct reply-to does not support a prefetch. The `global` flag is off because quorum queues
-        // do not support it.
+        // Set the prefetch limit, except for RabbitMQ's direct reply-to pseudo-queue, which does not support a limit.
+        // The `global` flag (the last argument of `qos`) is off because quorum queues do not support it.
         if queue != DIRECT_REPLY_TO {
             let started = Instant::now();
             self.request(|channel| channel.qos(0, count, false))?;
@@ -181,8 +185,8 @@ impl Channel {
         let max_unsettled = match (count, ack_mode) {
             // RabbitMQ applies the prefetch only with manual acknowledgement.
             (0, _) | (_, AckMode::Automatic) => usize::MAX,
-            // Deliveries to earlier consumers on this channel do not count towards the prefetch.
-            // The `+ 1` allows for the receiver's final message, which is not a delivery.
+            // Allow twice the prefetch limit, plus the deliveries to earlier consumers on this channel, which the limit
+            // does not cover. The `+ 1` is for amiquip's end-of-consumer message, which is not a delivery.
             _ => self.unsettled.borrow().len() + 2 * usize::from(count) + 1,
         };
         Ok(Consuming {
@@ -227,8 +231,8 @@ impl<'a> Consuming<'a> {
                 recv(self.messages) -> message => return self.next_event(message.ok()),
                 recv(inbox) -> item => return item.map_or(ConsumerEvent::Timeout, ConsumerEvent::Inbox),
                 recv(self.blocked) -> notification => {
-                    // Blocking does not affect consumers, but this receiver also disconnects when
-                    // the connection ends.
+                    // The notification itself is irrelevant to a consumer. This receiver is watched because it
+                    // disconnects when the connection ends.
                     if notification.is_err() && self.messages.is_empty() {
                         return ConsumerEvent::Ended(EventLoopDropped.into());
                     }
@@ -252,11 +256,12 @@ impl<'a> Consuming<'a> {
         };
         self.is_cancelled = true;
         self.messages = never();
-        // Other consumers on the channel may have received deliveries since this one started.
+        // Raise the limit on unacknowledged deliveries, because other consumers on the channel may have received
+        // deliveries since this consumer started.
         let unsettled = self.channel.unsettled.borrow().len();
         self.max_unsettled = self.max_unsettled.saturating_add(unsettled);
-        // amiquip sends `basic.cancel` and drops its sender after the reply. Dropping the consumer
-        // before the receiver is drained to that point is a race.
+        // amiquip sends `basic.cancel` and drops its sender after the broker's reply. Drain the receiver until it
+        // disconnects, because dropping the consumer any earlier would race with amiquip's I/O thread.
         let cancelled = self.channel.request(|_| consumer.cancel());
         let deadline = Instant::now() + RPC_TIMEOUT;
         let mut buffered = Vec::new();
@@ -270,8 +275,8 @@ impl<'a> Consuming<'a> {
         cancelled.map(|()| buffered)
     }
 
-    /// Cancels the consumer without waiting for the broker if the connection is pipelined, and cancels
-    /// it normally otherwise. Afterwards, the caller must do nothing with the channel but close it.
+    /// Cancels the consumer, after which the caller must do nothing with the channel but close it. On a connection that
+    /// pipelines its requests, this does not wait for the broker's reply.
     pub fn abandon(mut self) {
         let tag = self.consumer.as_ref().map(Consumer::consumer_tag);
         let tag = tag.unwrap_or_default().to_owned();
@@ -304,7 +309,7 @@ impl<'a> Consuming<'a> {
 
 impl Drop for Consuming<'_> {
     fn drop(&mut self) {
-        // The broker requeues unsettled deliveries when the channel closes.
+        // The buffered deliveries can be discarded, because the broker requeues them when the channel closes.
         let _ = self.cancel();
     }
 }

@@ -9,14 +9,16 @@ use super::{Channel, Declared};
 use crate::base::{Fault, Kind, escape};
 use std::time::{Duration, Instant};
 
-/// How long RabbitMQ waits for a leader's counts (`rabbit_quorum_queue:stat`).
+/// How long RabbitMQ waits for a quorum queue's leader to report the numbers of messages and consumers, before it
+/// reports zeros instead (`rabbit_quorum_queue:stat`).
 const LEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How much longer than the fastest round trip a distant broker may take to reply with correct zero counts.
+/// How much longer than the fastest round trip a distant broker may take to report an empty queue without consumers.
+/// After a slower reply, the zeros may only mean that the queue's leader did not answer.
 const MAX_JITTER: Duration = Duration::from_millis(100);
 
-/// How often to count before giving up. A busy machine also delays correct zero counts, but seldom on
-/// every attempt.
+/// The maximum number of times that a queue is counted while the broker replies slowly and with zeros, which may be
+/// wrong. A busy machine also delays correct zeros, but seldom on every attempt.
 const ATTEMPTS: usize = 3;
 
 /// How long a quorum queue may be without a leader after the leader's node has died. RabbitMQ 4.3
@@ -24,7 +26,8 @@ const ATTEMPTS: usize = 3;
 pub const ELECTION_TIME: Duration = Duration::from_millis(1500);
 
 impl Declared {
-    /// Whether both counts are zero. The broker also reports two zeros if it does not know the counts.
+    /// Whether the queue has zero ready messages and zero consumers. The broker also reports two zeros if it does not
+    /// know the counts.
     pub fn is_blank(self) -> bool {
         self == Self::default()
     }
@@ -56,8 +59,8 @@ impl Channel {
         Err(Fault::new(Kind::Unavailable, text))
     }
 
-    /// Counts the ready messages of `queue` by fetching a message, a request that only a leader with a
-    /// majority can answer. If the queue has no such leader, the broker stays silent or closes the
+    /// Counts the ready messages of the quorum queue `queue` by fetching a message, a request that only a leader with a
+    /// majority of the replicas can answer. If the queue has no such leader, the broker stays silent or closes the
     /// connection.
     ///
     /// The fetched message is requeued and may then count as redelivered, so this method is a last

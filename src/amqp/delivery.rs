@@ -27,8 +27,8 @@ pub struct Delivery {
     pub token: AckToken,
 }
 
-/// Identifies a delivery. It includes the channel because on another channel the same delivery tag
-/// would settle a different task.
+/// Identifies a delivery. The token includes the channel, because on another channel the same delivery tag would
+/// acknowledge a different task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct AckToken {
     /// The process-wide number of the channel that received the delivery.
@@ -44,10 +44,11 @@ pub(super) struct Ack<T> {
     pub(super) multiple: bool,
 }
 
-/// Removes `tags` from `unsettled` and returns the fewest frames that acknowledge them.
+/// Removes `tags` from `unsettled`, the unacknowledged deliveries, and returns the fewest `basic.ack` frames that
+/// acknowledge those tags.
 ///
-/// A frame has `multiple` set only if no earlier delivery remains unsettled, because the broker
-/// must keep every unfinished task.
+/// A frame has `multiple` set only if no earlier delivery remains unacknowledged, because the broker must keep every
+/// unfinished task.
 pub(super) fn coalesce_acks<T>(
     unsettled: &mut BTreeMap<u64, T>,
     tags: impl IntoIterator<Item = u64>,

@@ -43,7 +43,7 @@ pub(super) fn closed(reply: &Reply) -> Fault {
     Fault::new(Kind::Lost, text).with_reply(reply.clone())
 }
 
-/// Escapes amiquip's error message, which may quote the peer.
+/// Returns amiquip's error message in escaped form, because the message may quote untrusted text from the server.
 pub(super) fn describe(error: &Error) -> String {
     escape(error.to_string().as_bytes())
 }

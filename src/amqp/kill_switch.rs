@@ -13,38 +13,40 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-/// The number of written bytes that restarts a call's timeout, because the call may be queued behind
-/// earlier data. Heartbeats stay below this threshold: they take 8 bytes, at most once per second.
+/// The number of bytes that the connection must write for a pending call's timeout to restart. Such progress suggests
+/// that the call is only queued behind earlier data. Heartbeats alone stay below this threshold: they take 8 bytes, at
+/// most once per second.
 const MIN_PROGRESS_BYTES: u64 = 1024;
 
-/// The grace period of a send-only call after cancellation.
+/// How long a call that expects no reply, such as an acknowledgement, may continue after the user's interrupt.
 const SEND_GRACE: Duration = Duration::from_secs(2);
 
-/// The timeout of a request on a supervised connection, which another program carries and closes on
-/// failure. The timeout is longer than any silence which that program tolerates.
+/// The timeout of a request on a connection that another program, such as an ssh tunnel, carries and closes on failure.
+/// The timeout is longer than any silence which that program tolerates.
 const SUPERVISED_TIMEOUT: Duration = Duration::from_secs(2 * 60 * 60);
 
-/// Tracks the deadlines of the guarded calls on one connection.
+/// Shuts down a connection's socket when a blocking call to amiquip misses its deadline. Each call registers its
+/// deadline by holding a guard, and a background thread watches the deadlines.
 ///
-/// Every acknowledgement is a guarded call, so guards must be cheap. Starting a call wakes the kill
-/// switch thread only if the thread would otherwise sleep past the new deadline.
+/// Every acknowledgement takes a guard, so guards must be cheap. A new guard therefore wakes the thread only if the
+/// thread would otherwise sleep past the new deadline.
 #[derive(Debug)]
 pub(super) struct KillSwitch {
     pub(super) socket: TcpStream,
     is_aborted: AtomicBool,
-    /// See [`super::OpenOptions::is_supervised`].
+    /// Whether another program, such as an ssh tunnel, carries the connection and closes it on failure.
     is_supervised: bool,
     /// The connection's shared state, including the count of bytes written.
     pub(super) wire: Arc<WireState>,
     state: Mutex<State>,
-    /// Wakes the kill switch thread, which exits when this sender is dropped.
+    /// Wakes the thread that watches the deadlines. The thread exits when this sender is dropped.
     waker: Sender<()>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     calls: Vec<Call>,
-    /// The thread's next scheduled wake-up.
+    /// When the thread that watches the deadlines will next wake up by itself.
     wakes_at: Option<Instant>,
     is_interrupted: bool,
 }
@@ -52,18 +54,18 @@ struct State {
 #[derive(Debug)]
 struct Call {
     id: u64,
-    /// How long the call may go without write progress.
+    /// How long the call may block while the connection makes no progress in writing.
     timeout: Duration,
-    /// How long the call may continue after cancellation.
+    /// How long the call may continue after the user's interrupt.
     grace: Duration,
     /// When the connection is aborted unless the call has returned.
     deadline: Instant,
-    /// The connection's byte count when the timeout last started.
+    /// The number of bytes that the connection had written when the call's timeout last started.
     written: u64,
 }
 
 impl KillSwitch {
-    /// Starts a kill switch thread for the connection on `socket`.
+    /// Starts the thread that shuts down `socket` when a blocking call on its connection times out or is interrupted.
     pub(super) fn start(
         socket: TcpStream,
         when_interrupted: WhenInterrupted,
@@ -80,7 +82,7 @@ impl KillSwitch {
     }
 
     fn new(socket: TcpStream) -> (Self, Receiver<()>) {
-        // One pending wake-up is enough.
+        // A capacity of 1 suffices, because one pending wake-up makes the thread check all deadlines.
         let (waker, wakeups) = bounded(1);
         let kill_switch = Self {
             socket,
@@ -96,7 +98,7 @@ impl KillSwitch {
     /// Shuts down the socket, so that every blocked call returns an error.
     pub(super) fn abort(&self) {
         self.is_aborted.store(true, Ordering::SeqCst);
-        // An error means that the socket is already closed.
+        // The error can be ignored: it means that the socket is already closed.
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 
@@ -105,17 +107,20 @@ impl KillSwitch {
         self.is_aborted.load(Ordering::SeqCst)
     }
 
-    /// Guards a call until the returned value is dropped. Cancellation aborts the call immediately.
+    /// Puts `timeout` on a blocking call, until the returned guard is dropped. The connection is aborted when the
+    /// timeout expires, or as soon as the user interrupts the program.
     pub(super) fn guard(&self, timeout: Duration) -> Guard<'_> {
         self.guard_with_grace(timeout, Duration::ZERO)
     }
 
-    /// Guards a call that expects no reply, with a short grace period after cancellation.
+    /// Puts `timeout` on a call that expects no reply, until the returned guard is dropped. After the user's interrupt,
+    /// the call gets a short time to finish.
     pub(super) fn guard_sending(&self, timeout: Duration) -> Guard<'_> {
         self.guard_with_grace(timeout, SEND_GRACE)
     }
 
-    /// Guards a call that may continue for `grace` after cancellation.
+    /// Puts `timeout` on a blocking call, until the returned guard is dropped. After the user's interrupt, the call may
+    /// continue for `grace` before the connection is aborted.
     pub(super) fn guard_with_grace(&self, timeout: Duration, grace: Duration) -> Guard<'_> {
         let timeout = if self.is_supervised && timeout >= RPC_TIMEOUT {
             SUPERVISED_TIMEOUT
@@ -150,7 +155,8 @@ impl KillSwitch {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Aborts the connection if a deadline has passed. Returns the time of the next check.
+    /// Aborts the connection if the deadline of a pending call has passed. Returns the time of the next check, or
+    /// `None` if no call is pending.
     fn check_deadlines(&self, now: Instant) -> Option<Instant> {
         let mut state = self.state();
         let written = self.wire.written.load(Ordering::Relaxed);
@@ -166,7 +172,7 @@ impl KillSwitch {
             self.abort();
             state.calls.clear();
         }
-        // Check often enough that even a call with the shortest timeout need not wake the thread.
+        // Check again within the shortest timeout that calls use, so that a new call need not wake this thread.
         let next_check = now + CLOSE_TIMEOUT;
         let deadline = state.calls.iter().map(|call| call.deadline).min();
         state.wakes_at = deadline.map(|at| at.min(next_check));
@@ -174,7 +180,8 @@ impl KillSwitch {
     }
 }
 
-/// Runs the kill switch thread's loop until the kill switch is dropped.
+/// Checks the deadlines of the connection's pending calls, and sleeps between the checks, until `kill_switch` is
+/// dropped.
 fn run(
     kill_switch: &Weak<KillSwitch>,
     wakeups: &Receiver<()>,
@@ -205,7 +212,7 @@ fn run(
 }
 
 impl State {
-    /// Shortens every deadline to the call's grace period.
+    /// Records the user's interrupt, and leaves each pending call at most its `grace` period to finish.
     fn cancel(&mut self, now: Instant) {
         self.is_interrupted = true;
         for call in &mut self.calls {
@@ -214,7 +221,7 @@ impl State {
     }
 }
 
-/// Stops guarding a call when dropped.
+/// Keeps the timeout of one blocking call in force. Dropping the guard cancels the timeout.
 pub(super) struct Guard<'a> {
     kill_switch: &'a KillSwitch,
     call_id: u64,

@@ -66,17 +66,17 @@ use std::time::Duration;
 /// milliseconds, and one with a large backlog in seconds.
 const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The request timeout on background channels. A cluster may not reply until it has declared a
-/// frozen node down.
+/// The long request timeout of channels that do background work. A cluster with a frozen node may not reply until it
+/// has declared that node down.
 const BACKGROUND_RPC_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// The timeout of the closing handshake, on which no task depends.
+/// The timeout for closing a channel or a connection. It can be short because no task depends on a clean close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Suppresses the panic message of amiquip's I/O thread.
 pub fn silence_client_panics() {
-    // The thread panics when client and server close simultaneously (measured: 59 of 10,000). The
-    // caller receives an error, and the panic message is of no use to a user.
+    // amiquip's I/O thread panics when client and server close simultaneously (measured: 59 of 10,000 closes). The
+    // caller receives an error anyway, and the panic message is of no use to a user.
     let default = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         if std::thread::current().name() != Some("amiquip-io") {

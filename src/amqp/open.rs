@@ -29,8 +29,8 @@ pub struct OpenOptions {
     /// The heartbeat interval, rounded up to whole seconds from 1 to 65535. The connection fails
     /// after two intervals of silence.
     pub heartbeat: Duration,
-    /// Whether another program, such as an ssh tunnel, carries the connection and closes it on failure.
-    /// A supervised connection has no heartbeat, and its requests have a very long timeout.
+    /// Whether another program, such as an ssh tunnel, carries the connection and closes it on failure. Such a
+    /// connection has no heartbeat, and its requests have a very long timeout.
     pub is_supervised: bool,
     /// The TLS settings for `amqps://`.
     pub tls: Tls,
@@ -40,11 +40,11 @@ pub struct OpenOptions {
     /// If the queue is missing, the broker closes the channel with 404 and discards everything
     /// published on it.
     pub expected_queue: Option<String>,
-    /// The unanswered requests of all connections with these options.
+    /// The requests that have timed out and are still unanswered, shared by all connections with these options.
     pub stalls: Stalls,
     /// The measurements, such as the time to connect, that all connections with these options share.
     pub route: Route,
-    /// Cancels the attempt and every later call on the connection.
+    /// Signals the user's interrupt, which cancels the attempt to connect and every later call on the connection.
     pub when_interrupted: WhenInterrupted,
 }
 
@@ -53,10 +53,11 @@ pub struct OpenOptions {
 /// quarter of their throughput. The publisher limits the bytes in flight separately.
 const FRAMES_IN_FLIGHT: usize = 512;
 
-/// The timeout per address for connecting to a loopback host on the calling thread.
+/// How long the calling thread tries to connect to each address of a loopback host, before the attempt is repeated on a
+/// background thread.
 const LOOPBACK_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// The round trips of the AMQP handshake.
+/// The number of round trips that the AMQP handshake takes.
 const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 /// Makes one attempt to connect to `endpoint`, trying each of its addresses.
@@ -73,8 +74,8 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
     };
     let tls = match endpoint.scheme {
         Scheme::Tcp => None,
-        // Load the files first, so that their errors are reported even without a broker. Reading
-        // them can hang, for example on a network file system.
+        // Load the certificate files before connecting, so that their errors are reported even without a broker. Load
+        // them on another thread, because reading can hang, for example on a network file system.
         Scheme::Tls => {
             let server_name = endpoint.server_name.as_ref().unwrap_or(&endpoint.host);
             let peer = Peer::new(endpoint, server_name, &options.tls);
@@ -84,11 +85,12 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
     };
     let timeout = options.timeout;
     let is_loopback = matches!(endpoint.host.as_str(), "localhost" | "127.0.0.1" | "::1");
-    // A loopback connection usually takes no longer than spawning a thread would.
+    // Try a loopback host on this thread first, because connecting usually takes no longer than spawning a thread
+    // would.
     let local = is_loopback
         .then(|| dial(endpoint, LOOPBACK_TIMEOUT).ok())
         .flatten();
-    // The per-address timeout exceeds the overall deadline, so the deadline always expires first.
+    // Give each address twice the overall timeout, so that the overall deadline always expires first.
     let socket = match local {
         Some(socket) => socket,
         None => attempt.in_background(connect_errors::NO_RESPONSE, move |endpoint| {
@@ -105,7 +107,8 @@ pub fn is_listening(endpoint: &Endpoint, timeout: Duration) -> bool {
     dial(endpoint, timeout).is_ok()
 }
 
-/// Connects to the first address that accepts, allowing `timeout` for each.
+/// Opens a TCP connection to the first of the endpoint's addresses that accepts it, allowing `timeout` for each
+/// address.
 fn dial(endpoint: &Endpoint, timeout: Duration) -> Result<TcpStream, Fault> {
     let addresses = (endpoint.host.as_str(), endpoint.port).to_socket_addrs();
     let addresses = addresses.map_err(|error| connect_errors::unknown_host(endpoint, &error))?;
@@ -127,8 +130,8 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Runs `work`, which has no timeout of its own, on a thread that is abandoned at the deadline
-    /// or on cancellation. `problem` describes a timeout.
+    /// Runs `work`, which has no timeout of its own, on a thread that is abandoned at the deadline or on the user's
+    /// interrupt. `problem` is the text for the error message if the deadline passes.
     fn in_background<T: Send + 'static>(
         &self,
         problem: &str,
@@ -142,8 +145,7 @@ impl Attempt<'_> {
 
     /// Performs the TLS and AMQP handshakes.
     fn handshake(&self, socket: TcpStream, tls: Option<Session>) -> Result<Connection, Fault> {
-        // With Nagle's algorithm, a publish and its confirm take 43 ms instead of 0.4 ms on
-        // loopback.
+        // Disable Nagle's algorithm. With it, a publish and its confirm take 43 ms instead of 0.4 ms on loopback.
         socket
             .set_nodelay(true)
             .map_err(|error| self.socket_fault(&error))?;
@@ -155,8 +157,8 @@ impl Attempt<'_> {
             self.options.when_interrupted.clone(),
             self.options.is_supervised,
         )?;
-        // The TLS handshake has no timeout, and amiquip's has only an idle timeout, which a peer
-        // defeats by sending one byte per second.
+        // Enforce the deadline here. The TLS handshake has no timeout, and amiquip's handshake has only an idle
+        // timeout, which a server defeats by sending one byte per second.
         let guard = kill_switch.guard(self.remaining());
         let started = Instant::now();
         let opened = self.open(socket, tls, &kill_switch);
@@ -213,7 +215,7 @@ impl Attempt<'_> {
         let tuning = ConnectionTuning::default()
             .mem_channel_bound(FRAMES_IN_FLIGHT)
             .buffered_writes_high_water(HIGH_WATER)
-            // 0, the default, stalls publishing for seconds against a slow broker.
+            // With amiquip's default low-water mark of 0, publishing to a slow broker stalls for seconds.
             .buffered_writes_low_water(HIGH_WATER / 2);
         let opened =
             amiquip::Connection::insecure_open_stream(stream, self.client_options(), tuning);
@@ -242,7 +244,7 @@ impl Attempt<'_> {
     fn client_options(&self) -> ConnectionOptions<Auth> {
         let heartbeat = self.options.heartbeat;
         let seconds = heartbeat.as_secs() + u64::from(heartbeat.subsec_nanos() > 0);
-        // 0 would disable heartbeats, and a vanished peer would never be detected.
+        // Use at least one second: 0 would disable heartbeats, and a vanished broker would never be detected.
         let seconds = u16::try_from(seconds.max(1)).unwrap_or(u16::MAX);
         let auth = match self.endpoint.auth_mechanism {
             AuthMechanism::Password => Auth::Plain {

@@ -13,15 +13,16 @@ use crate::base::concurrently;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The shortest round-trip time at which requests are pipelined. Below this time, the additional channels would save
-/// little.
+/// The shortest round-trip time to the broker at which requests are sent concurrently, each on its own channel. With a
+/// nearer broker, the additional channels would save little time.
 const MIN_ROUND_TRIP: Duration = Duration::from_millis(10);
 
-/// The most requests of one batch that are under way at once.
+/// The maximum number of requests that one call of `Connection::batch` sends concurrently.
 const MAX_BATCH: usize = 32;
 
-/// The lowest `channel_max` at which requests are pipelined. It leaves room for two batches, and for the channels of
-/// earlier batches that are still closing.
+/// The minimum number of channels per connection (`channel_max`) that the broker must allow for requests to be sent
+/// concurrently. It leaves room for two batches of requests, and for the channels of earlier batches that are still
+/// closing.
 const MIN_CHANNELS: u16 = 128;
 
 impl Connection {
@@ -62,8 +63,8 @@ impl Connection {
         let mut items = items.into_iter().peekable();
         let mut results = Vec::new();
         while items.peek().is_some() {
-            // While a node is down, each request has a short timeout, which could expire while the request waits behind
-            // the rest of a batch.
+            // Send one request at a time while an earlier request is stalled, which suggests that a node is down. Each
+            // request then has a short timeout, which could expire while the request waits behind the rest of a batch.
             let is_batch = self.sends_together() && !self.has_stalls();
             let size = if is_batch { MAX_BATCH } else { 1 };
             let batch = items.by_ref().take(size).collect();

@@ -99,8 +99,8 @@ impl Properties {
         Self(self.0.with_headers(headers))
     }
 
-    /// Returns persistent properties for republishing the message. Omits the expiration (the task
-    /// was consumed in time), the broker's own headers, `CC` (which would route extra copies) and
+    /// Returns a copy of the properties for publishing the message again, with persistent delivery. Omits the
+    /// expiration (the task was consumed in time), the broker's own headers, `CC` (which would route extra copies) and
     /// `user_id` (which the broker accepts only from that user).
     pub fn for_republish(&self) -> Self {
         let old = &self.0;
@@ -159,7 +159,7 @@ impl Properties {
         self.0.reply_to().as_deref()
     }
 
-    /// Returns the initial properties of a reply: only this message's `correlation_id`.
+    /// Returns the properties for a reply to this message. They contain only this message's `correlation_id`.
     pub fn for_reply(&self) -> Self {
         let id = self.0.correlation_id().clone();
         id.map_or_else(Self::default, |id| Self::default().with_correlation_id(id))
@@ -170,10 +170,10 @@ impl Properties {
         Self(self.0.with_delivery_mode(PERSISTENT))
     }
 
-    /// Returns the payload size of the content header frame, capped at `HEADER_MAX` bytes. The frame
-    /// cannot be split, and amiquip does not check its size.
+    /// Returns the size of the AMQP content header frame's payload for these properties, capped at `HEADER_MAX` bytes.
+    /// Callers must check the size, because the frame cannot be split and amiquip does not check it.
     pub fn header_len(&self) -> usize {
-        /// The bytes of the class, weight and body size fields.
+        /// The number of bytes that precede the properties in an AMQP content header: class, weight and body size.
         const FIXED: usize = 2 + 2 + 8;
         ENCODE_BUFFER.with_borrow_mut(|buffer| {
             let encoded = gen_properties((&mut buffer[..], FIXED), &self.0);
@@ -185,7 +185,7 @@ impl Properties {
 impl Hash for Properties {
     fn hash<H: Hasher>(&self, state: &mut H) {
         ENCODE_BUFFER.with_borrow_mut(|buffer| {
-            // The broker has delivered these properties in one frame, so they fit.
+            // Encoding cannot overflow the buffer, because the broker has delivered these properties in a single frame.
             if let Ok((encoded, len)) = gen_properties((&mut buffer[..], 0), &self.0) {
                 encoded[..len].hash(state);
             }
@@ -193,7 +193,7 @@ impl Hash for Properties {
     }
 }
 
-/// A content header size, in bytes, that exceeds every broker's limit.
+/// A size in bytes that exceeds every broker's limit for a message's encoded properties and headers.
 const HEADER_MAX: usize = 16 << 20;
 
 thread_local! {

@@ -10,14 +10,15 @@ use amiquip::{
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The routing key of the binding that [`Channel::probe`] removes.
+/// The routing key of the nonexistent binding that [`Channel::probe`] asks the broker to remove, as a harmless test of
+/// permissions.
 const PROBE_KEY: &str = "work-queue probe";
 
 /// The optional arguments of a queue's declaration, by their names on the wire.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueArguments(pub BTreeMap<&'static str, Argument>);
 
-/// An argument's value.
+/// The value of an optional argument of a queue or a consumer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Argument {
     /// A string.
@@ -77,7 +78,7 @@ impl QueueArguments {
 pub enum ExchangeKind {
     /// Routes by the whole routing key.
     Direct,
-    /// Routes to all queues that are bound to it.
+    /// Routes each message to all queues that are bound to the exchange.
     Fanout,
 }
 
@@ -88,8 +89,8 @@ impl Channel {
         self.request(|channel| Ok(counters(&channel.queue_declare(queue, durable(arguments))?)))
     }
 
-    /// Declares a durable queue without waiting. A refusal closes the channel, so the next blocking
-    /// call fails and [`Channel::close_reason`] returns the reason.
+    /// Declares a durable queue without waiting for the reply. A refusal closes the channel, so the next blocking call
+    /// fails and [`Channel::close_reason`] returns the reason.
     pub fn declare_nowait(&self, queue: &str, arguments: &QueueArguments) -> Result<(), Fault> {
         check_name(queue)?;
         let client = self.client()?;
@@ -106,13 +107,14 @@ impl Channel {
         self.request(|channel| declare_internal_exchange(channel, name)?.delete(true))
     }
 
-    /// Declares a durable exchange and deletes it again, without waiting. A refusal closes the channel.
+    /// Declares a durable exchange and deletes it again, without waiting for the replies. If the broker refuses, it
+    /// closes the channel.
     pub fn declare_and_delete_exchange_nowait(&self, name: &str) -> Result<(), Fault> {
         check_name(name)?;
         Ok(declare_internal_exchange(self.client()?, name)?.delete_nowait(true)?)
     }
 
-    /// Declares a queue that is exclusive to this connection and deleted with it. Fails with 405 if
+    /// Declares a queue that is exclusive to this connection and deleted with it. Fails with the reply code 405 if
     /// another connection owns the queue.
     pub fn declare_exclusive(&self, queue: &str) -> Result<(), Fault> {
         self.declare_exclusive_with(queue, &QueueArguments::default())
@@ -180,7 +182,8 @@ impl Channel {
         })
     }
 
-    /// Sends the request of [`Self::probe`] without waiting for the reply. A refusal closes the channel.
+    /// Tests permissions like [`Self::probe`], but without waiting for the reply. If the broker refuses the request, it
+    /// closes the channel.
     pub fn probe_nowait(&self, writable: &str, readable: &str) -> Result<(), Fault> {
         check_name(writable)?;
         check_name(readable)?;

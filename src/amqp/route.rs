@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// A connection takes at least one round trip for TCP and three for AMQP.
+/// The minimum number of round trips that opening a connection takes: one for TCP and three for AMQP.
 const ROUND_TRIPS_TO_CONNECT: u32 = 4;
 
-/// A connection that takes this long to open is worth opening before it is needed.
+/// If opening a connection takes at least this long, connections are worth opening before they are needed.
 const SLOW_CONNECT: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Default)]
@@ -23,8 +23,8 @@ struct Measured {
 }
 
 impl Route {
-    /// Creates a route whose connections pipeline their requests even if the broker is near. Pipelining takes many
-    /// channels, so this route suits only a broker without a limit on channels.
+    /// Creates a `Route` whose connections pipeline their requests (send them concurrently) even if the broker is near.
+    /// Pipelining takes many channels, so this suits only a broker without a limit on channels.
     pub fn eager() -> Self {
         Self(Arc::new(Measured {
             is_eager: true,
@@ -42,7 +42,7 @@ impl Route {
         Duration::from_millis(self.0.connect_ms.load(Ordering::Relaxed))
     }
 
-    /// Whether connections should be opened ahead of their use.
+    /// Whether connecting takes so long that connections should be opened before they are needed.
     pub fn is_slow(&self) -> bool {
         self.connect_time() >= SLOW_CONNECT
     }
@@ -64,8 +64,9 @@ impl Route {
         self.0.lacks_channels.load(Ordering::Relaxed)
     }
 
-    /// Runs `requests` and returns their result. Returns `None` if the broker refused a channel for the first time
-    /// during the call. The caller must then repeat the requests on a new connection, which is not pipelined.
+    /// Runs `requests` and returns their result, or `None` if they were the first to hit the broker's limit on
+    /// channels. The caller must then repeat the requests on a new connection, which sends them one at a time and so
+    /// needs fewer channels.
     pub fn within_channel_limit<T>(&self, requests: impl FnOnce() -> T) -> Option<T> {
         let was_known = self.lacks_channels();
         let result = requests();

@@ -11,11 +11,12 @@ use std::io;
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::time::{Duration, SystemTime};
 
-/// The record type and major version with which a TLS server starts: a handshake or an alert.
+/// The first two bytes that a TLS server can send: the record type (handshake or alert) and the major version.
 const RECORD_PREFIXES: [[u8; 2]; 2] = [[0x16, 3], [0x15, 3]];
 
 impl Peer {
-    /// Explains a failed handshake. The server's `first_bytes` identify its protocol.
+    /// Builds the fault for a failed TLS handshake. `first_bytes` are the first bytes that the server sent, which show
+    /// whether it speaks TLS at all.
     pub(super) fn handshake_fault(&self, first_bytes: &[u8], error: &io::Error) -> Fault {
         let is_tls = RECORD_PREFIXES
             .iter()
@@ -98,7 +99,8 @@ impl Peer {
     }
 
     fn describe_name_mismatch(&self, presented: &[String]) -> String {
-        // rustls formats the names as `DnsName("localhost")` and `IpAddress(127.0.0.1)`.
+        // Extract the bare names from the certificate's names, which rustls formats as `DnsName("localhost")` and
+        // `IpAddress(127.0.0.1)`.
         let names: Vec<_> = presented
             .iter()
             .map(|name| name.split_once('(').map_or(name.as_str(), |(_, rest)| rest))

@@ -24,20 +24,21 @@ use std::sync::{Arc, OnceLock};
 /// The TLS settings. Files are not read until a connection needs them.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
-    /// PEM file with the trusted CA certificates, or `None` for the system's.
+    /// The PEM file with the trusted CA certificates, or `None` to trust the system's CAs.
     cacert: Option<PathBuf>,
     /// PEM file with the client certificate and its chain.
     cert: Option<PathBuf>,
     /// PEM file with the private key, or `None` if the certificate file contains it.
     key: Option<PathBuf>,
-    /// The files' content at the first connection, used if a later read fails.
+    /// The content of the certificate and key files as it was at the first connection. It is used if rereading the
+    /// files fails.
     fallback: Arc<OnceLock<LoadedFiles>>,
 }
 
 /// The parsed content of the TLS files.
 #[derive(Clone, Debug)]
 struct LoadedFiles {
-    /// The configuration without the client certificate, which each connection adds.
+    /// The rustls configuration. It lacks the client certificate, which is added for each connection.
     config: ClientConfig,
     client_cert: Option<Arc<CertifiedKey>>,
 }
@@ -62,14 +63,14 @@ impl Tls {
         };
         let cert = self.cert.as_ref();
         let client_cert = cert.map(|cert| pem::client_cert(cert, self.key.as_deref(), &provider));
-        // The default is TLS 1.2 and 1.3.
+        // rustls's default protocol versions are TLS 1.2 and 1.3.
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| Fault::new(Kind::Config, format!("TLS cannot be used: {error}")))?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        // Resumption gains nothing: connections are few and long-lived, and a restarted broker has
-        // lost its sessions.
+        // TLS session resumption gains nothing: connections are few and long-lived, and a restarted broker has lost its
+        // sessions.
         config.resumption = Resumption::disabled();
         Ok(LoadedFiles {
             config,
@@ -78,7 +79,7 @@ impl Tls {
     }
 }
 
-/// A TLS connection before its handshake, with its peer.
+/// A TLS connection before its handshake, and the description of the server that it is for.
 pub(super) type Session = (ClientConnection, Peer);
 
 /// A TLS server and the settings used for it, which provide the context for error messages.
@@ -140,8 +141,8 @@ impl Peer {
     }
 }
 
-/// Supplies the client certificate, if any, and records the request, so that a missing certificate
-/// can be distinguished from other failures.
+/// Supplies the client certificate, if any, and records that the server asked for a certificate. With that record, a
+/// missing certificate can be distinguished from other failures.
 #[derive(Debug)]
 struct ClientCertResolver {
     client_cert: Option<Arc<CertifiedKey>>,

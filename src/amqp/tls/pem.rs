@@ -72,14 +72,14 @@ pub(super) fn client_cert(
         Err(rustls::Error::InvalidCertificate(error)) => {
             Err(cert.invalid(&format!("it contains a damaged certificate ({error})")))
         }
-        // A key that rustls cannot compare with the certificate may still be valid.
+        // Ignore other errors: a key that rustls cannot compare with the certificate may still be valid.
         Ok(()) | Err(_) => Ok(client_cert),
     }
 }
 
 const DAMAGED: &str = "it is damaged: the PEM data is incomplete or invalid";
 
-/// The content of a PEM file, with its option and path for error messages.
+/// The content of a PEM file. The file's path and the command-line option that named it are kept for error messages.
 #[derive(Clone)]
 struct PemFile<'a> {
     option: &'static str,
@@ -141,8 +141,8 @@ impl<'a> PemFile<'a> {
     }
 }
 
-/// Repairs concatenated PEM files. The parser would skip a `BEGIN` that follows a byte order mark,
-/// or the last line of a file without a trailing newline.
+/// Repairs PEM files that were concatenated, by removing byte order marks and starting each `BEGIN` on a new line. The
+/// parser would skip a `BEGIN` that follows such a mark or shares a line with the previous `END`.
 fn normalize(pem: &[u8]) -> Vec<u8> {
     String::from_utf8_lossy(pem)
         .replace('\u{feff}', "")

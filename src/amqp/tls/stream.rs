@@ -8,8 +8,8 @@ use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
-/// Bytes read or encrypted at a time: four TLS records of 16 KiB. rustls alone would read 4 KiB at
-/// a time.
+/// The maximum number of bytes that are read or encrypted at a time: four TLS records of 16 KiB. rustls alone would
+/// read 4 KiB at a time.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// A TLS connection on a non-blocking socket.
@@ -17,15 +17,15 @@ pub(in crate::amqp) struct TlsStream {
     tls: ClientConnection,
     /// The socket, with a buffer of bytes not yet passed to `tls`.
     socket: BufReader<TcpStream>,
-    /// Bytes of the current write that are encrypted but not yet completely sent.
+    /// The number of plaintext bytes of the current write that have been encrypted but not yet completely sent.
     encrypted: usize,
     peer: Peer,
     wire: Arc<WireState>,
 }
 
 impl TlsStream {
-    /// Performs the handshake on `socket`, which is still blocking. The kill switch enforces the
-    /// timeout.
+    /// Performs the TLS handshake on `socket`, which is still blocking. The caller enforces the timeout by shutting
+    /// down the socket from another thread.
     ///
     /// With TLS 1.3, the client finishes before the broker checks the client certificate. A
     /// rejection arrives with the first read and is recorded in `wire`.
@@ -38,7 +38,7 @@ impl TlsStream {
         if let Err(error) = complete_handshake(&mut tls, &mut socket, &mut first_bytes) {
             return Err(peer.handshake_fault(&first_bytes, &error));
         }
-        // `CHUNK_BYTES` already bounds the unsent data.
+        // rustls needs no buffer limit, because each write encrypts at most `CHUNK_BYTES`.
         tls.set_buffer_limit(None);
         Ok(Self {
             tls,
@@ -84,15 +84,16 @@ impl TlsStream {
         Ok(())
     }
 
-    /// Sends the pending alert to the peer and records `error`.
+    /// Sends rustls's pending alert to the server, records `error` as the reason why the connection failed, and returns
+    /// it as an I/O error.
     fn record_failure(&mut self, error: rustls::Error) -> io::Error {
         let _ = self.send();
         let _ = self.wire.tls_failure.set(self.peer.tls_fault(&error));
         io::Error::new(ErrorKind::InvalidData, error)
     }
 
-    /// Finds the cause of a write `error`. A peer that rejects the client sends an alert and
-    /// closes, and the alert is still readable after writes start to fail.
+    /// Returns the TLS alert that explains the write `error`, or else `error` itself. A server that rejects the client
+    /// sends an alert and closes the socket, and the alert is still readable after writes start to fail.
     fn diagnose_write_error(&mut self, error: io::Error) -> io::Error {
         loop {
             match self.receive() {
@@ -122,11 +123,10 @@ fn complete_handshake(
 }
 
 impl Read for TlsStream {
-    /// Returns all buffered data before reading from the socket.
+    /// Reads decrypted data into `buffer`. Reads from the socket only when no buffered data is left.
     ///
-    /// amiquip reads until `WouldBlock`, so no data is left waiting for a readiness event that
-    /// never comes. It also zeroes its whole buffer before each read, so few large reads are
-    /// cheapest.
+    /// amiquip reads until `WouldBlock`, so buffered data is never left waiting for the socket to become readable. Each
+    /// call returns as much as it can, because amiquip zeroes its whole buffer before each read.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut count = 0;
         while count < buffer.len() {
@@ -140,7 +140,7 @@ impl Read for TlsStream {
                     // AMQP has its own closing handshake, so a missing `close_notify` is harmless.
                     Ok(0) => break,
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                    // rustls reports the error again on the next read.
+                    // Return the bytes read so far. rustls reports the error again on the next read.
                     Err(_) if count > 0 => break,
                     Err(error) => return Err(error),
                 },
@@ -151,9 +151,9 @@ impl Read for TlsStream {
 }
 
 impl Write for TlsStream {
-    /// Reports bytes as written only once they are sent, because amiquip would not call again to
-    /// flush them. After `WouldBlock`, amiquip offers the same bytes again, and they are not
-    /// encrypted twice.
+    /// Encrypts and sends the start of `buffer`. Reports bytes as written only once they are sent, because amiquip
+    /// would not call again to flush them. After `WouldBlock`, amiquip offers the same bytes again, so the call then
+    /// only resumes sending.
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         if self.encrypted == 0 {
             let chunk = &buffer[..buffer.len().min(CHUNK_BYTES)];

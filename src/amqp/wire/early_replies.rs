@@ -13,22 +13,23 @@ use super::frames::{Frame, METHOD, frame};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The number of amiquip's first channel.
+/// The channel number that amiquip gives to the first channel of a connection.
 const CHANNEL: u16 = 1;
 /// `channel.open`, as amiquip writes it: class, method, and an empty string.
 const OPEN: [u8; 5] = [0, 20, 0, 10, 0];
 /// The class and method IDs of `queue.declare`.
 const QUEUE_DECLARE: [u8; 4] = [0, 50, 0, 10];
-/// The `passive` and `no-wait` flags: the broker replies only if the queue is missing.
+/// The `passive` and `no-wait` flags of `queue.declare`. With both set, the broker replies only if the queue is
+/// missing.
 const PASSIVE_NOWAIT: u8 = 0b1_0001;
 
-/// The limit on the bytes that are held back until amiquip has opened the first channel. It is enough
-/// for the longest `channel.close`. Further frames are passed on to amiquip, which then drops the
+/// The maximum number of bytes from the broker that are buffered for the first channel until amiquip has opened that
+/// channel. It is enough for the longest `channel.close`. Further frames are passed on to amiquip, which then drops the
 /// connection.
 const HELD_MAX: usize = 1024;
 
-/// The requests that are answered early, `channel.open` and `basic.qos`. Each entry holds the request's
-/// class and method IDs, and the payload of the reply.
+/// The requests that this module answers itself, so that amiquip need not wait for the broker: `channel.open` and
+/// `basic.qos`. Each entry holds the request's class and method IDs, and the payload of the reply.
 const ANSWERS: [([u8; 4], &[u8]); 2] = [
     ([0, 20, 0, 10], &[0, 20, 0, 11, 0, 0, 0, 0]),
     ([0, 60, 0, 10], &[0, 60, 0, 11]),
@@ -43,7 +44,8 @@ const CANCEL_OK: [u8; 4] = [0, 60, 0, 31];
 pub(in crate::amqp) struct Abandoned(Arc<Mutex<BTreeSet<Vec<u8>>>>);
 
 impl Abandoned {
-    /// Runs `cancel`, and marks the consumer with `tag` as abandoned for the duration of that call.
+    /// Runs `cancel`. During that call, the consumer with `tag` is in this set, so that amiquip's `basic.cancel` for it
+    /// is answered locally instead of waiting for the broker.
     pub(in crate::amqp) fn during(&self, tag: &[u8], cancel: impl FnOnce()) {
         self.tags().insert(tag.to_vec());
         cancel();
@@ -55,27 +57,31 @@ impl Abandoned {
     }
 }
 
-/// Decides which frames amiquip reads, and when.
+/// Filters the frames from the broker before amiquip reads them. To save round trips, it gives amiquip some replies
+/// before the broker sends them, and opens the first channel before amiquip asks for it.
 #[derive(Debug, Default)]
 pub(super) struct EarlyReplies {
-    /// The `channel.open` frame and the optional passive declare.
+    /// The frames that are sent together with `connection.open`: the first `channel.open` and an optional passive
+    /// declare.
     request: Vec<u8>,
-    /// Whether the request was sent and amiquip has not yet opened the channel.
+    /// Whether the first `channel.open` has been sent on amiquip's behalf, and amiquip has not yet opened that channel
+    /// itself.
     pub(super) is_pending: bool,
-    /// Whether requests are answered early. Set this flag only while `is_pending` is true, or between
-    /// two incoming frames.
+    /// Whether some of amiquip's requests are answered locally, without waiting for the broker. Set this flag only
+    /// while `is_pending` is true, or between two incoming frames.
     pub(super) is_pipelined: bool,
     pub(super) abandoned: Abandoned,
-    /// The channel and payload of each early reply whose real counterpart from the broker has yet to arrive.
+    /// The channel and payload of each reply that was given to amiquip locally. The broker's identical reply has yet to
+    /// arrive, and will be dropped.
     answered: Vec<(u16, Vec<u8>)>,
-    /// The channels of abandoned consumers. Their incoming frames are dropped, except those that close
-    /// the channel.
+    /// The channels whose consumer was cancelled without waiting for the broker. Their incoming frames are dropped,
+    /// except those that close the channel.
     muted: BTreeSet<u16>,
     /// An incomplete frame from the broker.
     partial: Vec<u8>,
-    /// Frames for the channel that amiquip does not know yet.
+    /// The broker's frames for the first channel, buffered until amiquip has opened that channel.
     held: Vec<u8>,
-    /// Bytes that amiquip may read.
+    /// The bytes that are ready for amiquip to read.
     pub(super) ready: VecDeque<u8>,
 }
 
@@ -90,13 +96,15 @@ impl EarlyReplies {
         }
     }
 
-    /// Returns the frames to send, and starts holding back the channel's replies.
+    /// Returns the frames that open the first channel on amiquip's behalf, and starts to buffer the broker's replies on
+    /// that channel.
     pub(super) fn start(&mut self) -> &[u8] {
         self.is_pending = true;
         &self.request
     }
 
-    /// Releases the held frames once amiquip has opened the channel itself.
+    /// Lets amiquip read the frames that were buffered for the first channel. Call this once amiquip has opened that
+    /// channel itself.
     pub(super) fn release(&mut self) {
         self.is_pending = false;
         self.ready.extend(self.held.drain(..));
@@ -105,14 +113,14 @@ impl EarlyReplies {
         }
     }
 
-    /// Returns the payload of an early reply to `request`, or `None` if amiquip must wait for the
-    /// broker's reply.
+    /// Returns the payload of a reply to `request` that amiquip can be given at once, or `None` if amiquip must wait
+    /// for the broker's reply.
     pub(super) fn reply_to(&self, request: Frame<'_>) -> Option<Vec<u8>> {
         if !self.is_pipelined {
             return None;
         }
         if request.is(CANCEL) {
-            // The arguments are the tag's length, the consumer tag and one byte of flags.
+            // The arguments of `basic.cancel` are the tag's length, the consumer tag and one byte of flags.
             let (_, arguments) = request.payload.get(CANCEL.len()..)?.split_last()?;
             let is_abandoned = self.abandoned.tags().contains(arguments.get(1..)?);
             return is_abandoned.then(|| [&CANCEL_OK, arguments].concat());
@@ -127,13 +135,13 @@ impl EarlyReplies {
         if reply.starts_with(&CANCEL_OK) {
             self.muted.insert(channel);
         } else {
-            // A new channel may reuse the number of a muted channel.
+            // Stop dropping the frames of this channel number, because a new channel may be reusing the number.
             self.muted.remove(&channel);
             self.answered.push((channel, reply));
         }
     }
 
-    /// Whether incoming bytes must pass through [`Self::receive`].
+    /// Whether bytes from the broker must be filtered by [`Self::receive`] instead of going straight to amiquip.
     pub(super) fn is_sorting(&self) -> bool {
         self.is_pending || self.is_pipelined
     }

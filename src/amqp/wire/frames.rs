@@ -7,14 +7,14 @@ use crate::base::Reply;
 /// bytes of framing.
 pub(in crate::amqp) const FRAME_MAX: u32 = 131_072;
 
-/// The largest accepted content header. The limit is generous because the broker checks the size on
-/// publish but not on delivery. By the time of delivery the broker may have added `x-death` and its
-/// counters, and the publisher may have negotiated larger frames. A rejected message would be
-/// redelivered forever and block the queue.
+/// The maximum size in bytes of an incoming content header (a message's properties and headers). The limit is generous
+/// because a rejected message would be redelivered forever and block the queue. A header can legitimately exceed the
+/// frame size: the broker checks the size only on publish, the publisher may have negotiated larger frames, and the
+/// broker may add `x-death` and its counters later.
 pub(super) const CONTENT_HEADER_MAX: u32 = 16 << 20;
 
-/// The largest accepted body size, which is the upper bound of RabbitMQ's `max_message_size`.
-/// amiquip allocates whatever a content header announces.
+/// The maximum size in bytes of an incoming message body, which is the upper bound of RabbitMQ's `max_message_size`. A
+/// limit is needed because amiquip allocates whatever size the server announces.
 const BODY_MAX: u64 = 512 * 1024 * 1024;
 
 /// The length of a frame header: type, channel and payload size.
@@ -32,14 +32,14 @@ const TLS_ALERT: u8 = 21;
 const CLOSE_MAX: usize = 2 + 2 + 2 + 1 + 255;
 /// The length of a content header's class, weight and body size fields.
 const CONTENT_SIZE_END: usize = 2 + 2 + 8;
-/// Replaces a heartbeat of 0 in `connection.tune`. amiquip picks the smaller of the two proposals,
-/// and with 0 a vanished peer would never be detected.
+/// The heartbeat interval that is substituted if the broker proposes 0 in `connection.tune`. amiquip picks the smaller
+/// of the broker's and the client's proposals, and with 0 (no heartbeats) a vanished broker would never be detected.
 const HEARTBEAT_SECONDS: u8 = 255;
 
-/// Validates a peer's frames across reads of any size.
+/// Validates the AMQP frames that the server sends, however they are split across reads.
 #[derive(Debug, Default)]
 pub(super) struct FrameScanner {
-    /// The current frame's header and the inspected prefix of its payload.
+    /// The current frame's header, and the start of its payload as far as validation needs it.
     pub(super) head: Vec<u8>,
     /// The bytes of the current frame still to skip, including the frame-end byte.
     remaining: usize,
@@ -50,8 +50,8 @@ pub(super) struct FrameScanner {
     pub(super) channel_max: u16,
     /// Whether the handshake is complete.
     pub(super) is_open: bool,
-    /// The number of returns and confirms received. A correct broker sends at most two per published
-    /// message. They are counted because amiquip buffers them without a limit.
+    /// The number of returned messages and publisher confirms received. amiquip buffers them without a limit, so the
+    /// count is used to reject a broker that sends more than two per published message.
     pub(super) replies: u64,
     /// The number of `connection.blocked` frames since the last unblock. They are counted because
     /// amiquip buffers them without a limit.
@@ -59,8 +59,9 @@ pub(super) struct FrameScanner {
 }
 
 impl FrameScanner {
-    /// Validates the next `bytes` from the peer, and replaces a heartbeat of 0 in `connection.tune` in
-    /// place. Returns the broker's reply code and text if the bytes contain a `connection.close`.
+    /// Validates the next `bytes` from the server. If they propose a heartbeat of 0 (none) in `connection.tune`,
+    /// overwrites it with a nonzero interval. Returns the broker's reply code and text if the bytes contain a
+    /// `connection.close`.
     pub(super) fn scan(&mut self, mut bytes: &mut [u8]) -> Result<Option<Reply>, Violation> {
         let mut close = None;
         while !bytes.is_empty() {
@@ -158,7 +159,8 @@ impl FrameScanner {
             Violation::NotAmqp
         };
         match (self.head.as_slice(), self.seen_first) {
-            // A broker that rejects the protocol version replies with its own protocol header.
+            // Check the first bytes of the frame. "AMQP" can appear there because a broker that rejects the protocol
+            // version replies with its own protocol header.
             ([] | [METHOD | CONTENT_HEADER | BODY | HEARTBEAT, ..], _)
             | (b"A" | b"AM" | b"AMQ", false) => {}
             ([b'A', b'M', b'Q', b'P', ..], false) => return Err(Violation::OtherVersion),
@@ -187,19 +189,20 @@ impl FrameScanner {
 pub(in crate::amqp) enum Violation {
     /// The first bytes are not those of AMQP 0-9-1.
     NotAmqp,
-    /// The peer replied to the plaintext protocol header with a TLS alert.
+    /// The server replied to the plaintext protocol header with a TLS alert.
     Tls,
-    /// The peer requires another version of AMQP.
+    /// The server requires another version of AMQP.
     OtherVersion,
     /// A frame is malformed or exceeds the negotiated size.
     BadFrame,
     /// A body exceeds the largest size that RabbitMQ supports.
     BodyTooLarge,
-    /// The peer sent more confirms, returns or blocking notices than it could have had cause for.
+    /// The server sent more confirms, returned messages or `connection.blocked` frames than the client's traffic can
+    /// explain.
     TooManyReplies,
 }
 
-/// Advice for users who connected to the wrong port.
+/// The advice that is appended to the error message if the user connected to a TLS port without TLS.
 const TLS_HINT: &str = ": write amqps:// in the URL, or use the port without TLS, 5672 by default";
 const PORT_HINT: &str =
     "; is the port right? AMQP uses 5672, AMQP over TLS 5671, the management UI 15672";
@@ -217,7 +220,8 @@ impl Violation {
         }
     }
 
-    /// Returns advice to append to the description. The advice is empty unless the address is probably wrong.
+    /// Returns advice to append to the error message for this violation. The advice is empty unless the user has
+    /// probably given the wrong address.
     pub(in crate::amqp) fn hint(self) -> &'static str {
         match self {
             Self::Tls => TLS_HINT,

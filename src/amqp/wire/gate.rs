@@ -1,4 +1,4 @@
-//! Coalesces frames queued in quick succession into one write. The first may still be sent alone.
+//! Combines AMQP frames that are queued in quick succession into one write. The first frame may still be sent alone.
 //!
 //! amiquip passes each frame to its I/O thread separately. On a busy machine that thread wakes for
 //! every frame and sends it alone. In bulk publishing this cost half a context switch per message,
@@ -7,11 +7,11 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The longest that the I/O thread is held back. The publishing thread queues dozens of messages in
-/// that time unless it is descheduled.
+/// The longest time that the I/O thread delays a write so that more frames can join it. The publishing thread queues
+/// dozens of messages in that time unless it is descheduled.
 const MAX_DELAY: Duration = Duration::from_millis(1);
 
-/// Lets the publishing thread briefly hold back the I/O thread.
+/// Lets the publishing thread briefly pause amiquip's I/O thread, so that several frames go out in one write.
 #[derive(Debug, Default)]
 pub(in crate::amqp) struct Gate {
     state: Mutex<State>,
@@ -21,7 +21,8 @@ pub(in crate::amqp) struct Gate {
 #[derive(Debug, Default)]
 struct State {
     is_closed: bool,
-    /// Counts the calls of `close`, so that a waiter notices that the gate opened in between.
+    /// The number of calls of `close` so far. A change tells a waiting thread that the gate was opened and closed
+    /// again.
     generation: u64,
 }
 
@@ -33,13 +34,14 @@ impl Gate {
         state.generation += 1;
     }
 
-    /// Releases held writes.
+    /// Lets the I/O thread continue to write.
     pub(in crate::amqp) fn open(&self) {
         self.lock().is_closed = false;
         self.opened.notify_one();
     }
 
-    /// Waits for the gate to open. On timeout, opens it until the next [`Gate::close`].
+    /// Blocks until the gate is open. If that takes longer than `MAX_DELAY`, opens the gate, which then stays open
+    /// until the next [`Gate::close`].
     pub(in crate::amqp) fn wait(&self) {
         let state = self.lock();
         if !state.is_closed {

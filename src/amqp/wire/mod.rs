@@ -38,9 +38,9 @@ use std::sync::{Arc, OnceLock};
 /// Connection state that the I/O thread shares with the threads that use the connection.
 #[derive(Debug, Default)]
 pub(super) struct WireState {
-    /// The broker's `connection.close`.
+    /// The reply code and text of the broker's `connection.close`, once the broker has sent it.
     pub(super) close: OnceLock<Reply>,
-    /// The protocol violation for which the peer was rejected.
+    /// The protocol violation, if any, because of which this client dropped the connection.
     pub(super) violation: OnceLock<Violation>,
     /// The TLS error, which amiquip would report as a generic socket error.
     pub(super) tls_failure: OnceLock<Fault>,
@@ -50,8 +50,8 @@ pub(super) struct WireState {
     pub(super) frame_max: AtomicU32,
     /// The broker's limit on the channels of this connection, or 0 for none.
     pub(super) channel_max: AtomicU16,
-    /// The connector's shared measurements, in which a channel limit is recorded if the broker reports
-    /// one. This field is set only when the connection starts to pipeline requests.
+    /// Set once the connection starts to pipeline requests (send them concurrently). If the broker then reports a limit
+    /// on channels, the limit is recorded in this `Route`, which later connections share.
     pub(super) pipelined: OnceLock<Route>,
     pub(super) abandoned: Abandoned,
     /// The total bytes written to the transport.
@@ -67,10 +67,12 @@ pub(super) struct WireState {
 /// The protocol header with which an AMQP 0-9-1 client starts.
 const PROTOCOL_HEADER: [u8; 8] = *b"AMQP\0\0\x09\x01";
 
-/// The size of a `basic.publish` and its content header, without names, properties or body.
+/// The minimum number of bytes that publishing one message writes: a `basic.publish` frame and a content header frame,
+/// without names, properties or body.
 const MIN_PUBLISH_BYTES: u64 = (7 + 9 + 1) + (7 + 14 + 1);
 
-/// The limit on consecutive `connection.blocked` frames. RabbitMQ sends one per reason.
+/// The maximum number of `connection.blocked` frames that are accepted without an unblock in between. RabbitMQ sends
+/// only one frame for each reason to block.
 const MAX_CONSECUTIVE_BLOCKS: u64 = 1000;
 
 /// A non-blocking socket, with or without TLS.
@@ -78,14 +80,15 @@ pub(super) trait Transport: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Transport for T {}
 
-/// The stream that amiquip reads and writes.
+/// The stream that amiquip reads and writes. It wraps the socket, validates incoming frames and rewrites a few outgoing
+/// frames.
 pub(super) struct GuardedStream {
     transport: Box<dyn Transport>,
     /// The socket under `transport`, for mio's poll.
     socket: RawFd,
     inbound: FrameScanner,
     outbound: Outbound,
-    /// Bytes being written in place of amiquip's.
+    /// The rewritten frames that are currently being written in place of the bytes that amiquip offered.
     replacement: Option<Replacement>,
     /// Wakes amiquip's event loop for data that is buffered here rather than in the socket.
     waker: SetReadiness,
@@ -100,7 +103,8 @@ struct Replacement {
 }
 
 impl GuardedStream {
-    /// Wraps `transport` and sends the protocol header while amiquip initializes.
+    /// Wraps `transport` and sends the AMQP protocol header at once, so that the header travels while amiquip
+    /// initializes.
     pub(super) fn new(
         mut transport: Box<dyn Transport>,
         socket: RawFd,
@@ -108,7 +112,7 @@ impl GuardedStream {
         expected_queue: Option<&str>,
         wire: Arc<WireState>,
     ) -> Self {
-        // An error here recurs, and is reported, on amiquip's first write.
+        // A write error can be ignored here, because it recurs on amiquip's first write and is reported then.
         let sent = transport.write(&PROTOCOL_HEADER).unwrap_or(0);
         let unsent = PROTOCOL_HEADER[sent..].to_vec();
         let (waker_registration, waker) = Registration::new2();
@@ -129,7 +133,8 @@ impl GuardedStream {
         }
     }
 
-    /// Validates incoming bytes and updates the shared state.
+    /// Validates `bytes` from the broker, and records in `self.wire` what they reveal, such as the negotiated limits
+    /// and the reason for a close.
     fn check(&mut self, bytes: &mut [u8]) -> Result<(), Violation> {
         let inbound = &mut self.inbound;
         let wire = &self.wire;
@@ -151,8 +156,8 @@ impl GuardedStream {
         Ok(())
     }
 
-    /// Writes the pending replacement and returns the length of the bytes that it replaces. amiquip
-    /// offers the same bytes again after `WouldBlock`, so no original byte may be reported as written
+    /// Writes `self.replacement`, the bytes that are sent instead of amiquip's, and returns how many of amiquip's bytes
+    /// they replace. amiquip offers the same bytes again after `WouldBlock`, so none of them may be reported as written
     /// until the whole replacement is written.
     fn write_replacement(&mut self) -> io::Result<usize> {
         let Some(Replacement {
@@ -178,7 +183,8 @@ impl GuardedStream {
 }
 
 impl Drop for GuardedStream {
-    /// Runs as the I/O thread exits, just before amiquip's receivers disconnect.
+    /// Marks the connection as ended. This runs as amiquip's I/O thread exits, just before amiquip's receivers
+    /// disconnect.
     fn drop(&mut self) {
         self.wire.is_dropped.store(true, Ordering::Release);
     }

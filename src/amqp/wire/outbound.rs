@@ -12,22 +12,23 @@ use super::early_replies::EarlyReplies;
 use super::frames::{BODY, CONTENT_HEADER, Frame, HEADER_LEN, frame};
 use super::start_ok::{self, START_OK};
 
-// Class and method IDs.
+// Each of these constants holds the class ID and method ID with which an AMQP method frame's payload starts.
 const CONNECTION_OPEN: [u8; 4] = [0, 10, 0, 40];
 const CHANNEL_OPEN: [u8; 4] = [0, 20, 0, 10];
 const CHANNEL_CLOSE_OK: [u8; 4] = [0, 20, 0, 41];
 const BASIC_PUBLISH: [u8; 4] = [0, 60, 0, 40];
-/// A content header's payload: class, weight, no body, no properties.
+/// The payload of the AMQP content header for an empty message: class, weight, a body size of 0, and no properties.
 const EMPTY_HEADER: [u8; 14] = [0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 /// The position of the body size in a content header's payload.
 const BODY_SIZE: std::ops::Range<usize> = 4..12;
-/// The maximum number of bytes inspected per write, which is far more than a socket accepts at once.
+/// The maximum number of outgoing bytes that are searched for frames to rewrite in one write. It is far more than a
+/// socket accepts at once.
 const LOOK_AHEAD: usize = 1 << 20;
-/// The maximum padding in bytes. A message that lacks more bytes is not padded, and the broker then
-/// closes the connection.
+/// The maximum number of filler bytes that are sent to complete a message whose channel was closed in mid-publish. A
+/// message that lacks more bytes is left incomplete, and the broker then closes the connection.
 const MAX_PADDING: u64 = 16 << 20;
 
-/// What to write for the bytes that amiquip offers.
+/// What to write to the socket when amiquip asks to write some bytes.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outgoing {
     /// Write up to this many bytes unchanged.
@@ -36,7 +37,7 @@ pub(super) enum Outgoing {
     Replace { bytes: Vec<u8>, original_len: usize },
 }
 
-/// The position in amiquip's outgoing frame stream.
+/// Tracks the frames that amiquip writes, so that some of them can be rewritten.
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
     /// The broker will list the connection under this name.
@@ -74,8 +75,8 @@ impl Outbound {
         }
     }
 
-    /// Decides what to write for `bytes`, which start where the last write ended. Inserted frames
-    /// respect `frame_max`.
+    /// Decides whether amiquip's outgoing `bytes`, which start where the last write ended, are written unchanged or
+    /// replaced. No inserted frame is larger than `frame_max`.
     pub(super) fn next(&mut self, bytes: &[u8], frame_max: u32) -> Outgoing {
         let max_len = bytes.len().min(LOOK_AHEAD);
         let mut offset = self.frame_remaining;
@@ -129,7 +130,7 @@ impl Outbound {
         let mut offset = self.frame_remaining;
         while offset < count {
             let Some(frame) = bytes.get(offset..).and_then(Frame::first) else {
-                // amiquip offers whole frames.
+                // This should not happen, because amiquip's buffer holds only whole frames.
                 break;
             };
             self.incomplete = incomplete_after(frame, self.incomplete);
@@ -170,7 +171,8 @@ fn incomplete_after(
     }
 }
 
-/// Builds the frames that complete a message, or `None` if they would exceed [`MAX_PADDING`].
+/// Builds filler frames for the `missing` part of a partly written message. Returns `None` if the filler would exceed
+/// [`MAX_PADDING`].
 fn padding(channel: u16, missing: Missing, frame_max: u32) -> Option<Vec<u8>> {
     let size = match missing {
         Missing::Header => return Some(frame(CONTENT_HEADER, channel, &EMPTY_HEADER)),

@@ -40,7 +40,7 @@ fn client_properties(connection_name: &str) -> Vec<u8> {
     length_prefixed(&[texts.concat(), capabilities].concat())
 }
 
-/// Encodes a table field. All names are short constants.
+/// Encodes a field of an AMQP table. `name` always fits the limit of 255 bytes, because callers pass short constants.
 fn field(name: &str, kind: u8, value: &[u8]) -> Vec<u8> {
     let length = u8::try_from(name.len()).unwrap_or(u8::MAX);
     [&[length], name.as_bytes(), &[kind], value].concat()
