@@ -49,15 +49,15 @@ pub struct Endpoint {
     pub host: String,
     /// TCP port.
     pub port: u16,
-    /// Virtual host, decoded.
+    /// The virtual host, after percent-decoding.
     pub vhost: String,
-    /// User name, decoded.
+    /// The user name, after percent-decoding.
     pub user: String,
-    /// Password, decoded.
+    /// The password, after percent-decoding.
     pub password: Password,
-    /// The name to request and verify in the TLS handshake, if it differs from the host.
+    /// The server name to request and verify in the TLS handshake. `None` means that the host's name is used.
     pub server_name: Option<String>,
-    /// Connection options from the query.
+    /// The connection options from the URL's query string, such as `?heartbeat=30`.
     pub options: UrlOptions,
 }
 
@@ -81,7 +81,8 @@ impl Endpoint {
         let (scheme, port) = match url.scheme() {
             "amqp" => (Scheme::Tcp, AMQP_PORT),
             "amqps" => (Scheme::Tls, AMQPS_PORT),
-            // `localhost:5672` has the scheme `localhost`.
+            // This includes text without a scheme, because `localhost:5672` parses as a URL with the scheme
+            // `localhost`.
             _ => {
                 return Err(invalid_url(
                     "it should look like amqp://user:password@host:5672/vhost, or begin with \
@@ -94,7 +95,8 @@ impl Endpoint {
                 "it contains a `#`; write %23 for a `#` in a password, or use --password-file",
             ));
         }
-        // The URL parser resolves dot segments, which would silently select another vhost.
+        // Reject `.` and `..` in the path. The URL parser resolves such segments, which would silently select another
+        // vhost.
         let before_query = text.split('?').next().unwrap_or_default();
         let path = before_query.to_ascii_lowercase().replace("%2e", ".");
         if path
@@ -193,7 +195,7 @@ fn host(url: &Url) -> Result<String, Fault> {
     let host = url.host_str().unwrap_or_default();
     match decode(host.trim_matches(['[', ']']), "host")? {
         host if host.is_empty() => Ok("localhost".to_owned()),
-        // The host is printed in messages and events, and no valid name has such characters.
+        // Reject control characters, because the host is printed in messages and no valid host name contains them.
         host if host.contains(is_terminal_control) => {
             Err(invalid_url("its host contains control characters"))
         }
@@ -201,8 +203,8 @@ fn host(url: &Url) -> Result<String, Fault> {
     }
 }
 
-/// Whether `url` has a comma outside its credentials. Such a comma separates list entries, and the
-/// entry after it lacks a scheme.
+/// Whether `url` has a comma outside its credentials. Such a comma suggests a list of URLs in which a later URL lacks
+/// its `amqp://`.
 fn has_stray_comma(url: &str) -> bool {
     let after_credentials = url.split_once('@').map_or(url, |(_, rest)| rest);
     after_credentials.contains(',')
@@ -295,7 +297,7 @@ fn invalid_url(reason: &str) -> Fault {
     )
 }
 
-/// Returns `url` with `password` inserted, for passing to a command. An invalid URL is returned
+/// Returns `url` with `password` inserted, so that the URL can be passed to a child process. An invalid URL is returned
 /// unchanged.
 pub fn with_password(url: &str, password: &Password) -> String {
     let Ok(mut url) = Url::parse(url) else {
@@ -304,7 +306,7 @@ pub fn with_password(url: &str, password: &Password) -> String {
     if url.username().is_empty() {
         let _ = url.set_username("guest");
     }
-    // Commas are encoded too, because they separate URLs.
+    // Commas in the password are percent-encoded too, because commas separate the URLs in a list.
     let password = utf8_percent_encode(password.reveal(), NON_ALPHANUMERIC).to_string();
     let _ = url.set_password(Some(&password));
     url.into()

@@ -16,7 +16,7 @@ pub enum Kind {
     Unavailable,
     /// The broker closed the channel because a task was not acknowledged in time.
     AcknowledgementTimeout,
-    /// Credentials, vhost or permission were refused.
+    /// The broker refused the credentials or the vhost, or the user lacks a permission.
     Refused,
     /// The queue is missing, cannot be declared, or exists with different properties.
     Queue,
@@ -26,15 +26,15 @@ pub enum Kind {
     Config,
     /// A file, stdin or stdout could not be read or written.
     InputOutput,
-    /// The reader closed stdout, as `head` does. No error message is printed.
+    /// The program that reads stdout has closed the pipe, as `head` does. No error message is printed for this fault.
     StdoutClosed,
     /// Any other error.
     Other,
-    /// The user interrupted the command before the work was safe.
+    /// The user interrupted the command before all tasks were confirmed or finished.
     Interrupted,
-    /// `-S` could start a worker on none of its hosts.
+    /// `worker -S`, which runs workers on other hosts over ssh, could not start a worker on any of its hosts.
     NoHost,
-    /// Another process has failed with this exit code.
+    /// Another process, such as a worker on a remote host, has failed. This process exits with the same code.
     Relayed(ExitCode),
 }
 
@@ -46,7 +46,7 @@ pub struct Fault {
     pub kind: Kind,
     message: String,
     reply: Option<Reply>,
-    /// Command lines to copy, which are printed below the message.
+    /// Shell commands that the user can copy to fix the problem. They are printed below the error message.
     commands: Vec<String>,
 }
 
@@ -63,11 +63,13 @@ pub struct Reply {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Limit {
-    /// `max-connections`: the broker refuses the handshake.
+    /// The limit on connections (`max-connections`). When it is reached, the broker refuses the handshake.
     Connections,
-    /// `max-channels` or `channel_max`: the broker closes the whole connection.
+    /// The limit on channels (`max-channels` or `channel_max`). When it is exceeded, the broker closes the whole
+    /// connection.
     Channels,
-    /// `max-queues`: the broker closes the channel that declared the queue.
+    /// The limit on queues (`max-queues`). When it is reached, the broker closes the channel that declares a further
+    /// queue.
     Queues,
 }
 
@@ -126,7 +128,7 @@ impl Fault {
         self
     }
 
-    /// Attaches the command lines that the message refers to.
+    /// Attaches shell commands that the user can copy to fix the problem. They are printed below the error message.
     pub fn with_commands(mut self, commands: Vec<String>) -> Self {
         self.commands = commands;
         self
@@ -156,7 +158,7 @@ impl Fault {
         self.kind == Kind::Unreachable && !self.is_limit()
     }
 
-    /// Whether a queue does not respond, although the connection does.
+    /// Whether the fault means that a queue does not respond, although the connection to the broker still works.
     pub fn is_unavailable(&self) -> bool {
         self.kind == Kind::Unavailable
     }
@@ -172,21 +174,21 @@ impl Fault {
     /// Returns the exit code of a command that fails with this fault.
     pub fn exit_code(&self) -> ExitCode {
         match self.kind {
-            // `EX_UNAVAILABLE`
+            // 69 is `EX_UNAVAILABLE` in `sysexits.h`.
             Kind::Unreachable
             | Kind::NotAmqp
             | Kind::Lost
             | Kind::Unavailable
             | Kind::AcknowledgementTimeout
             | Kind::NoHost => ExitCode::UNAVAILABLE,
-            // `EX_CANTCREAT`
+            // 73 is `EX_CANTCREAT` in `sysexits.h`.
             Kind::Queue => ExitCode(73),
-            // `EX_IOERR`
+            // 74 is `EX_IOERR` in `sysexits.h`.
             Kind::InputOutput | Kind::StdoutClosed => ExitCode(74),
             Kind::NotAccepted => ExitCode::NOT_ACCEPTED,
-            // `EX_NOPERM`
+            // 77 is `EX_NOPERM` in `sysexits.h`.
             Kind::Refused => ExitCode(77),
-            // `EX_CONFIG`
+            // 78 is `EX_CONFIG` in `sysexits.h`.
             Kind::Config => ExitCode(78),
             Kind::Interrupted => ExitCode::INTERRUPTED,
             Kind::Relayed(code) => code,
@@ -208,7 +210,7 @@ impl std::error::Error for Fault {}
 pub struct ExitCode(pub u8);
 
 impl ExitCode {
-    /// Success: all tasks were confirmed, or the worker drained and stopped cleanly.
+    /// Success: the broker confirmed all tasks, or the worker finished its running tasks and stopped cleanly.
     pub const DONE: Self = Self(0);
     /// A task failed, or an error has no more specific code.
     pub const FAILURE: Self = Self(1);

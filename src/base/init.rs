@@ -40,7 +40,7 @@ pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
         if let Some(signal) =
             Signal::from_named_raw(number).filter(|_| !is_sent_by_terminal(number))
         {
-            // Forwarding fails only if the child has exited, which SIGCHLD reports.
+            // The error can be ignored: forwarding fails only if the child has exited, which SIGCHLD reports.
             let _ = kill_process(child, signal);
         }
         None
@@ -64,8 +64,8 @@ fn exit_code(status: WaitStatus) -> u8 {
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)
 }
 
-/// Whether the terminal already delivers this signal to the child, as part of the foreground
-/// process group. A forwarded copy would count as a second signal.
+/// Whether the terminal sends the signal `number` to the child process too, as part of the foreground process group.
+/// Such a signal must not be forwarded, because the child would count it twice.
 fn is_sent_by_terminal(number: i32) -> bool {
     let is_foreground = || tcgetpgrp(io::stdin()).is_ok_and(|group| group == getpgrp());
     matches!(number, SIGINT | SIGQUIT) && is_foreground()

@@ -4,15 +4,16 @@ use crate::base::endpoint::{AuthMechanism, Endpoint};
 use crate::base::fault::{Fault, Kind, Reply};
 use crate::base::text::escape;
 
-/// The difference between a declaration and the existing queue, parsed from a 406 reply.
+/// The difference between a queue's declaration and the existing queue, parsed from the broker's error reply 406
+/// (`PRECONDITION_FAILED`).
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch {
     /// The property that differs, such as `durable` or `x-queue-type`.
     pub argument: String,
     /// The queue's name.
     pub queue: String,
-    /// The existing queue's value, such as `true` or `quorum`, or `none` if unset. Empty if the
-    /// value was lost because the broker truncates reply texts to 255 bytes.
+    /// The value that the property has in the existing queue, such as `true` or `quorum`, or `none` if it is unset.
+    /// Empty if the value was cut off, because the broker truncates reply texts to 255 bytes.
     pub current: String,
 }
 
@@ -44,7 +45,7 @@ pub fn is_missing(reply: &Reply, queue: &str) -> bool {
 
 /// If `reply` reports a missing queue, returns its text from the queue's name on.
 fn after_missing_queue(reply: &Reply) -> Option<&str> {
-    // RabbitMQ's wording, then LavinMQ's.
+    // How the reply for a missing queue starts: RabbitMQ's two wordings, then that of LavinMQ, another AMQP broker.
     const PREFIXES: [&str; 3] = ["no queue '", "No queue '", "Queue '"];
     let mut prefixes = PREFIXES.iter().filter(|_| reply.code == 404);
     prefixes.find_map(|prefix| reply.detail().strip_prefix(prefix))
@@ -77,20 +78,21 @@ pub fn is_failed_consumer(reply: &Reply) -> bool {
 /// that timed out, or whose node is down, starting or stopping. An unknown text counts as temporary, because treating
 /// such a queue as missing would count its tasks as zero.
 fn is_temporarily_unavailable(reply: &Reply) -> bool {
-    // RabbitMQ's wording for a missing object, then LavinMQ's.
+    // How the reply for a missing queue or exchange starts: two wordings of RabbitMQ, then two of LavinMQ, another AMQP
+    // broker.
     const PREFIXES: [&str; 4] = ["no ", "No ", "Queue '", "Exchange '"];
     let detail = reply.detail();
     reply.code == 404 && !PREFIXES.iter().any(|prefix| detail.starts_with(prefix))
 }
 
-/// Whether `reply` refuses a redeclaration without naming the difference.
+/// Whether `reply` says that a queue already exists with other properties, without saying which property differs.
 pub fn is_unexplained_mismatch(reply: &Reply) -> bool {
-    // This is LavinMQ's wording.
+    // LavinMQ, another AMQP broker, words the reply this way.
     reply.code == 406 && reply.detail().starts_with("Existing queue '")
 }
 
-/// Whether a stream was read on a node that has no replica of it. RabbitMQ 4 also replies so while
-/// the replica is starting.
+/// Whether `reply` says that the connected node has no replica of the stream that is being read. RabbitMQ 4 also sends
+/// this reply while the replica is starting.
 fn lacks_replica(reply: &Reply) -> bool {
     let detail = reply.detail();
     // With a long stream name, the broker truncates the end of the text, so the start is checked too.
@@ -109,7 +111,8 @@ pub fn missing_queue(reply: &Reply) -> Option<&str> {
 /// Converts the reply of a `channel.close` to a fault.
 pub fn explain(reply: Reply) -> Fault {
     let reason = escape(reply.text.as_bytes());
-    // Quoted names are chosen by users and must not affect the classification.
+    // Look only at the text before the first quote, because the quoted names are chosen by users and must not affect
+    // the classification.
     let before_names = reply.text.split('\'').next().unwrap_or_default();
     let (kind, message) = match reply.code {
         403 => (Kind::Refused, describe_access_refused(&reason)),
@@ -184,7 +187,8 @@ fn describe_access_refused(reason: &str) -> String {
     format!("the broker refused access: {reason}{hint}")
 }
 
-/// Describes a conflicting declaration, with advice that depends on the property.
+/// Returns the error message for a queue that exists with a different property than was declared, with advice that
+/// depends on the property.
 fn describe_mismatch(mismatch: &Mismatch) -> String {
     let texts = [&mismatch.queue, &mismatch.argument, &mismatch.current];
     let [queue, argument, current] = texts.map(|text| escape(text.as_bytes()));
@@ -221,11 +225,12 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
     let user = escape(endpoint.user.as_bytes());
     let vhost = escape(endpoint.vhost.as_bytes());
     let address = endpoint.address();
-    // A connection limit (530) and a vhost that is down (541) are transient.
+    // Only a permanent error counts as a refusal. A connection limit (530) and a vhost that is down (541) are
+    // transient.
     let is_refused = reply.code == 403 || reply.code == 530 && reply.limit().is_none();
     let message = match reply.code {
         _ if !is_refused => format!("cannot connect to {endpoint}: {reason}"),
-        // The reply text is the same as for a wrong password.
+        // RabbitMQ rejects a remote login of `guest` with the same text as a wrong password, so name the likely cause.
         403 if endpoint.user == "guest" && !endpoint.is_loopback() => format!(
             "the broker at {address} refused the login of user `guest`, who may connect only from \
              the broker's own machine; create another user with `rabbitmqctl add_user` ({reason})"

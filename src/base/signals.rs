@@ -10,33 +10,35 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The signal counts, starting at 1, at which a shutdown escalates.
+/// How a process reacts to repeated stop signals, such as Ctrl+C. Each field says at which signal, counted from 1, a
+/// more drastic step is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SignalEscalation {
-    /// The count at which all blocking calls are cancelled.
+    /// The number of stop signals after which all blocking calls are cancelled.
     cancel: u8,
-    /// The count at which the process exits unconditionally, in case something hangs.
+    /// The number of stop signals after which the process exits unconditionally, in case something hangs.
     exit: u8,
 }
 
 impl SignalEscalation {
-    /// The first signal cancels everything.
+    /// The first signal cancels all blocking calls, and the second exits the process.
     pub const FIRST: Self = Self { cancel: 1, exit: 2 };
-    /// The first signal stops publishing; the second stops saving the unsent tasks.
+    /// For sending many tasks: the first signal stops publishing, the second stops saving the unsent tasks to a file,
+    /// and the third exits the process.
     pub const BULK: Self = Self { cancel: 1, exit: 3 };
-    /// The first signal cancels blocking calls, but the process exits no earlier than a worker would.
-    /// For code that shares its process with a worker.
+    /// For code that shares its process with a worker: the first signal cancels that code's blocking calls, but the
+    /// process is forced to exit only after as many signals as a worker allows.
     pub const BESIDE_WORKER: Self = Self {
         cancel: 1,
         ..Self::WORKER
     };
-    /// The first signal lets running tasks finish, the second terminates them, the third kills
-    /// them.
+    /// For a worker: the first signal lets running tasks finish, the second terminates them, the third kills them, and
+    /// the fourth exits the process.
     pub const WORKER: Self = Self { cancel: 2, exit: 4 };
 }
 
-/// Signals within this interval count as one. `timeout`, for example, signals its child and then
-/// the whole process group. Two presses of Ctrl+C are further apart.
+/// Signals within this interval count as one, because some programs send duplicates: `timeout` signals its child and
+/// then the whole process group. Two presses of Ctrl+C are further apart than this.
 const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The only signal handler of the process, which serves all callers of [`on_signal`].
@@ -71,7 +73,8 @@ pub fn on_signal(
     Ok(when_interrupted)
 }
 
-/// Simulates the first stop signal. Does nothing if the process has already received a signal.
+/// Acts as if the process had received a stop signal, such as SIGINT. Does nothing if the process has already received
+/// such a signal.
 pub fn request_stop() {
     let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
     if handler.count == 0 {
@@ -90,9 +93,9 @@ pub fn signal_flag() -> Arc<AtomicBool> {
     flag
 }
 
-/// Keeps SIGHUP without effect if it was ignored at startup. `ctrlc` installs a handler for SIGHUP
-/// regardless, so the signal is blocked in this thread and in the threads that it starts. Call this
-/// function before starting any thread ahead of [`on_signal`].
+/// Keeps SIGHUP without effect if it was ignored at startup. The `ctrlc` crate installs a handler for SIGHUP
+/// regardless, so this function blocks the signal in this thread and in the threads that it starts. If a thread must be
+/// started before [`on_signal`] is called, call this function first.
 pub fn keep_hangup_ignored() {
     if is_ignored(SIGHUP) {
         let _ = SigSet::from(nix::sys::signal::SIGHUP).thread_block();
@@ -139,8 +142,8 @@ struct Subscriber {
 }
 
 impl Subscriber {
-    /// Notifies the subscriber of a signal, and escalates if necessary. `count` is the number of
-    /// signals so far, including this signal.
+    /// Notifies the subscriber of a signal. After enough signals, also cancels its blocking calls or exits the process.
+    /// `count` is the number of signals so far, including this signal.
     fn handle_signal(&mut self, count: u8) {
         (self.notify)();
         if count >= self.escalation.cancel {
@@ -154,7 +157,7 @@ impl Subscriber {
 
 /// Whether the process was started with `signal` ignored. Always `false` without Linux's `/proc`.
 pub fn is_ignored(signal: i32) -> bool {
-    // Use a single read, because each read of this file is equally expensive.
+    // Read the file with a single call, because each read of it costs as much as the first.
     let mut status = [0; 8192];
     let read = File::open("/proc/self/status").and_then(|mut file| file.read(&mut status));
     let status = String::from_utf8_lossy(&status[..read.unwrap_or_default()]);

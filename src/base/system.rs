@@ -32,9 +32,9 @@ struct CgroupFiles {
     mount: &'static str,
     limit: &'static str,
     usage: &'static str,
-    /// The keys in `memory.stat` for reclaimable memory. Like the usage, their values include
-    /// subgroups. The active page cache counts as reclaimable too, because it becomes inactive only
-    /// under memory pressure, and a paused worker causes no pressure.
+    /// The keys in a cgroup's `memory.stat` whose values count as reclaimable memory. These values include subgroups,
+    /// as the usage does. The active page cache is among them, because it becomes inactive only under memory pressure,
+    /// and a paused worker causes no pressure.
     cache_keys: &'static [&'static str],
 }
 
@@ -69,8 +69,8 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
             (Some("memory"), Some(path)) => (&CGROUP_V1, path),
             _ => continue,
         };
-        // A container may see the host's path while its own files are at the mount's root, which
-        // is the last ancestor.
+        // Apply the limits of the cgroup and all its ancestors. This also works in a container that sees the host's
+        // cgroup path while its own files are at the root of the mount, because the root is the last ancestor.
         for part in Path::new(path.trim_start_matches('/')).ancestors() {
             if let Some(group) = cgroup_memory(&root.join(files.mount).join(part), files) {
                 all.total = all.total.min(group.total);

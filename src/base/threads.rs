@@ -5,12 +5,13 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounde
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Cancels all blocking calls when dropped.
+/// A handle that, when dropped, cancels all blocking calls that watch the matching `WhenInterrupted` receiver.
 ///
 /// The signal handler owns such a handle, and drops it when the user requests an immediate stop.
 pub type InterruptHandle = Sender<()>;
 
-/// Disconnects when its [`InterruptHandle`] is dropped. Never receives a message.
+/// A receiver that signals an interrupt by disconnecting, which happens when its [`InterruptHandle`] is dropped. It
+/// never receives a message.
 pub type WhenInterrupted = Receiver<()>;
 
 /// Creates a connected [`InterruptHandle`] and [`WhenInterrupted`].
@@ -18,7 +19,7 @@ pub fn interrupt_handle() -> (InterruptHandle, WhenInterrupted) {
     bounded(0)
 }
 
-/// Whether the [`InterruptHandle`] was dropped.
+/// Whether an interrupt was signalled, by dropping the [`InterruptHandle`] that belongs to `when_interrupted`.
 pub fn is_interrupted(when_interrupted: &WhenInterrupted) -> bool {
     when_interrupted.try_recv() == Err(TryRecvError::Disconnected)
 }
@@ -55,7 +56,8 @@ pub fn run_with_timeout<T: Send + 'static>(
     }
 }
 
-/// Runs `work` like [`run_with_timeout`], but without a timeout.
+/// Runs `work` on a new thread and waits for its result. If the user interrupts the wait, abandons the thread and
+/// fails.
 pub fn interruptible<T: Send + 'static>(
     when_interrupted: &WhenInterrupted,
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,

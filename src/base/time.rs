@@ -73,9 +73,8 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// The initial delay after a lost connection. A restarted broker is back within seconds
-    /// (measured: 1.3 s for `stop_app` and `start_app`), and work should resume less than a second
-    /// later.
+    /// The delay before the first attempt to reconnect. It is short because a restarted broker is back within seconds
+    /// (measured: 1.3 s for `stop_app` and `start_app`), and work should resume less than a second later.
     pub const FIRST: Duration = Duration::from_millis(100);
 
     /// The maximum delay between retries, each of which costs the broker a connection attempt.

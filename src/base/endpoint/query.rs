@@ -1,4 +1,4 @@
-//! RabbitMQ's URI query parameters.
+//! Parses the query parameters of a RabbitMQ URL, such as `?heartbeat=30`.
 //!
 //! Errors never quote a value or an unknown name, because either may be part of a password.
 
@@ -24,7 +24,8 @@ pub struct UrlOptions {
 }
 
 impl UrlOptions {
-    /// Fills the unset options from `endpoints`. Each option applies to all nodes of a cluster.
+    /// Fills each option that is still unset from the URLs of `endpoints`. An option in any one URL applies to all
+    /// nodes of the cluster.
     ///
     /// # Errors
     /// Fails if two URLs disagree about an unset option, or if a key has no certificate.
@@ -45,7 +46,7 @@ impl UrlOptions {
             "cacertfile",
             urls().filter_map(|url| url.cacert.clone()),
         )?;
-        // A key belongs to its certificate, so `--cert` overrides both.
+        // A key belongs to its certificate, so with `--cert` the URL's `certfile` and `keyfile` are both ignored.
         if self.cert.is_none() {
             fill(
                 &mut self.cert,
@@ -65,7 +66,7 @@ impl UrlOptions {
     }
 }
 
-/// Sets `option`, if unset, to the value on which all `values` agree.
+/// Sets `option` to the first of `values`, unless it is already set. Fails if the `values` differ from each other.
 fn fill<T: PartialEq>(
     option: &mut Option<T>,
     name: &str,
@@ -94,9 +95,9 @@ pub(super) struct Query {
 }
 
 impl Query {
-    /// Parses the text after the `?`.
+    /// Parses a URL's query string, which is the text after the `?`.
     pub(super) fn parse(text: &str) -> Result<Self, Fault> {
-        // In `amqp://me:12?certfile=x@host`, the apparent query is the end of a password.
+        // Reject an `@`: in `amqp://me:12?certfile=x@host`, what looks like a query is really the end of a password.
         if text.contains('@') {
             return Err(invalid_url(
                 "there is an `@` after a `?`; write %3F for a `?` in a password, and %40 for an \
@@ -113,11 +114,12 @@ impl Query {
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), Fault> {
         match name {
-            // Repeated mechanisms are in order of preference.
+            // If the parameter is repeated, the first value wins, because the values are in order of preference.
             "auth_mechanism" => {
                 self.auth_mechanism = self.auth_mechanism.or(Some(mechanism(value)?));
             }
-            // 0 keeps the default: without heartbeats, a dead broker would never be detected.
+            // A value of 0 keeps the default instead of disabling heartbeats, without which a dead broker would never
+            // be detected.
             "heartbeat" => {
                 let seconds: u16 = number(name, value, "seconds, at most 65535")?;
                 self.options.heartbeat = non_zero(Duration::from_secs(seconds.into()));
