@@ -11,11 +11,12 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
 
-/// The environment variable that carries arguments with passwords across the re-execution.
+/// The environment variable that carries the original arguments when the process re-executes itself to hide their
+/// passwords from `ps`.
 pub const CONCEALED: &str = "WORK_QUEUE_CONCEALED";
 
-/// The default credentials, which are not masked. They are public, so hiding them is not worth the
-/// millisecond that an `exec` takes.
+/// RabbitMQ's default credentials, which are not masked in the process's arguments. They are public, so hiding them is
+/// not worth the millisecond that re-executing the process takes.
 const DEFAULT_CREDENTIALS: &str = "guest:guest";
 
 const MASK: &str = "***";
@@ -23,7 +24,8 @@ const MASK: &str = "***";
 /// The URL schemes of a broker and of its management API.
 const SCHEMES: [&str; 4] = ["amqp://", "amqps://", "http://", "https://"];
 
-/// Returns the original arguments, first re-executing the process if they contain a password.
+/// Returns the command-line arguments as the user gave them. If they contain a password, the process first re-executes
+/// itself with the password masked, so that `ps` does not show it.
 ///
 /// Call this first in `main`, before any thread is started.
 pub fn take() -> Vec<OsString> {
@@ -82,8 +84,8 @@ fn reexec_masked(arguments: &[OsString]) {
         .exec();
 }
 
-/// Restores the original arguments from the value of [`CONCEALED`]. Returns `None` if the value is
-/// malformed or was inherited from a process other than `pid`.
+/// Restores the passwords in the `masked` arguments from `concealed`, the value of the environment variable
+/// [`CONCEALED`]. Returns `None` if the value is malformed or was inherited from a process other than `pid`.
 fn restore(masked: &[OsString], concealed: &str, pid: u32) -> Option<Vec<OsString>> {
     let (owner, concealed): (u32, BTreeMap<usize, String>) =
         serde_json::from_str(concealed).ok()?;
@@ -97,8 +99,8 @@ fn restore(masked: &[OsString], concealed: &str, pid: u32) -> Option<Vec<OsStrin
     Some(original)
 }
 
-/// Masks the password of every URL in `text`. Each URL extends to the next scheme, because a comma
-/// can be a separator or part of a password.
+/// Masks the password of every URL in `text`. Each URL is taken to extend to the start of the next URL, not to the next
+/// comma, because a comma can be part of a password.
 fn mask_urls(text: &str) -> String {
     let lower = text.to_ascii_lowercase();
     let mut starts: Vec<usize> = SCHEMES
@@ -128,8 +130,9 @@ pub fn without_password(url: &str) -> String {
     }
 }
 
-/// Returns a `(secret, replacement)` pair for each argument with a password. An error message may
-/// quote a misplaced URL, with or without the option name before it.
+/// Returns a `(secret, replacement)` pair for each argument that has a URL with a password, for redacting error
+/// messages. The secret starts after the `://`, because a message may quote the URL with or without the option name
+/// before it.
 pub(super) fn secrets(arguments: &[OsString]) -> Vec<(String, String)> {
     let texts = arguments.iter().filter_map(|argument| argument.to_str());
     let found = texts.filter_map(|text| {

@@ -158,7 +158,7 @@ impl Common {
         }
     }
 
-    /// Whether to record a history.
+    /// Whether `--history` or the variable `TASK_HISTORY` asks for a record of the tasks that are sent and run.
     pub fn records_history(&self) -> bool {
         self.history || history_variable() == Some(true)
     }
@@ -173,11 +173,11 @@ impl Common {
         }
     }
 
-    /// Returns the credential files that are read, each with the name of its option.
+    /// Returns the paths of the password, certificate and key files, each with the name of the option that sets it.
     pub fn files(&self) -> [(&'static str, &Option<PathBuf>); 4] {
         let (cacert, cert, key) = match self.connection_options() {
             Ok(options) => (&options.cacert, &options.cert, &options.key),
-            // `connector` reports the invalid URL.
+            // The error (an invalid URL) can be ignored here, because `Self::connector` reports it.
             Err(_) => (&self.cacert, &self.cert, &self.key),
         };
         [
@@ -227,7 +227,8 @@ impl Common {
         self.url.is_some()
     }
 
-    /// Returns the broker URLs to pass to a command, including the password from `--password-file`.
+    /// Returns the comma-separated broker URLs with the password from `--password-file` inserted, for passing to a
+    /// child process.
     pub fn url_with_password(&self) -> Result<String, Fault> {
         let Some(path) = &self.password_file else {
             return Ok(self.url());
@@ -238,8 +239,8 @@ impl Common {
         Ok(urls.join(","))
     }
 
-    /// Returns the individual broker URLs. Inside a task's command, the function fails instead of using the default
-    /// URL, because the command must not publish to a different broker than its worker uses.
+    /// Returns the individual broker URLs, or the default URL if none was given. In a process that a worker has started
+    /// for a task, a missing URL is an error instead, because the default might not be that worker's broker.
     fn urls(&self) -> Result<Vec<&str>, Fault> {
         match &self.url {
             Some(urls) => Ok(urls.iter().flat_map(|list| split_urls(list)).collect()),
@@ -252,8 +253,9 @@ impl Common {
         }
     }
 
-    /// Builds the connector and reads the password file. `management_scheme` is the scheme of the
-    /// management API, if used, to which the TLS options also apply.
+    /// Builds the connector for the broker's URLs, and reads the password file. `management_scheme` says whether
+    /// RabbitMQ's management API, if it is used, is reached over TLS. If so, the TLS options are accepted even with an
+    /// `amqp://` URL.
     pub fn connector(
         &self,
         connection_name: String,
@@ -326,7 +328,8 @@ impl Common {
         })
     }
 
-    /// Builds the reporter, which redacts each `(secret, replacement)` pair in its messages.
+    /// Builds the `Report` that prints events and messages. It replaces each secret of the `(secret, replacement)`
+    /// pairs in its messages.
     pub fn report(&self, secrets: Vec<(String, String)>) -> Report {
         let verbosity = match (self.quiet, self.verbose) {
             (true, _) => Verbosity::Quiet,

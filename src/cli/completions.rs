@@ -17,7 +17,7 @@ pub(super) fn completions(shell: Shell, command: Command) -> String {
     if !runs_another {
         return script;
     }
-    // The words after `--` are another command line, with its own completions.
+    // Add shell code that completes the words after `--` as a command line of their own.
     let insert_after =
         |anchor: &str, code: &str| script.replacen(anchor, &format!("{anchor}{code}"), 1);
     match shell {
@@ -31,8 +31,8 @@ pub(super) fn completions(shell: Shell, command: Command) -> String {
     }
 }
 
-/// Turns off the default completion of file names for options whose value is not a path.
-/// Positional arguments keep it, because the words of a task are often paths.
+/// Turns off the shell's default completion of file names for `argument` if it is an option whose value is not a path.
+/// Positional arguments keep that completion, because they are often paths.
 fn without_files(argument: Arg) -> Arg {
     let is_no_file = match argument.get_value_hint() {
         ValueHint::Unknown => {
@@ -47,7 +47,8 @@ fn without_files(argument: Arg) -> Arg {
     }
 }
 
-/// Corrects a zsh script that expects the subcommand as the second word, after COMMAND.
+/// Corrects clap's zsh completion script, which expects the subcommand as the second word, after the positional COMMAND
+/// argument. The subcommand is in fact the first word.
 fn subcommand_first(script: &str) -> String {
     let lines = script.split_inclusive('\n');
     let script: String = lines

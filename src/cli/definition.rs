@@ -10,10 +10,11 @@ const REPEATED_OPTIONS: [&str; 4] = ["url", "queue", "job", "log_format"];
 
 /// The command line of a binary.
 pub trait CommandLine: Parser {
-    /// The field names of the options that `-h` shows, separated by spaces. The options should fit on one screen.
+    /// The field names of the options that the short help (`-h`) shows, separated by spaces. These options should fit
+    /// on one screen.
     const COMMON_OPTIONS: &str;
 
-    /// A few indented command lines, with which `-h` starts.
+    /// A few example command lines, indented, which the help shows near its top.
     const FIRST_EXAMPLES: &str;
 
     /// The long options that subcommands accept in addition to those of [`Common`].
@@ -28,8 +29,8 @@ pub trait CommandLine: Parser {
     /// Returns the options that both binaries share.
     fn common(&self) -> &Common;
 
-    /// Adds descriptions to `command` for the help, the manual page and the completions. Parsing does
-    /// not call this function.
+    /// Adds descriptions to `command` for the help, the manual page and the completions. This function is not called
+    /// for merely parsing the arguments.
     fn describe(command: Command) -> Command {
         command
     }
@@ -51,10 +52,11 @@ pub trait CommandLine: Parser {
         None
     }
 
-    /// Lets the implementation store the options as the user gave them, so that it can pass them to another process.
+    /// Receives a closure that lists the options as the user gave them. An implementation can store them to pass them
+    /// on to another process.
     fn keep_options(&mut self, _options: impl FnOnce() -> Vec<GivenOption>) {}
 
-    /// Whether the process runs commands, and so must reap orphans if it is PID 1.
+    /// Whether this invocation starts child processes, and so must reap orphans if it is PID 1.
     fn runs_commands(&self) -> bool {
         false
     }
@@ -123,7 +125,8 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
     })
 }
 
-/// Adapts the global option `arg` to the help of a subcommand, which shows it briefly or hides it.
+/// Adapts the global option `arg` for a subcommand's help: the options in `REPEATED_OPTIONS` get only their short
+/// description, and all others are hidden.
 fn abridged(arg: Arg) -> Arg {
     let is_repeated = REPEATED_OPTIONS.contains(&arg.get_id().as_str());
     arg.hide(!is_repeated)

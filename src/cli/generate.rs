@@ -1,4 +1,4 @@
-//! `--generate` and `--generate-to`.
+//! Implements `--generate` and `--generate-to`, which print or install shell completions and manual pages.
 
 use super::artifact::Generate;
 use super::completions::completions;
@@ -13,14 +13,14 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-/// Writes one generated file to stdout.
+/// Writes the completion script or manual page that `what` selects to stdout.
 pub(super) fn print<C: CommandLine>(what: Generate) -> Result<ExitCode> {
     let written = text::<C>(what).and_then(|text| io::stdout().write_all(text.as_bytes()));
     written.map_err(|error| stdout_fault(&error))?;
     Ok(ExitCode::DONE)
 }
 
-/// Installs all generated files under `prefix`, such as `~/.local`.
+/// Installs the shell completions and the manual page under `prefix`, such as `~/.local`.
 pub(super) fn install<C: CommandLine>(prefix: &Path) -> Result<ExitCode> {
     let command = C::command();
     for what in Generate::value_variants() {

@@ -5,7 +5,7 @@ use clap::{ArgAction, ArgMatches, Args, Command};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
-/// One use of an option.
+/// One occurrence of an option on the command line.
 #[derive(Clone, Debug)]
 pub struct GivenOption {
     /// The long name, without dashes.
@@ -28,7 +28,7 @@ impl GivenOption {
         option
     }
 
-    /// Rebuilds an option from its [`Self::word`].
+    /// Creates an option from a `word` of the form `--NAME` or `--NAME=VALUE`.
     pub fn from_word(word: OsString) -> Self {
         let text = word.to_string_lossy();
         let name = text.trim_start_matches('-').split('=').next();

@@ -13,11 +13,11 @@ pub(super) fn manual(command: Command, sections: &str) -> io::Result<String> {
         subcommands.insert_str(0, ".SH SUBCOMMANDS\n");
     }
     let mut head = Vec::new();
-    // An empty date must be quoted, or the following fields shift.
+    // The empty date must be quoted, or the later fields of the page's `.TH` title line shift left.
     let man = Man::new(command).date("\"\"").manual("User Commands");
     man.render_title(&mut head)?;
-    // Hyphenation is off, so that options, URLs and examples can be copied. From groff 1.23 on,
-    // each paragraph resets hyphenation and adjustment from `HY` and `AD`.
+    // Turn off hyphenation, so that options, URLs and examples can be copied. `HY` and `AD` are set too, because from
+    // groff 1.23 on each paragraph resets hyphenation and adjustment from them.
     head.extend_from_slice(b".nr HY 0\n.ds AD l\n.nh\n.ad l\n");
     man.render_name_section(&mut head)?;
     man.render_synopsis_section(&mut head)?;
@@ -31,7 +31,8 @@ pub(super) fn manual(command: Command, sections: &str) -> io::Result<String> {
     for line in sections.lines() {
         if is_heading(line) {
             let heading = line.trim_end_matches(':').to_uppercase();
-            // The section is preformatted.
+            // Start the section without indentation (`in 0`) and without line filling (`nf`), because its text is
+            // preformatted.
             end.control("SH", [heading.as_str()])
                 .control("in", ["0"])
                 .control("nf", []);

@@ -35,7 +35,7 @@ pub fn main<P: CommandLine>(
     let arguments = arguments::take();
     let (args, note) = parse::parse::<P>(&arguments);
     if args.runs_commands() && is_pid_1() {
-        // If the child cannot be started, this process does the work unsupervised.
+        // If the child cannot be started, continue in this process, without an init process that reaps orphans.
         if let Ok(code) = supervise(&arguments) {
             return code.into();
         }

@@ -75,7 +75,8 @@ fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
     ))
 }
 
-/// Removes the usage line, which would repeat all options, and suggests `--` where it is missing.
+/// Improves clap's usage `error`: removes the usage line, which would repeat all options, and suggests `--` where it is
+/// missing.
 fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[OsString]) -> Error {
     error.insert(ContextKind::Usage, ContextValue::None);
     let runs_commands = command.get_positionals().any(Arg::is_last_set);
@@ -94,8 +95,9 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => None,
     };
     let own = word.and_then(|word| P::tip(word, subcommand, arguments));
-    // For an option of another program, clap mostly suggests an unrelated option. The word counts as a
-    // typo only if it is a prefix of the suggestion, or one edit away from it.
+    // Decide whether clap's "similar option" is worth showing. If the unknown word is an option of another program, the
+    // suggestion is mostly unrelated. So the word counts as a typo only if it is a prefix of the suggestion, or one
+    // edit away from it.
     let is_typo = match (word, error.get(ContextKind::SuggestedArg)) {
         (Some(word), Some(ContextValue::String(similar))) => {
             similar.starts_with(word) || strsim::osa_distance(word, similar) == 1
@@ -113,7 +115,7 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         }
         _ => None,
     });
-    // Following clap's own tip would run a mistyped option as the command.
+    // Replace clap's own tip, which is to put `--` before the word. That would run a mistyped option as the command.
     let tip = tip.map_or(ContextValue::None, |text| {
         ContextValue::StyledStrs(vec![StyledStr::from(text)])
     });
