@@ -1,11 +1,13 @@
-//! Control messages on the wire: JSON objects with a protocol version and a size limit.
+//! Encodes the control messages for workers as JSON objects with a protocol version, and limits their size when
+//! decoding.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const PROTOCOL: u32 = 1;
 
-/// Texts in a message are truncated to this size. A task ID always fits.
+/// The maximum size of a text field in a control message for workers. Longer texts are truncated, but a task ID always
+/// fits.
 pub const MAX_TEXT_BYTES: usize = 256;
 
 /// Shortens `text` to at most `MAX_TEXT_BYTES`, and marks a cut with an ellipsis.

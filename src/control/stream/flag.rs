@@ -9,7 +9,8 @@ use crate::amqp::{Channel, Connection, ExchangeKind};
 use crate::base::Fault;
 use crate::queues::{Auxiliary, QueueName, lock};
 
-/// Whether the stream of the queue `work` was ever created. If it was, the broker closes `channel`.
+/// Whether the stream of cancellations and pauses was ever created for the queue `work`. If it was, the check makes the
+/// broker close `channel`.
 pub fn exists(channel: &Channel, work: &QueueName) -> Result<bool, Fault> {
     has_other_kind(
         channel,
@@ -18,18 +19,18 @@ pub fn exists(channel: &Channel, work: &QueueName) -> Result<bool, Fault> {
     )
 }
 
-/// Replaces the flag exchange of the queue `work` with a `fanout` exchange, so that [`exists`] returns `true`.
+/// Tells workers that the queue `work` has a stream of cancellations and pauses, so that [`exists`] returns `true`. It
+/// does so by changing the type of the exchange with the stream's name to `fanout`.
 pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
     let name = &Auxiliary::StreamExchange.name(work);
     if !has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
         return Ok(());
     }
-    // Without a lock, a concurrent writer could delete the fanout exchange that this writer is using. A
-    // missing permission, a limit or a frozen lock holder may prevent locking, but must not prevent the
-    // write.
+    // Lock, so that a concurrent writer does not delete the fanout exchange that this writer is using. If locking fails
+    // (a missing permission, a broker limit or a frozen lock holder), go on anyway, because the write matters more.
     let lock_name = Auxiliary::StreamLock.name(work);
     let is_locked = lock(connection, &lock_name).is_ok();
-    // A worker may recreate the direct exchange between the deletion and the declaration.
+    // Loop, because a worker may recreate the exchange as `direct` between this deletion and the next declaration.
     while has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
         connection.channel()?.delete_exchange(name)?;
     }

@@ -11,23 +11,26 @@ use std::time::{Duration, Instant};
 /// How long the broker may take to deliver a record that is known to exist.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// AMQP has no end-of-stream marker, and a stream's message count can lag by seconds. A stream counts
-/// as empty if the broker reports no messages this many times and delivers none in between.
+/// A RabbitMQ stream counts as empty once the broker has reported a message count of 0 this many times without
+/// delivering a message. One check is not enough: the count can lag by seconds, and AMQP does not signal the end of a
+/// stream.
 const EMPTY_CHECKS: u32 = 5;
 const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The number of messages that a search from the end reads first, and the factor by which each further read grows.
+/// The number of messages that a backward search of a stream reads first. Each further read is `WINDOW_GROWTH` times
+/// larger.
 const FIRST_WINDOW: u64 = 16;
 const WINDOW_GROWTH: u64 = 8;
 
-/// A consumer of the stream.
+/// Reads the stream that stores a queue's cancellations and pauses.
 pub struct Reader<'a> {
     name: String,
     consumer: Consuming<'a>,
 }
 
 impl<'a> Reader<'a> {
-    /// Passes all stored records to `on_record`, and returns a reader for those that follow.
+    /// Passes all stored cancellations and pauses of the queue `work` to `on_record`, and returns a reader for the
+    /// records that are written later.
     pub fn replay(
         connection: &Connection,
         channel: &'a Channel,
@@ -60,7 +63,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Reads the pause that is in force, if any. Declares and publishes nothing.
+/// Returns the pause that is in force on the queue `work`, or `None` if the queue is not paused. Changes nothing on the
+/// broker.
 pub fn pause_state(connection: &mut Connection, work: &QueueName) -> Result<Option<Pause>, Fault> {
     let mut pause = None;
     if inspect(connection, &Auxiliary::Stream.name(work))?.is_some() {
@@ -138,8 +142,8 @@ pub fn read_recent(
     let channel = connection.channel()?;
     let start = format!("{}s", period.as_secs());
     let mut consumer = channel.consume_stream(connection, name, &start)?;
-    // The channel serves its consumers in turn. So by the time the end is known, the first consumer
-    // has received a message, unless none is recent.
+    // Find the end of the stream with a second consumer. The channel serves its consumers in turn, so by the time the
+    // end is known, `consumer` has received its first message, unless the stream has no recent message.
     let end = end_offset(connection, &channel, name)?;
     let mut next = receive(&mut consumer, &never::<()>(), Duration::ZERO)?;
     while let Some(delivery) = next {
@@ -173,19 +177,21 @@ fn end_offset(
             None => empty_checks += u32::from(channel.inspect(name)?.ready == 0),
         }
     }
-    // `last` means the last chunk, which the broker delivers whole before it confirms the cancel.
+    // The offset `last` starts at the stream's last chunk, which may hold several messages. The broker delivers the
+    // whole chunk before it confirms the cancel, so the cancel returns the rest.
     let rest = consumer.cancel()?;
     Ok(rest.last().and_then(offset).or(end))
 }
 
-/// Receives one message and acknowledges it, which grants the broker credit for another.
+/// Receives one message from a stream and acknowledges it, so that the broker sends more. Returns `None` on timeout, or
+/// if `wake` receives an item or disconnects.
 fn receive<T>(
     consumer: &mut Consuming<'_>,
     wake: &Receiver<T>,
     timeout: Duration,
 ) -> Result<Option<Delivery>, Fault> {
     match consumer.wait(wake, timeout) {
-        // An acknowledgement would remove the message from an ordinary queue of that name.
+        // A message without an offset comes from an ordinary queue, not a stream. Acknowledging it would delete it.
         ConsumerEvent::Delivery(delivery) if offset(&delivery).is_none() => {
             Err(Fault::new(Kind::Queue, "the queue is not a stream"))
         }

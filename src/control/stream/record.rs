@@ -1,4 +1,4 @@
-//! The records of the stream, and their encoding.
+//! The records in a queue's stream of cancellations and pauses, and their encoding.
 //!
 //! Cancelled task IDs are stored in the message body, separated by NUL bytes. The ID of a cancelled
 //! batch is stored in a header. All other records have a JSON body and the batch ID `-`, which older
@@ -22,7 +22,7 @@ const IDS_PER_MESSAGE: usize = 1000;
 /// command-line argument.
 const MAX_JSON_BYTES: usize = 4 << 20;
 
-/// One change to the state that all workers of a queue share.
+/// A stored cancellation, pause or resume, which applies to all workers of a queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamRecord {
     /// The record's unique ID, which is empty if an older version wrote the record.
@@ -45,9 +45,10 @@ pub enum Change {
 /// The pause that is in force on a queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pause {
-    /// When the queue was paused, in seconds since 1970. Untrusted: any value is possible.
+    /// When the queue was paused, in seconds since 1970. The value comes from another process unchecked, so it can be
+    /// any number.
     pub at: u64,
-    /// The host on which `worker pause` ran, not escaped.
+    /// The host on which `worker pause` ran. Escape the name before printing it.
     pub host: String,
 }
 
@@ -60,7 +61,8 @@ enum Json {
 }
 
 impl Change {
-    /// Whether readers accept the change only through the stream's own exchange.
+    /// Whether this change is valid only if it is published through the stream's own exchange. Other changes may use
+    /// the default exchange, to which anyone who may send tasks can publish.
     pub(super) fn is_privileged(&self) -> bool {
         !matches!(self, Self::Cancel(Cancelled::Ids(_) | Cancelled::Batch(_)))
     }

@@ -1,4 +1,4 @@
-//! Appends records to the stream.
+//! Appends records to a queue's stream of cancellations and pauses.
 
 use super::flag;
 use super::record::{Change, StreamRecord};
@@ -12,24 +12,26 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A record that the broker has confirmed.
+/// A cancellation, pause or resume that was appended to the stream, and that the broker has confirmed.
 pub struct Appended {
     /// The record's ID.
     pub id: String,
-    /// The earliest time at which the command may report success. By then the record survives a killed
-    /// broker. After a cancellation, any new task also has a later timestamp than the record, although
-    /// timestamps count whole seconds.
+    /// The earliest time at which the caller may report success to the user. By then, the record would survive if the
+    /// broker were killed. For a cancellation, the clock has also reached the next whole second, so that tasks sent
+    /// afterwards have a later timestamp than the record.
     pub final_at: Instant,
 }
 
-/// Appends a record of `change` to the stream of the queue `work`, creating the stream if necessary.
+/// Appends `change` to the stream that stores the cancellations and pauses of the queue `work`, creating the stream if
+/// necessary.
 pub fn append(
     connection: &mut Connection,
     work: &QueueName,
     change: Change,
 ) -> Result<Appended, Fault> {
     try_append(connection, work, change).map_err(|fault| match fault.reply() {
-        // A concurrent writer without the lock has replaced the exchange. The caller retries.
+        // A 404 means that a concurrent writer, which could not take the lock, has replaced the stream's exchange. Make
+        // the fault transient, so that the caller retries.
         Some(reply) if reply.code == 404 && !fault.is_transient() => Fault::new(
             Kind::Lost,
             format!("`{work}.cancelled` was deleted during the write"),
