@@ -1,15 +1,17 @@
-//! The records that wait to be written, in bounded memory.
+//! Buffers the history records that have not been sent to the broker yet, in bounded memory.
 
 use super::record::{Attempt, Batch, Header, now_ms, push_line};
 use std::collections::VecDeque;
 
-/// The size at which a message is full. It then holds about 1,500 records, which cost the broker under 1 µs each.
+/// The size at which a message of history records is full. It then holds about 1,500 records, which cost the broker
+/// under 1 µs each.
 const MESSAGE_BYTES: usize = 256 << 10;
 
 /// The buffer's capacity in bytes. While the buffer is full, new records are dropped.
 const MAX_BYTES: usize = 8 << 20;
 
-/// The attempts of one message, which have the numbers `first..end`.
+/// The encoded records that will form one message. They describe the task attempts with the sequence numbers
+/// `first..end`.
 struct Chunk {
     first: u64,
     end: u64,
@@ -20,14 +22,16 @@ pub struct Buffer {
     header: Header,
     chunks: Vec<Chunk>,
     bytes: usize,
-    /// How many attempts were recorded, including the dropped ones.
+    /// How many task attempts were recorded, including those that were dropped because the buffer was full.
     count: u64,
-    /// Whether a message is due even without attempts.
+    /// Whether anything has changed since the buffer was last emptied. If so, a message must be sent even if it holds
+    /// only a header.
     has_news: bool,
 }
 
 impl Buffer {
-    /// Creates a buffer whose first message is due at once, so that readers know of a writer that is killed early.
+    /// Creates a buffer that yields a first message even without records, so that readers of the history learn of this
+    /// process even if it is killed early.
     pub fn new(header: Header) -> Self {
         Self {
             header,
@@ -77,12 +81,13 @@ impl Buffer {
 
     /// Empties the buffer, and returns its messages in order.
     pub fn take(&mut self) -> VecDeque<Vec<u8>> {
-        // A sender writes a message even while its input pauses, to show that it is alive.
+        // A process that is still sending tasks writes a message even if nothing has changed, to show that it is alive.
         let is_sending = self.header.batch.is_some() && !self.header.last;
         if !std::mem::take(&mut self.has_news) && !is_sending {
             return VecDeque::new();
         }
-        // If records were dropped, this adds an empty message, whose `first` tells readers how many are missing.
+        // If the latest records were dropped, this adds an empty chunk. The `first` number in its header tells readers
+        // how many records are missing.
         self.open_chunk();
         self.bytes = 0;
         let chunks = std::mem::take(&mut self.chunks);
@@ -102,7 +107,8 @@ impl Buffer {
         messages.collect()
     }
 
-    /// Starts a new chunk, unless the last chunk has room and ends just before the next attempt.
+    /// Makes sure that the last chunk can take the next record. Starts a new chunk if there is none, if the last chunk
+    /// is full, or if records were dropped after it.
     fn open_chunk(&mut self) {
         let is_open = |chunk: &Chunk| chunk.end == self.count && chunk.lines.len() < MESSAGE_BYTES;
         if !self.chunks.last().is_some_and(is_open) {

@@ -1,8 +1,9 @@
-//! The notice that a sender stopped before the end of its list, for example after a signal.
+//! The notice that a sender (a process that sends tasks) stopped before the end of its input, for example after a
+//! signal.
 //!
-//! The sender's last record in the history has the same information. But `worker wait` reads only the
-//! last seconds of the history, so the sender also leaves an entry in the index of delay queues, which
-//! `wait` always reads. Earlier releases ignore an entry that is not a number.
+//! The sender's last record in the history has the same information. But `worker wait` reads only the last seconds of
+//! the history, so the sender also leaves an entry in `QUEUE.index.delays`, the list of delay queues, which `wait`
+//! always reads. Earlier releases ignore an entry that is not a number.
 
 use crate::base::counted;
 use humantime::format_rfc3339_seconds;
@@ -11,13 +12,13 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const ENTRY_PREFIX: &str = "cut-short ";
 
-/// A notice that a sender stopped before the end of its list. Notices are ordered by time.
+/// A notice that a process stopped sending tasks before it reached the end of its input. Notices are ordered by time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CutShort {
     /// When the sender stopped, in seconds since 1970.
     time: u32,
     confirmed: u64,
-    /// The sender's `HOST:PID`, not escaped.
+    /// The `HOST:PID` of the process that was sending tasks. Escape it before printing.
     sender: String,
 }
 
@@ -31,7 +32,8 @@ impl CutShort {
         }
     }
 
-    /// Formats the notice as an entry for the index of delay queues.
+    /// Formats the notice as an entry for `QUEUE.index.delays`. That queue normally lists the delay queues, and also
+    /// holds this notice because `worker wait` always reads it.
     pub fn entry(&self) -> String {
         format!(
             "{ENTRY_PREFIX}{} {} {}",

@@ -1,4 +1,5 @@
-//! Identifies the pipe that a sender reads, so that `worker wait` can tell whether it feeds that sender.
+//! Identifies the pipe from which a `new_task` process (a sender) reads its tasks. `worker wait` uses this to tell
+//! whether it keeps that pipe open itself, so that the sender cannot finish before it does.
 //!
 //! A sender hides its descriptors from other processes, so it records the name of its pipe in the history. All other
 //! information comes from `/proc`. On a system without `/proc`, no process is found to feed a sender.
@@ -46,7 +47,8 @@ fn fed_pipes() -> BTreeSet<Pipe> {
     let mut pipes: BTreeSet<Pipe> = outputs(&own).collect();
     let mut visited = BTreeSet::new();
     for ancestor in ancestors.take_while(|it| visited.insert(it.clone())) {
-        // An ancestor that is not waiting for its child may close its other pipes, so only its stdout counts.
+        // Count all pipes of an ancestor that is waiting for its child. Any other ancestor may still close its pipes,
+        // so count only its stdout.
         if awaits_child(&ancestor) {
             pipes.extend(outputs(&ancestor));
         } else {

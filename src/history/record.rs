@@ -1,4 +1,5 @@
-//! The format of the history. A message is JSON lines: a [`Header`], then one [`Attempt`] per line.
+//! The format of the history, the log of task attempts that `--history` stores in a RabbitMQ stream. A message is JSON
+//! lines: a [`Header`], then one [`Attempt`] per line.
 //!
 //! Anyone who may send tasks can write to the stream, so decoding bounds every line and number.
 
@@ -13,14 +14,16 @@ use uuid::Uuid;
 
 pub const VERSION: u32 = 1;
 
-/// How many bytes of a body a record holds.
+/// The maximum number of bytes of a task's body that a history record holds.
 const BODY_BYTES: usize = 256;
 
-/// The limit for a line in bytes. The longest texts of a record fit, even if JSON escapes each of their bytes.
+/// The maximum length in bytes of one JSON line in the history. The longest texts of a record fit, even if JSON escapes
+/// each of their bytes.
 const MAX_LINE_BYTES: usize = 64 << 10;
 const MAX_NAME_BYTES: usize = 255;
 
-/// The largest count or time in milliseconds. As a date, it is in the year 2527.
+/// The largest count, or time in milliseconds, that is accepted when the history is decoded. As a date, it is in the
+/// year 2527.
 const MAX_NUMBER: u64 = 1 << 44;
 
 /// The number of low bits in a generated task ID that hold its batch ID.
@@ -29,43 +32,45 @@ pub const BATCH_BITS: u32 = 48;
 /// The number of high bits in a generated task ID that hold its time in milliseconds.
 const TIME_BITS: u32 = 48;
 
-/// The first line of a message.
+/// The first line of each message in the history stream. It describes the process that wrote the message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub version: u32,
-    /// The ID of the writing process, which is unique. A worker uses the same ID as in its status.
+    /// The unique ID of the process that wrote the message. For a worker, this is the ID that its status shows.
     pub writer: String,
     pub host: String,
     pub pid: u32,
     pub time_ms: u64,
-    /// How many attempts the writer recorded before this message, whether or not they were stored. A
-    /// reader uses this number to detect both missing records and repeated messages.
+    /// How many task attempts the writing process recorded before this message, whether or not they reached the broker.
+    /// A reader uses this number to detect both missing records and repeated messages.
     pub first: u64,
-    /// The writer will record nothing more.
+    /// Whether this is the final message of the writing process.
     #[serde(default, skip_serializing_if = "is_default")]
     pub last: bool,
-    /// Whether the writer is a worker of `worker run`. The run's ledger, not the history, then decides the outcomes.
+    /// Whether the writing process is a worker that `worker run` started. The job's own record of outcomes (its
+    /// ledger), not the history, then decides which tasks are done.
     #[serde(default, skip_serializing_if = "is_default")]
     pub run: bool,
-    /// The writer's command gets its tasks on stdin only because it has no placeholder.
+    /// Whether the writing process is a worker that passes each task on stdin only because its command has no
+    /// placeholder such as `{}`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stdin: bool,
-    /// What a sender has sent so far.
+    /// If the writing process sends tasks, what it has sent so far.
     #[serde(default, skip_serializing_if = "is_default")]
     pub batch: Option<Batch>,
 }
 
-/// The tasks of one `new_task`.
+/// The progress of one `new_task` call in sending its tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
     pub id: String,
-    /// Tasks that may have reached the broker, including the confirmed ones.
+    /// The number of tasks that may have reached the broker, including those that the broker has confirmed.
     pub published: u64,
     pub confirmed: u64,
-    /// The name of the sender's input, if that is a pipe.
+    /// If `new_task` reads its tasks from a pipe, a name for that pipe that is unique among all machines.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pipe: Option<String>,
-    /// The sender has stopped before the end of its input.
+    /// Whether `new_task` stopped before the end of its input.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cut_short: bool,
 }
@@ -95,7 +100,7 @@ pub enum Outcome {
     Cancelled,
     /// The attempt failed, and the task was discarded.
     Dropped,
-    /// The broker has confirmed the task's dead letter.
+    /// The task was moved to the dead-letter queue, and the broker has confirmed that.
     Dead,
     Done,
 }
@@ -106,21 +111,22 @@ impl Outcome {
     }
 }
 
-/// The record of one attempt, or of a task that was cancelled or dead-lettered without running. The
-/// text fields are not escaped.
+/// The history record of one attempt to run a task, or of a task that was cancelled or dead-lettered without running.
+/// Escape the text fields before printing them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt<'a> {
     #[serde(borrow)]
     pub id: Cow<'a, str>,
-    /// Identifies the task if `new_task` did not generate its ID.
+    /// A value that identifies the task in place of `id`. It is set if `new_task` did not generate the ID, which may
+    /// then not be unique.
     #[serde(default, skip_serializing_if = "is_default")]
     pub key: Option<String>,
     #[serde(borrow)]
     pub body: Cow<'a, str>,
-    /// The size of the body in bytes, if the record holds only its start.
+    /// The size of the task's whole body in bytes. It is set only if `body` is truncated.
     #[serde(default, skip_serializing_if = "is_default")]
     pub size: Option<u64>,
-    /// A digest of the body, if the record holds only its start or it is not UTF-8.
+    /// A digest of the task's whole body. It is set only if `body` is truncated or the original is not UTF-8.
     #[serde(default, skip_serializing_if = "is_default")]
     pub digest: Option<String>,
     pub attempt: u64,
@@ -132,7 +138,7 @@ pub struct Attempt<'a> {
     /// The attempt's duration in microseconds. Like `slot`, it is absent if the task did not run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub duration_us: Option<u64>,
-    /// The worker's slot that ran the task, counted from 1.
+    /// Which of the worker's parallel slots ran the task, counted from 1.
     #[serde(default, skip_serializing_if = "is_default")]
     pub slot: Option<u64>,
     /// The command's exit code, which is omitted if it is 0.
@@ -142,10 +148,10 @@ pub struct Attempt<'a> {
     pub signal: Option<i32>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub error: Option<String>,
-    /// The last line of stderr, or its last lines after a failure.
+    /// The last line of the command's stderr, or its last few lines if the attempt failed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stderr: Option<String>,
-    /// The file under `--log-dir`.
+    /// The attempt's log file, if the worker has `--log-dir`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub log: Option<String>,
 }
@@ -155,7 +161,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl Header {
-    /// Returns `None` for a line that is malformed, too large or of another version.
+    /// Parses a header from a JSON `line`. Returns `None` if the line is malformed, too large or of another format
+    /// version.
     pub fn decode(line: &[u8]) -> Option<Self> {
         let header: Self = decode(line)?;
         let counts = header.batch.iter();
@@ -192,14 +199,15 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// Returns `None` for a line that is malformed or too large.
+    /// Parses an attempt from a JSON `line`. Returns `None` if the line is malformed or too large.
     pub fn decode(line: &'a [u8]) -> Option<Self> {
         let attempt: Self = decode(line)?;
         (attempt.start_ms.max(attempt.duration_ms()) <= MAX_NUMBER).then_some(attempt)
     }
 
-    /// Returns a number that all attempts of one task share. Its low bits are the batch ID, or zeros if
-    /// the task has no batch. Identical tasks without a batch have the same number.
+    /// Returns a number that identifies the task, and is the same for all its attempts. Its low bits are the ID of the
+    /// task's batch (the `new_task` call that sent it), or zeros if it has none. Identical tasks without a batch get
+    /// the same number.
     pub fn task_number(&self) -> u128 {
         let key = self.key.as_deref().unwrap_or(&self.id);
         Uuid::try_parse(key).map_or_else(
@@ -208,7 +216,7 @@ impl<'a> Attempt<'a> {
         )
     }
 
-    /// Returns the ID of the task's batch, if it has one.
+    /// Returns the ID of the task's batch (the `new_task` call that sent it), if it has one.
     pub fn batch(&self) -> Option<String> {
         let batch = batch_of(self.task_number());
         (batch != 0).then(|| format!("{batch:012x}"))
@@ -253,12 +261,13 @@ pub fn batch_of(task_number: u128) -> u64 {
     u64::try_from(task_number % (1 << BATCH_BITS)).unwrap_or_default()
 }
 
-/// Returns the part of `body` that a record holds.
+/// Returns the start of a task's `body` as text, truncated to the length that a history record holds.
 pub fn body_start(body: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(&body[..body.len().min(BODY_BYTES)])
 }
 
-/// What a record holds of a body. The fields are those of [`Attempt`].
+/// What a history record holds of a task's body: its start and, where that is incomplete, its size and digest. The
+/// fields correspond to `body`, `size` and `digest` of [`Attempt`].
 pub struct RecordedBody<'a> {
     pub start: Cow<'a, str>,
     pub size: Option<u64>,
@@ -280,8 +289,8 @@ impl<'a> RecordedBody<'a> {
         }
     }
 
-    /// Returns the bodies that a user may mean by `text`: the text itself, and a group of `new_task -n`
-    /// that has the text as its only item.
+    /// Returns the task bodies that a user may mean by `text`: the text itself, and the text with a final newline or
+    /// NUL, which is how `new_task -n` sends a group of one item.
     pub fn named_by(text: &[u8]) -> Vec<Self> {
         let terminators = [b'\n', b'\0'].into_iter().filter(|end| !text.contains(end));
         let groups = terminators.map(|end| [text, &[end]].concat());
@@ -300,8 +309,8 @@ impl<'a> RecordedBody<'a> {
         groups.chain([text.to_vec()]).map(recorded).collect()
     }
 
-    /// Whether `attempt` has this body. The records of release 0.2.0 have no digest, and match by
-    /// their start and size.
+    /// Whether the task of `attempt` has this body. Records from release 0.2.0 have no digest, so only their start and
+    /// size are compared.
     pub fn matches(&self, attempt: &Attempt<'_>) -> bool {
         self.start == attempt.body
             && self.size == attempt.size
@@ -330,7 +339,7 @@ fn decode<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Option<T> {
     (line.len() <= MAX_LINE_BYTES).then(|| serde_json::from_slice(line).ok())?
 }
 
-/// Appends a header or an attempt to a message.
+/// Appends `record` to `message` as one line of JSON.
 pub fn push_line(message: &mut Vec<u8>, record: &impl Serialize) {
     // Serializing plain structs to memory cannot fail.
     let _ = serde_json::to_writer(&mut *message, record);

@@ -1,5 +1,5 @@
-//! Writes the records of one process on a thread and a connection of its own, so that neither an
-//! alarm nor an outage holds up a task.
+//! Sends the history records of one process to the broker. The writer has a thread and a connection of its own, so that
+//! neither a resource alarm of the broker nor an outage holds up a task.
 
 use super::buffer::Buffer;
 use super::record::{Attempt, Batch, Header, VERSION};
@@ -15,18 +15,20 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The interval between writes if each write opens a connection, or if the broker refused the last write.
+/// The longer interval between writes of history records. It applies if each write has to open a connection, or if the
+/// broker refused the last write.
 const SLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A message that is not confirmed in this time is sent again. During an alarm, each copy stays in
-/// the broker's socket, and is stored afterwards.
+/// How long to wait for the broker to confirm a message before sending it again. The time is long because, while a
+/// resource alarm blocks the broker, each copy waits in its socket and is stored afterwards.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How many times the writer tries to write its last records. The next constant is the delay between the tries.
+/// How many times the final history records are sent before giving up, with `FINAL_RETRY_DELAY` between the tries.
 const FINAL_TRIES: u32 = 3;
 const FINAL_RETRY_DELAY: Duration = Duration::from_millis(150);
 
-/// The round trips to allow for writing the last message, and for an earlier write that may still be in progress.
+/// The number of round trips to the broker that a caller allows for when it waits for the final history message. It
+/// also covers an earlier write that may still be in progress.
 const FINAL_ROUND_TRIPS: u32 = 24;
 
 /// Identifies the process that writes the records.
@@ -34,9 +36,10 @@ pub struct Origin {
     /// The ID of the process, which is unique.
     pub id: String,
     pub host: String,
-    /// See [`Header::run`].
+    /// Whether the process is a worker that `worker run` started. Stored as [`Header::run`].
     pub is_run: bool,
-    /// See [`Header::stdin`].
+    /// Whether the process is a worker that passes each task on stdin only because its command has no placeholder.
+    /// Stored as [`Header::stdin`].
     pub defaults_to_stdin: bool,
 }
 
@@ -48,7 +51,8 @@ struct Shared {
     keeps_connection: bool,
 }
 
-/// The handle through which a process records. Recording never waits for the broker.
+/// The handle through which a process adds records to the history. A background thread sends them, so adding a record
+/// never waits for the broker.
 pub struct Writer {
     shared: Arc<Mutex<Shared>>,
     wake: Sender<()>,
@@ -57,7 +61,8 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts a suspended writer. `on_refusal` is called the first time that the broker refuses a write.
+    /// Starts the thread that sends history records to the broker. It is suspended at first, and sends nothing until it
+    /// is resumed or finished. `on_refusal` is called the first time that the broker refuses a write.
     pub fn start(
         origin: Origin,
         queue: &WorkQueue,
@@ -79,7 +84,7 @@ impl Writer {
             keeps_connection: true,
         }));
         let mut connector = connector.without_retries();
-        // The last records are written after a signal too.
+        // Ignore the user's interrupt, because the last records must be written even after a signal.
         connector.options.when_interrupted = never();
         connector.options.connection_name += " history";
         let route = connector.options.route.clone();
@@ -115,7 +120,7 @@ impl Writer {
         }
     }
 
-    /// Returns how many attempts were recorded, written or not.
+    /// Returns how many task attempts were recorded, whether or not they have reached the broker.
     pub fn count(&self) -> u64 {
         lock(&self.shared).buffer.count()
     }
@@ -124,8 +129,8 @@ impl Writer {
         lock(&self.shared).buffer.set_batch(batch);
     }
 
-    /// Closes the writer's connection until [`Self::resume`] is called. If the broker limits
-    /// connections, the connection that carries tasks must have priority.
+    /// Stops writing and closes the writer's connection until [`Self::resume`] is called. If the broker limits
+    /// connections, this leaves room for the connection that carries tasks.
     pub fn suspend(&self) {
         lock(&self.shared).is_suspended = true;
         self.wake();
@@ -146,7 +151,8 @@ impl Writer {
         drop(shared);
         self.wake();
         let is_late = |timeout| written.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout);
-        // The allowance is computed after the first wait, because the latency is known only after connecting.
+        // Wait for `timeout`, and then for some round trips more. The second period is computed only after the first
+        // wait, because the latency is known only after connecting.
         let _ = is_late(timeout) && is_late(self.route.time_for(FINAL_ROUND_TRIPS));
     }
 
@@ -161,14 +167,15 @@ impl Writer {
         }
     }
 
-    /// Starts to write the last message.
+    /// Marks the history of this process as complete, and makes the background thread write the final message. Does not
+    /// wait for the write.
     pub fn finish(&self) {
         lock(&self.shared).buffer.finish();
         self.wake();
     }
 
-    /// Writes the last message and waits for its confirm. The wait is limited to `timeout` plus an
-    /// allowance for the round trips to the broker.
+    /// Writes the remaining history records and waits until the broker confirms them. The wait is limited to `timeout`
+    /// plus an allowance for the round trips to the broker.
     pub fn close(self, timeout: Duration) -> Result<(), Fault> {
         self.finish();
         let timeout = timeout + self.route.time_for(FINAL_ROUND_TRIPS);
@@ -185,7 +192,7 @@ impl Writer {
     }
 }
 
-/// The state of the writer's thread.
+/// The state of the thread that sends history records to the broker.
 struct Sink {
     shared: Arc<Mutex<Shared>>,
     queue: WorkQueue,
@@ -196,7 +203,8 @@ struct Sink {
 }
 
 impl Sink {
-    /// Writes until the last message, or until the handle is dropped.
+    /// Periodically sends the buffered records to the broker, until the final message is written or the `Writer` is
+    /// dropped.
     fn run(&mut self, woken: &Receiver<()>, on_refusal: impl FnOnce(&Fault)) -> Result<(), Fault> {
         let mut on_refusal = Some(on_refusal);
         let mut interval = INTERVAL;
@@ -248,7 +256,7 @@ impl Sink {
             self.publish_all()
         });
         if result.is_err() {
-            // The next connection declares the stream again.
+            // Drop the connection, so that the next write reconnects and declares the stream again.
             self.connection = OptionalConnection::default();
         }
         result
