@@ -1,4 +1,4 @@
-//! Holds output until its task ends.
+//! Buffers a task's output until the task ends, in memory or in a temporary file.
 
 use std::fs::File;
 use std::io::{self, Seek as _, Write};
@@ -6,7 +6,7 @@ use std::io::{self, Seek as _, Write};
 /// The size in bytes above which output moves to a temporary file.
 const SPILL_THRESHOLD: usize = 1024 * 1024;
 
-/// How many bytes stay in memory if the temporary file cannot be written.
+/// The maximum number of bytes to keep in memory if the temporary file cannot be written.
 const MEMORY_LIMIT: usize = 16 * 1024 * 1024;
 
 /// Buffered output: the older part in a file, the newer part in memory.
@@ -39,7 +39,7 @@ impl SpillBuffer {
     pub fn push(&mut self, bytes: &[u8]) {
         self.memory.extend_from_slice(bytes);
         if self.memory.len() > SPILL_THRESHOLD {
-            // Bytes that cannot be written stay in memory.
+            // The error can be ignored here, because bytes that cannot be written to the file stay in memory.
             let _ = self.spill();
         }
     }
@@ -78,7 +78,7 @@ impl SpillBuffer {
     }
 }
 
-/// Never fails: see [`SpillBuffer::push`].
+/// Writing never fails, because [`SpillBuffer::push`] keeps in memory whatever it cannot write to the temporary file.
 impl Write for SpillBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.push(bytes);

@@ -5,11 +5,11 @@ use anstyle::{AnsiColor, Style};
 /// When colours are used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Color {
-    /// If stderr is a terminal and `NO_COLOR` is not set
+    /// Use colours if the output is a terminal and `NO_COLOR` is not set.
     Auto,
-    /// Even in files and pipes
+    /// Always use colours, even in files and pipes.
     Always,
-    /// No colours
+    /// Never use colours.
     Never,
 }
 
@@ -17,7 +17,7 @@ pub(super) fn style_of(when: Color, color: AnsiColor, is_terminal: bool) -> Styl
     let is_enabled = match when {
         Color::Always => true,
         Color::Never => false,
-        // https://no-color.org: set and not empty.
+        // `NO_COLOR` disables colours only if it is set and not empty (https://no-color.org).
         Color::Auto => is_terminal && std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty()),
     };
     if is_enabled {

@@ -1,44 +1,48 @@
 //! Lets `worker -S` distinguish a worker's own messages from the output of the worker's commands.
 //!
-//! The launcher gives each worker a random string, the mark, which commands do not inherit. The worker prints a message
-//! as the mark, a [`Tag`], a space, the text and a newline. A message may start in the middle of a line, if a command
-//! has left its last line unterminated.
+//! `worker -S` starts workers on other hosts over ssh, and gives each worker a random string, the mark, which commands
+//! do not inherit. The worker prints a message as the mark, a [`Tag`], a space, the text and a newline. A message may
+//! start in the middle of a line, if a command has left its last line unterminated.
 
 use memchr::{memchr, memmem};
 use strum::{AsRefStr, EnumString};
 
-/// The environment variable that holds the mark.
+/// The environment variable in which `worker -S` gives a remote worker a random string, the mark. The worker prefixes
+/// its own messages with the mark, to distinguish them from the output of its commands.
 pub const MARK_VARIABLE: &str = "WORK_QUEUE_MARK";
 
-/// The environment variable with the descriptor from which a worker of `worker run` reads its notices.
+/// The environment variable that names the file descriptor from which a remote worker reads the notices of its
+/// `worker run`, such as that no further task may start.
 pub const NOTICES_VARIABLE: &str = "WORK_QUEUE_NOTICES";
 
-/// The kind of a marked message.
+/// The kind of a message that a remote worker prints for the `worker -S` process that started it.
 #[derive(AsRefStr, Clone, Copy, Debug, EnumString, PartialEq, Eq)]
 #[strum(serialize_all = "lowercase")]
 pub enum Tag {
     Note,
     Warning,
     Error,
-    /// The next error message is about the program that the command runs.
+    /// The worker cannot use the program of its command. The error message that follows gives the reason.
     NoProgram,
-    /// The line that says that the worker waits for tasks.
+    /// The text is the worker's announcement that it is waiting for tasks.
     Waiting,
-    /// The totals that the worker prints when it stops, as JSON.
+    /// The text is a JSON object with the worker's final counts of tasks, such as done and failed.
     Totals,
-    /// A task has failed for good, in the sense of `--fail`.
+    /// A task has failed permanently, which makes a worker with `--fail` exit with an error.
     GaveUp,
-    /// An attempt has failed.
+    /// An attempt to run a task has failed.
     Failed,
-    /// A warning about a consumer that does not reply. The consumer may be on a host that has stopped responding.
+    /// The text is a warning that one of the queue's consumers does not reply. That consumer may be on a host that has
+    /// stopped responding.
     SilentConsumer,
-    /// The worker's number of slots has changed. The text is the new number.
+    /// The number of tasks that the worker runs in parallel has changed. The text is the new number.
     Slots,
     /// The worker stops. The text is the `reason` of the JSON event `stopped`.
     Stopped,
-    /// The stream's output from here to [`Self::End`] belongs together.
+    /// The output from here to [`Self::End`] must be printed in one piece, without lines of other hosts in between.
     Begin,
-    /// Stdout from here to [`Self::End`] is output of a task, which the text describes as JSON.
+    /// Stdout from here to [`Self::End`] is the output of one task. The text of this message describes the task as
+    /// JSON.
     Task,
     /// The rest of the task's output, up to the `End` tag, is what the task wrote to stderr.
     Stderr,
@@ -52,10 +56,12 @@ pub enum Piece {
     Message(Tag, String),
 }
 
-/// Splits a worker's stdout or stderr, which arrives in chunks, into output and marked messages.
+/// Splits a remote worker's stdout or stderr, which arrives in chunks, into its commands' output and the worker's own
+/// messages. Each message starts with the random string `mark`.
 pub struct Splitter {
     mark: String,
-    /// The bytes that are held back because they may be the start of a message.
+    /// The bytes that are held back because they may be the start of a message from the worker rather than a command's
+    /// output.
     undecided: Vec<u8>,
 }
 
@@ -67,7 +73,7 @@ impl Splitter {
         }
     }
 
-    /// Adds `chunk`, and returns the pieces that are now complete.
+    /// Adds the next `chunk` of the worker's stream, and returns the output and the messages that are complete so far.
     pub fn push(&mut self, chunk: &[u8]) -> Vec<Piece> {
         let bytes = [&self.undecided, chunk].concat();
         let mut rest = &bytes[..];
@@ -86,13 +92,14 @@ impl Splitter {
         }
     }
 
-    /// Returns the bytes that are still held back at the end of the stream. They did not become a complete message.
+    /// Returns the bytes that were held back as the possible start of a message, but never became one. Call this at the
+    /// end of the stream.
     pub fn finish(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.undecided)
     }
 
-    /// Returns the position of the first mark in `bytes`, or else of a suffix that may be the start of a mark. Returns
-    /// the length of `bytes` if there is neither.
+    /// Returns the position of the first `self.mark` in `bytes`, or else of a suffix that may be the start of
+    /// `self.mark`. Returns the length of `bytes` if there is neither.
     fn find_mark(&self, bytes: &[u8]) -> usize {
         let mark = self.mark.as_bytes();
         let mut ends = bytes.len().saturating_sub(mark.len())..bytes.len();

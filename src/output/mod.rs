@@ -25,7 +25,8 @@ use std::fmt::Write as _;
 /// Serializes `value` as one line. Every terminal control character is written as `\uNNNN`, even if
 /// JSON does not require it, so the line is safe to display and still parses to the same value.
 pub fn to_line(value: &Value) -> String {
-    // Control characters occur only inside strings, where the escape is equivalent.
+    // In serialized JSON, control characters occur only inside strings, so replacing them with `\uNNNN` keeps the
+    // value.
     let text = value.to_string();
     let mut line = String::with_capacity(text.len() + 1);
     let mut copied = 0;

@@ -21,7 +21,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// The fields of a JSON event, in order: a JSON object.
+/// The fields of a JSON event, as a JSON object that keeps their order.
 pub type Fields = Value;
 
 /// How much is printed.
@@ -43,14 +43,15 @@ pub struct Report {
     color: Color,
     /// Whether another process may have left an unterminated line on stdout.
     is_line_open: bool,
-    /// Whether stdout is a terminal. Cached because every task needs it.
+    /// Whether stdout is a terminal. The answer is cached because it is needed for every task.
     is_terminal: bool,
     is_piped: bool,
     host: String,
     worker_id: String,
     /// The `(secret, replacement)` pairs to redact in diagnostics.
     secrets: Vec<(String, String)>,
-    /// The string that precedes each message if `worker -S` has started this worker.
+    /// The random string that precedes each message, so that `worker -S` can tell this worker's messages from its
+    /// commands' output. It is set only if `worker -S` has started this worker.
     mark: Option<String>,
     pending: Vec<u8>,
     failure: Option<Fault>,
@@ -83,8 +84,8 @@ impl Report {
         }
     }
 
-    /// Creates a report in the text format for another thread. The new report is no more verbose than `verbosity` or
-    /// than this report.
+    /// Creates a `Report` for another thread, which prints text rather than JSON. It is no more verbose than
+    /// `verbosity` or than `self`.
     pub fn for_thread(&self, verbosity: Verbosity) -> Self {
         let verbosity = self.verbosity.min(verbosity);
         Self {
@@ -98,7 +99,7 @@ impl Report {
         &self.bar
     }
 
-    /// Calls `write` with stdout, and keeps the progress display out of its way.
+    /// Calls `write` with the locked stdout, and hides the progress display if it could garble that output.
     pub fn on_stdout<T>(&self, write: impl FnOnce(&mut StdoutLock<'static>) -> T) -> T {
         let write = || write(&mut io::stdout().lock());
         if self.is_piped {
@@ -147,8 +148,8 @@ impl Report {
         self.event(name, || None, fields);
     }
 
-    /// Records that another process has written output. The next event starts on a new line if that
-    /// output was unterminated, or may have been because stdout is a terminal.
+    /// Records that another process has written to stdout. The next event then starts with a line break if that output
+    /// lacked its final newline (`is_line_open`), or if stdout is a terminal, where it may have.
     pub fn record_foreign_output(&mut self, is_line_open: bool) {
         self.is_line_open = is_line_open || self.is_terminal;
     }
@@ -198,7 +199,8 @@ impl Report {
         }
     }
 
-    /// Returns `line`, preceded by the mark and `tag` if `worker -S` has started this worker.
+    /// Returns `line` unchanged, unless `worker -S` has started this worker. In that case, prefixes the line with `tag`
+    /// and the random string by which `worker -S` recognizes this worker's messages.
     pub fn tagged(&self, tag: Tag, line: &str) -> String {
         match &self.mark {
             Some(mark) => format!("{mark}{} {line}", tag.as_ref()),
@@ -206,8 +208,8 @@ impl Report {
         }
     }
 
-    /// Sends the launcher of `worker -S` a message that users do not see. Does nothing unless a launcher has started
-    /// this worker.
+    /// Sends a message that users do not see to the `worker -S` process that started this worker. Does nothing if the
+    /// worker was not started that way.
     pub fn tell_launcher(&self, tag: Tag, text: &str) {
         if self.mark.is_some() {
             self.write_to_stderr(self.tagged(tag, text));
@@ -242,7 +244,8 @@ impl Report {
     /// Records a failure if stdout is a pipe whose reader has gone.
     pub fn check_stdout(&mut self) {
         let stdout = io::stdout();
-        // `poll` reports `POLLERR` even if no events are requested.
+        // No events need to be requested, because `poll` always reports `POLLERR`, which means that the pipe's reader
+        // has gone.
         let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
         let no_wait = Timespec::default();
         if poll(&mut fds, Some(&no_wait)) == Ok(1) && fds[0].revents().contains(PollFlags::ERR) {
@@ -265,13 +268,14 @@ impl Report {
         self.failure.as_ref()
     }
 
-    /// Returns the error because of which the output of tasks is being lost. An error on a terminal does not count,
-    /// because no program relies on that output, and SIGHUP decides what happens when a terminal closes.
+    /// Returns the error from writing to stdout, if there was one and the output of tasks is therefore being lost. An
+    /// error on a terminal does not count, because no program relies on that output, and SIGHUP decides what happens
+    /// when a terminal closes.
     pub fn output_loss(&self) -> Option<&Fault> {
         self.failure().filter(|_| !self.is_terminal)
     }
 
-    /// Returns [`Report::failure`] as a `Result`.
+    /// Fails with the first error from writing to stdout, if there was one.
     pub fn result(&self) -> Result<(), Fault> {
         self.failure.clone().map_or(Ok(()), Err)
     }

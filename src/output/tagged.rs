@@ -2,18 +2,19 @@
 
 use std::io::{self, Write};
 
-/// Tags one stream, which arrives in pieces.
+/// Prefixes each line of one output stream with a tag and a tab. The stream may arrive in pieces that end in mid-line.
 #[derive(Clone, Debug)]
 pub struct Tagger {
     prefix: String,
     /// Whether a carriage return also ends a line, as it does in progress meters.
     has_meters: bool,
-    /// The last byte so far.
+    /// The last byte that was written, which shows whether the next byte starts a new line.
     last: u8,
 }
 
 impl Tagger {
-    /// Creates a tagger for `tag`, which the caller must have escaped.
+    /// Creates a tagger that prefixes each line with `tag` and a tab. The caller must have escaped any control
+    /// characters in `tag`.
     pub fn new(tag: &str) -> Self {
         Self {
             prefix: format!("{tag}\t"),

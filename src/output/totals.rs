@@ -7,7 +7,8 @@ use std::fmt;
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub struct Totals {
     pub done: u64,
-    /// The tasks that `--output` has skipped. They are not among the `done` tasks.
+    /// The number of tasks that were skipped because their `--output` file was up to date. They are not counted in
+    /// `done`.
     pub up_to_date: u64,
     pub failed: u64,
     pub dead_lettered: u64,
@@ -15,7 +16,7 @@ pub struct Totals {
     pub cancelled: u64,
     pub returned: u64,
     pub skipped: u64,
-    /// The command that shows the dead letters.
+    /// The command line with which the user can list the dead-lettered tasks.
     pub hint: String,
 }
 

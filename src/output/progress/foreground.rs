@@ -27,7 +27,8 @@ impl ForegroundBar {
         }
     }
 
-    /// Returns the bar for a redraw, or `None` if this process is in the background.
+    /// Returns the progress bar so that the caller can draw it, or `None` if this process is in the background and must
+    /// not draw.
     pub fn for_drawing(&self) -> Option<&ProgressBar> {
         if self.on_screen().is_none() {
             if is_in_background(io::stderr()) {
@@ -39,8 +40,8 @@ impl ForegroundBar {
         Some(&self.bar)
     }
 
-    /// Returns the bar if it has lines on the screen. Lines that were drawn before this process moved to the background
-    /// are forgotten, so that they are never erased.
+    /// Returns the progress bar if it currently has lines on the screen. If this process has moved to the background,
+    /// forgets those lines and returns `None`, because erasing them could erase another program's output.
     pub fn on_screen(&self) -> Option<&ProgressBar> {
         if self.is_on_screen.get() && is_in_background(io::stderr()) {
             self.forget();
@@ -65,7 +66,8 @@ impl ForegroundBar {
 
 impl Drop for ForegroundBar {
     fn drop(&mut self) {
-        // indicatif would otherwise erase the lines, even from the background.
+        // Clear the bar here, because indicatif's own drop would erase its lines even if this process is in the
+        // background.
         self.clear();
     }
 }

@@ -1,4 +1,4 @@
-//! The progress of a whole job. One thread draws it, while others print above it.
+//! The live progress display of a whole job. One thread draws it, while other threads print above it.
 
 use super::rows::Rows;
 use super::{AfterMeter, erase_line, fresh_line, is_drawn, is_dumb, is_in_background};
@@ -7,27 +7,28 @@ use console::Term;
 use std::io::{self, Write as _};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-/// Whether stdout is piped while stderr is a terminal. The next program of the pipeline may then have its own display
-/// on the cursor's line.
+/// Whether stdout is piped while stderr is a terminal. The next program of the pipeline may then be showing its own
+/// progress display on the terminal's current line.
 static SHARES_TERMINAL: LazyLock<bool> = LazyLock::new(|| is_stdout_piped() && is_drawn(false));
 
-/// A handle to the display. The default is hidden.
+/// A shared handle to the progress display of a whole job. The display is hidden until it is enabled.
 #[derive(Clone, Default)]
 pub struct JobBar(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
     rows: Option<Rows>,
-    /// Whether the display is disabled for good. That happens when another program prints the job's output, because the
-    /// rows cannot be cleared before that program writes.
+    /// Whether the progress display is disabled permanently. That happens when stdout is piped to another program,
+    /// because the display cannot be cleared before that program writes to the terminal.
     is_ruled_out: bool,
-    /// Whether the cursor's line holds a command's progress meter, which the command redraws itself.
+    /// Whether the terminal's current line holds the progress meter of a task's command, which that command redraws
+    /// itself.
     has_meter: bool,
 }
 
 impl JobBar {
-    /// Makes the display visible, unless `quiet` is set, stderr is not a capable terminal, or the display was ruled
-    /// out. Returns whether the display is visible.
+    /// Makes the progress display visible, unless `quiet` is set, stderr is not a capable terminal, or `rule_out` has
+    /// disabled the display permanently. Returns whether the display is visible.
     pub fn enable(&self, quiet: bool) -> bool {
         let mut state = self.state();
         let is_visible = is_drawn(quiet) && !is_dumb() && !state.is_ruled_out;
@@ -55,9 +56,9 @@ impl JobBar {
         })
     }
 
-    /// Works like [`Self::suspend`] for a command's output, which `print` writes through `to`. `is_meter` means that
-    /// the output is a progress meter, which ends with a carriage return. The display then stays hidden until other
-    /// text is printed.
+    /// Hides the progress display while `print` writes a command's output to `to`. `is_meter` means that the output is
+    /// the command's own progress meter, a line that ends with a carriage return. The display then stays hidden until
+    /// other text is printed.
     pub fn print_output<W, T>(
         &self,
         to: W,
@@ -72,7 +73,8 @@ impl JobBar {
         }
     }
 
-    /// Hides the display during `print`, whose argument says whether a meter is under the cursor.
+    /// Hides the progress display while `print` runs. `print` is told whether the terminal's current line holds a
+    /// command's own progress meter.
     fn make_way<T>(&self, print: impl FnOnce(bool) -> T) -> T {
         let mut state = self.state();
         let has_meter = std::mem::take(&mut state.has_meter);
@@ -89,13 +91,13 @@ impl JobBar {
         };
         rows.suspend(|| {
             let result = print();
-            // A command's last line may lack a newline.
+            // Move to a new line before the display is redrawn, because a command's last line may lack a newline.
             let _ = io::stderr().write_all(&fresh_line(&Term::stderr()));
             result
         })
     }
 
-    /// Removes the rows, and draws none until `action` has returned.
+    /// Erases the progress display, and keeps it from being redrawn until `action` has returned.
     pub fn hide<T>(&self, action: impl FnOnce() -> T) -> T {
         self.hide_during(|_| action())
     }
@@ -108,12 +110,12 @@ impl JobBar {
         action(&mut state)
     }
 
-    /// Removes the display.
+    /// Erases the progress display, and stops drawing it until it is enabled again.
     pub fn clear(&self) {
         self.hide_during(|state| state.rows = None);
     }
 
-    /// Removes the display, and keeps it from being enabled.
+    /// Erases the progress display and disables it permanently.
     pub fn rule_out(&self) {
         self.hide_during(|state| (state.rows, state.is_ruled_out) = (None, true));
     }

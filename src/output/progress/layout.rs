@@ -4,7 +4,8 @@ use anstyle::{AnsiColor, Effects, Style};
 use std::time::{Duration, Instant};
 use unicode_width::UnicodeWidthChar;
 
-/// The terminal rows reserved for the shell prompt and task events above the display.
+/// The number of terminal rows that the progress display leaves free above itself, for the shell prompt and messages
+/// about tasks.
 const RESERVED_ROWS: usize = 4;
 
 /// A running task.
@@ -17,8 +18,8 @@ pub(super) struct StartedTask {
     pub(super) expected: Option<Duration>,
 }
 
-/// Renders the display for a terminal of the given size. Each slot keeps its row, and the slots that do not fit are
-/// summarized in a single row.
+/// Renders a worker's progress display for a terminal of the given size. Each of the worker's `slots` has a fixed row
+/// that shows its running task. The slots that do not fit are summarized in a single row.
 pub(super) fn rows(
     (rows, columns): (usize, usize),
     slots: &[Option<StartedTask>],

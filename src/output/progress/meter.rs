@@ -4,8 +4,8 @@
 use super::erase_line;
 use std::io::{self, Write};
 
-/// A writer that erases a progress meter before text is written over it. If the text starts with a line feed, the
-/// meter's line is kept.
+/// A writer that erases a command's progress meter (a line that ends with a carriage return) before new text overwrites
+/// it. If the new text starts with a line feed, the meter's line is kept.
 pub struct AfterMeter<W> {
     pub(super) to: W,
     pub(super) has_meter: bool,

@@ -47,12 +47,12 @@ impl SendBar {
         }
     }
 
-    /// Whether anything is drawn.
+    /// Whether the progress bar is shown.
     pub fn is_visible(&self) -> bool {
         self.is_visible
     }
 
-    /// Shows that the result of a single task is pending.
+    /// Shows a spinner while the program waits for the result of a single task.
     pub fn one_result(&mut self) {
         self.tick(None, || "waiting for the result".to_owned());
     }
@@ -101,7 +101,7 @@ impl SendBar {
         self.is_visible = false;
     }
 
-    /// Redraws the bar if due. `progress` is the position and the total, if known.
+    /// Redraws the bar, unless it was drawn less than `TICK` ago. `progress` is the position and the total, if known.
     fn tick(&mut self, progress: Option<(u64, u64)>, text: impl FnOnce() -> String) {
         if !self.is_visible() || !is_due(&mut self.last_draw) {
             return;

@@ -1,4 +1,4 @@
-//! Rows of text that stay below all other output on stderr's terminal.
+//! Draws rows of text on stderr's terminal, and keeps them below all other output.
 
 use super::foreground::ForegroundBar;
 use super::{park_cursor, style};
@@ -59,7 +59,8 @@ impl Rows {
         self.bar.clear();
     }
 
-    /// Adapts to a resized terminal and returns its rows and columns.
+    /// Clears any rows that have wrapped because the terminal became narrower, and returns the terminal's height and
+    /// width.
     fn update_size(&self, bar: &ProgressBar) -> (usize, usize) {
         // Assume the standard size if the terminal reports none.
         let (rows, columns) = Term::stderr().size_checked().unwrap_or((24, 80));

@@ -6,10 +6,12 @@ use super::{is_drawn, is_due};
 use crate::base::escape;
 use std::time::{Duration, Instant};
 
-/// The most bytes of a body that even a very wide terminal can display.
+/// The maximum number of bytes of a task's body that are kept for its progress row. Even a very wide terminal cannot
+/// show more.
 const MAX_PREVIEW_BYTES: usize = 4096;
 
-/// Draws a worker's slots if stderr is a terminal.
+/// Draws a worker's progress display, with a row for each task that the worker can run in parallel, if stderr is a
+/// terminal.
 pub struct TaskBars {
     is_visible: bool,
     rows: Rows,
@@ -29,7 +31,7 @@ impl TaskBars {
         }
     }
 
-    /// Whether anything is drawn.
+    /// Whether the progress display is shown.
     pub fn is_visible(&self) -> bool {
         self.is_visible
     }
@@ -37,7 +39,7 @@ impl TaskBars {
     /// Records that a task started in `slot`, with its `expected` duration if known.
     pub fn started(&mut self, slot: usize, body: &[u8], expected: Option<Duration>) {
         if self.is_visible {
-            // The concurrency can be raised while the worker runs.
+            // Add rows if needed, because the worker's concurrency can be raised while it runs.
             if slot >= self.slots.len() {
                 self.slots.resize_with(slot + 1, || None);
             }
@@ -57,7 +59,7 @@ impl TaskBars {
         }
     }
 
-    /// Redraws the rows if due, calling `text` for the status row.
+    /// Redraws the progress display if a redraw is due. `text` supplies the status row at the bottom.
     pub fn tick(&mut self, text: impl FnOnce() -> String) {
         if self.is_visible && is_due(&mut self.last_draw) {
             let (slots, now) = (&self.slots, Instant::now());
