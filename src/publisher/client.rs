@@ -1,5 +1,5 @@
-//! The driver's interface to its client, with one trait per concern. An error from any method stops
-//! the driver.
+//! The traits through which the publishing loop (`Driver`) calls the code that uses it, its client. There is one trait
+//! per concern. An error from any method stops the loop.
 
 use super::core::{Content, Core, Notice, PublishOutcome};
 use crate::amqp::{AckToken, BrokerVersion, Declared, Delivery};
@@ -8,14 +8,15 @@ use crate::queues::{QueueType, ResultsQueue};
 use crossbeam_channel::Receiver;
 use std::time::Instant;
 
-/// Supplies messages and handles their confirms. Results and queue polling are optional.
+/// The code on whose behalf a `Driver` publishes: it supplies the messages and handles their outcomes. It may also
+/// receive the results of tasks and poll the queue's counts.
 pub trait Client: MessageSource + ConfirmHandler<Self::Payload> {
     /// Returns the receiver of results, if the client waits for results.
     fn result_sink(&mut self) -> Option<&mut dyn ResultSink> {
         None
     }
 
-    /// Returns the receiver of the work queue's counts, if the client needs them.
+    /// Returns the object that receives the work queue's message and consumer counts, if the client wants them polled.
     fn queue_poller(&mut self) -> Option<&mut dyn QueuePoller<Self::Payload>> {
         None
     }
@@ -31,20 +32,22 @@ pub trait Client: MessageSource + ConfirmHandler<Self::Payload> {
 pub trait MessageSource {
     /// The content of a message.
     type Payload: Content;
-    /// An item of the inbox.
+    /// The type of the items that arrive on the channel that `inbox` returns.
     type Item;
 
-    /// Returns the channel on which the driver waits for more input, or `None` while the client wants no input.
+    /// Returns the channel on which more input for the client arrives, so that the publishing loop can wait on it.
+    /// Returns `None` while the client wants no input.
     fn inbox(&self) -> Option<&Receiver<Self::Item>>;
 
-    /// Takes an item that the driver received from the inbox. `None` means the inbox has closed.
+    /// Handles an item that the publishing loop has received from the `inbox` channel. `None` means that the channel
+    /// has closed.
     fn accept(&mut self, item: Option<Self::Item>, core: &mut Core<Self::Payload>, now: Instant);
 
-    /// Passes available messages to the core, without blocking.
+    /// Passes the messages that are ready for publishing to `core`, without blocking.
     fn feed(&mut self, core: &mut Core<Self::Payload>, now: Instant);
 
-    /// Does the client's periodic work before the driver blocks. Returns the time by which the driver
-    /// must call this method again, if there is such a deadline.
+    /// Does the client's periodic work before the publishing loop blocks. Returns the time by which the loop must call
+    /// this method again, if there is such a deadline.
     fn tick(
         &mut self,
         _core: &mut Core<Self::Payload>,
@@ -62,13 +65,14 @@ pub trait ConfirmHandler<P: Content> {
     /// Handles the final outcome of one message.
     fn on_outcome(&mut self, outcome: PublishOutcome<P>) -> Result<(), Fault>;
 
-    /// Handles a problem that the core is still retrying.
+    /// Handles a notice about a temporary problem, such as a lost connection, that the publisher is still retrying.
     fn on_notice(&mut self, notice: Notice);
 
     /// Handles progress in connecting to the broker.
     fn on_connection(&mut self, event: ConnectionEvent<'_>);
 
-    /// Handles an expired timeout or a permanent error. `Ok` keeps the driver running.
+    /// Handles an expired timeout or a permanent error in publishing. Returning `Ok` lets publishing continue, and an
+    /// error stops it.
     fn on_give_up(&mut self, fault: Fault, core: &mut Core<P>) -> Result<(), Fault>;
 }
 
@@ -84,13 +88,15 @@ pub enum ConnectionEvent<'a> {
     },
     /// A connection attempt failed and will be repeated.
     Retrying(&'a Fault),
-    /// A broker limit refused a connection, channel or queue. Emitted in addition to the usual
-    /// notice, so that the client can release optional resources.
+    /// The broker refused a connection, channel or queue because a limit was reached. This event comes in addition to
+    /// the usual report of the failure, so that the client can release resources that it can do without.
     LimitReached(&'a Fault),
-    /// The subcommands of `worker` may overlook a delay queue or a worker, because a queue that lists them
-    /// could not be updated or was deleted. The text is a warning for the user, emitted at most once.
+    /// An auxiliary queue that lists the delay queues or the workers could not be updated or was deleted, so the
+    /// subcommands of `worker` may overlook some of them. The text is a warning for the user. This event is emitted at
+    /// most once.
     Unindexed(&'a str),
-    /// Declaring the named queue returned these counts. The broker may wrongly report both counts as zero.
+    /// The named queue was declared, and the broker reported these numbers of messages and consumers. It may wrongly
+    /// report both as zero.
     QueueFound(&'a str, Declared),
     /// Declaring the work queue revealed its type.
     QueueDeclared {
@@ -103,19 +109,20 @@ pub enum ConnectionEvent<'a> {
 
 /// Receives the results of published tasks.
 pub trait ResultSink {
-    /// Returns the source from which the driver must consume results.
+    /// Returns where the results of tasks must be consumed from.
     fn source(&self) -> ResultSource;
 
     /// Handles one result message.
     fn receive(&mut self, delivery: Delivery) -> Receipt;
 
-    /// Handles a change in which results can still arrive.
+    /// Handles an event, such as a closed channel or a deleted queue, that affects which results can still arrive.
     fn on_event(&mut self, event: ResultEvent) -> Result<(), Fault>;
 
     /// Takes the tokens of the results that are ready to be acknowledged.
     fn take_acks(&mut self) -> Vec<AckToken>;
 
-    /// Returns the number of results that stay unacknowledged until an earlier result arrives.
+    /// Returns the number of results that are held back unacknowledged because they must be output after a result that
+    /// has not arrived yet.
     fn held(&self) -> usize;
 
     /// Whether every result has been handled, so that the results queue can be deleted.
@@ -125,13 +132,14 @@ pub trait ResultSink {
 /// Where results are consumed from.
 #[derive(Clone, Debug)]
 pub enum ResultSource {
-    /// Direct reply-to. Outstanding results are lost when the publishing channel closes.
+    /// RabbitMQ's direct reply-to, which needs no queue. Results that have not arrived yet are lost when the publishing
+    /// channel closes.
     DirectReply,
     /// A queue that keeps results until they are acknowledged.
     Queue(ResultsQueue),
 }
 
-/// A change in which results can still arrive.
+/// An event that affects which results of tasks can still arrive.
 #[derive(Debug)]
 pub enum ResultEvent {
     /// The task with this number is being published on the current channel.
@@ -140,19 +148,20 @@ pub enum ResultEvent {
     ChannelClosed,
     /// The results queue was deleted, with its contents.
     QueueDeleted,
-    /// The broker refuses the results queue. The sink must switch its source or fail.
+    /// The broker refuses to declare the results queue or to deliver from it. The receiver of this event must switch to
+    /// another source of results, or fail.
     QueueRefused(Fault),
-    /// The results queue is temporarily unusable, and the driver will retry.
+    /// The results queue is temporarily unusable, and the publisher will try it again.
     QueueUnavailable(Fault),
 }
 
-/// The effect of one result message.
+/// What a `ResultSink` reports after it has handled one result message.
 #[derive(Debug)]
 pub struct Receipt {
     /// The number of the task that the result belongs to, if the client was waiting for that task. A
     /// result proves that the broker accepted the task.
     pub number: Option<u64>,
-    /// Whether the result could be stored or written.
+    /// The outcome of storing or printing the task's result.
     pub handled: Result<(), Fault>,
 }
 

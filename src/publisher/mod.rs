@@ -16,6 +16,6 @@ pub use client::{
 pub use core::Content;
 pub use driver::Driver;
 
-/// The maximum total size of unconfirmed bodies, which bounds memory use. It is half of what amiquip
-/// buffers before it blocks.
+/// The maximum total size of the bodies of published but unconfirmed messages, which bounds memory use. It is half of
+/// what the AMQP library amiquip buffers before it blocks.
 pub const WINDOW_BYTES: usize = 8 << 20;

@@ -1,4 +1,5 @@
-//! The state of the connection and the publishing channel, including the stall timer.
+//! The state of the connection and the publishing channel, including the stall timer, which measures how long the
+//! oldest message has waited for its confirm.
 //!
 //! The broker cannot confirm a message that is still being written, so the stall timer runs only
 //! from the moment the published bytes have been written.
@@ -9,19 +10,20 @@ use std::time::{Duration, Instant};
 /// The initial delay before reopening a channel that the broker closed.
 const MIN_CHANNEL_BACKOFF: Duration = Duration::from_millis(10);
 
-/// The number of consecutive unexplained connection losses that are tolerated. After more losses, the
-/// core suspects that a message causes them.
+/// The number of consecutive connection losses without a known cause that are tolerated. After more losses, the
+/// publisher suspects that one of its messages causes them.
 const MAX_UNEXPLAINED_LOSSES: u32 = 3;
 
-/// A connection that lasts this long restarts the `--retry-for` period even without a confirm,
-/// because that option is about unreachable brokers.
+/// If a connection lasts this long, the time limit for reconnecting (`--retry-for`) starts afresh when it is lost, even
+/// if nothing was confirmed on it. That option is meant for unreachable brokers.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
-/// A connection that works for this long resets the doubled stall timeouts.
+/// Once a connection has worked for this long, the timeout for a missing confirm, which doubles each time it expires,
+/// returns to its initial value.
 const HEALTHY_AFTER: Duration = Duration::from_secs(10 * 60);
 
-/// The limit on queued but unwritten bytes. A broker that is low on memory stops reading before it
-/// sends `connection.blocked`, and queueing more would block the driver.
+/// The maximum number of published bytes that may be waiting to be written to the socket. A broker that is low on
+/// memory stops reading before it sends `connection.blocked`, and queueing more would block the publishing thread.
 const MAX_UNWRITTEN_BYTES: u64 = 8 << 20;
 
 /// The lifecycle phase of a connection or channel.
@@ -39,20 +41,21 @@ pub(super) struct ConnectionState {
     pub(super) channel: ConnectionPhase,
     /// The broker's reason for blocking the connection, if it is blocked.
     pub(super) blocked: Option<String>,
-    /// The start of the stall timer: when the oldest in-flight message could first be confirmed.
+    /// When the wait for the confirm of the oldest unconfirmed message began, which is when that message could first be
+    /// confirmed. If the wait lasts too long, the publisher reconnects.
     pub(super) stall_timer_start: Instant,
-    /// The byte count at which the oldest in-flight message has been written completely.
+    /// The value that `written` reaches when the oldest unconfirmed message has been completely written to the socket.
     oldest_end: u64,
-    /// A lower bound on the bytes queued for writing.
+    /// A lower bound on the total bytes that have been queued for writing on this connection.
     queued: u64,
-    /// The bytes written so far.
+    /// The total bytes that have been written to this connection's socket.
     written: u64,
     backoff: Backoff,
     channel_backoff: Backoff,
     /// The earliest time to open a channel.
     pub(super) channel_not_before: Option<Instant>,
-    /// The number of consecutive unexplained connection losses that occurred with messages in flight.
-    /// Settling any message resets the count.
+    /// The number of consecutive times that the connection was lost without a known cause while messages were
+    /// unconfirmed. An ack or nack of any message resets the count.
     pub(super) unexplained_losses: u32,
     /// The time of the first connection loss since the last confirm.
     lost_since: Option<Instant>,
@@ -87,12 +90,14 @@ impl ConnectionState {
         self.written = 0;
     }
 
-    /// Whether unexplained losses are frequent enough to suspect a message.
+    /// Whether the connection was lost so often without a known cause that one of the published messages may be causing
+    /// it.
     pub(super) fn is_suspicious(&self) -> bool {
         self.unexplained_losses > MAX_UNEXPLAINED_LOSSES
     }
 
-    /// Records a connection loss. Returns the time since the first loss after the last confirm.
+    /// Records that the connection was lost. Returns for how long connections have been failing, which is the time
+    /// since the first loss that no confirm or stable connection has followed.
     pub(super) fn on_lost(&mut self, now: Instant) -> Duration {
         let uptime = now.saturating_duration_since(self.opened_at);
         if self.phase == ConnectionPhase::Open && uptime >= STABLE_AFTER {
@@ -104,13 +109,14 @@ impl ConnectionState {
         now.saturating_duration_since(*self.lost_since.get_or_insert(now))
     }
 
-    /// Records that the broker closed only the channel.
+    /// Records that the broker closed the publishing channel but not the connection, and sets the earliest time to open
+    /// a new channel.
     pub(super) fn on_channel_closed(&mut self, now: Instant) {
         self.channel = ConnectionPhase::Closed;
         self.channel_not_before = Some(now + self.channel_backoff.step());
     }
 
-    /// Resets the backoffs after a confirm.
+    /// Resets the delays for reconnecting and for reopening the channel, because the broker has confirmed a message.
     pub(super) fn on_confirm(&mut self) {
         if self.lost_since.take().is_some() {
             self.backoff.reset();
@@ -126,7 +132,7 @@ impl ConnectionState {
         }
     }
 
-    /// Whether the connection worked for [`HEALTHY_AFTER`] before the stall timer last started.
+    /// Whether the connection had been open for [`HEALTHY_AFTER`] when the current wait for a confirm began.
     pub(super) fn was_healthy(&self) -> bool {
         self.stall_timer_start >= self.opened_at + HEALTHY_AFTER
     }
@@ -135,8 +141,9 @@ impl ConnectionState {
         self.phase == ConnectionPhase::Open
     }
 
-    /// Whether another message may be published. If `in_flight` is 0, the unwritten bytes are ignored,
-    /// because the bytes of a closed channel may never be written.
+    /// Whether another message may be published: the channel is open, the broker has not blocked the connection, and
+    /// not too many bytes are waiting to be written. The last condition is ignored if `in_flight` is 0, because bytes
+    /// that were queued on a closed channel may never be written.
     pub(super) fn may_publish(&self, in_flight: usize) -> bool {
         let unwritten = self.queued.saturating_sub(self.written);
         self.channel == ConnectionPhase::Open
@@ -150,20 +157,21 @@ impl ConnectionState {
         self.queued = self.queued.max(self.written).saturating_add(bytes);
     }
 
-    /// Resets the unwritten count once nothing is in flight. A closed channel's bytes may never be
-    /// written.
+    /// Counts all queued bytes as written. Call this when no message is unconfirmed, because bytes that were queued on
+    /// a closed channel may never be written.
     pub(super) fn reset_unwritten(&mut self) {
         self.queued = self.written;
     }
 
-    /// Restarts the stall timer. Call this when another message becomes the oldest in flight, or after
-    /// a period in which no confirm was possible, as on a blocked connection.
+    /// Restarts the timer that limits the wait for the oldest message's confirm. Call this when another message becomes
+    /// the oldest unconfirmed message, or after a period in which no confirm was possible, as on a blocked connection.
     pub(super) fn restart_stall_timer(&mut self, now: Instant) {
         self.stall_timer_start = now;
         self.oldest_end = self.queued;
     }
 
-    /// Updates the total bytes written. Returns whether any of the new bytes belonged to messages.
+    /// Records the total number of bytes written to the socket. Returns whether any of the newly written bytes belonged
+    /// to published messages rather than, say, heartbeats.
     pub(super) fn record_written(&mut self, written: u64, now: Instant) -> bool {
         let previous = std::mem::replace(&mut self.written, written);
         if written > previous && previous < self.oldest_end {

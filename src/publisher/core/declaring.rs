@@ -12,7 +12,8 @@ use std::ops::Range;
 use std::time::Instant;
 
 impl<P: Content> Core<P> {
-    /// Whether the work queue is needed and can be assumed to exist.
+    /// Whether the work queue has yet to be declared for publishing, and a quick check that it exists is enough. The
+    /// check can then be sent while the connection opens.
     pub(super) fn expects_work_queue(&self) -> bool {
         let work = &self.routes[WORK_ROUTE];
         self.config.work.declare == Declare::Yes
@@ -22,9 +23,9 @@ impl<P: Content> Core<P> {
             && self.is_needed(WORK_ROUTE)
     }
 
-    /// Returns the indexes of the routes that depend on the queue of route `index`, including that
-    /// route itself. Delay queues depend on the work queue, without which their expired messages are
-    /// dropped.
+    /// Returns the indexes of the routes (destinations of messages) that need the queue of route `index` to exist,
+    /// including that route itself. Delay queues need the work queue, because their expired messages would be dropped
+    /// without it.
     fn dependents(&self, index: usize) -> Range<usize> {
         match self.config.declared_by {
             DeclaredBy::Publisher(_) if index == WORK_ROUTE => 0..self.routes.list.len(),
@@ -40,11 +41,12 @@ impl<P: Content> Core<P> {
         is_suspect || routes.any(|route| route.declare_wanted || !route.waiting.is_empty())
     }
 
-    /// Returns the index of the next route whose queue must be declared.
+    /// Returns the index of the next destination in `self.routes` whose queue must be declared now, if there is any.
     pub(super) fn next_to_declare(&self, now: Instant) -> Option<usize> {
         let routes = &self.routes.list;
         let is_sequential = self.config.declared_by != DeclaredBy::Consumer;
-        // A blocked connection gets no replies. The unblock event arrives through the open channel.
+        // Send no request while the broker blocks the connection, because it would get no reply. Without an open
+        // channel, go ahead anyway, because the unblock event arrives only through a channel.
         let is_blocked = self.is_blocked() && self.connection.channel == ConnectionPhase::Open;
         if !self.connection.is_open()
             || is_blocked
@@ -63,8 +65,8 @@ impl<P: Content> Core<P> {
         })
     }
 
-    /// Advances the declaration of route `index`. The declaration can take several requests, so this
-    /// method reruns it from the start with the replies received so far, and queues the first request
+    /// Continues to declare the queue of the destination `self.routes[index]`. Declaring can take several requests, so
+    /// this method reruns the procedure from the start with the replies received so far, and queues the first request
     /// that has no reply.
     pub(super) fn ensure(&mut self, index: usize, now: Instant) {
         let care = self.care;
@@ -115,9 +117,9 @@ impl<P: Content> Core<P> {
                 route.throttle.on_confirm();
             }
             if known.is_newly_declared {
-                // A quorum queue declared under a second before a broker kill restarts empty and
-                // leaderless (RabbitMQ 3.10 writes its member directory late). Existing queues are
-                // assumed to be old enough, although another client may just have created one.
+                // Wait before publishing to a new queue. If the broker is killed within a second of declaring a quorum
+                // queue, the queue restarts empty and leaderless (RabbitMQ 3.10 writes its member directory late).
+                // Existing queues are assumed to be old enough, although another client may just have created one.
                 route.throttle.pause_until(now + NEW_QUEUE_SYNC_TIME);
             }
         }
@@ -129,8 +131,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Declares a passively found queue on the publishing channel without waiting. A refusal closes
-    /// the channel.
+    /// If the queue of `self.routes[index]` is so far only known to exist, declares it on the publishing channel
+    /// without waiting for the reply. If the broker refuses the declaration, it closes the channel.
     pub(super) fn declare_found(&mut self, index: usize) {
         let route = &self.routes[index];
         let config = &self.config;
@@ -142,7 +144,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Forgets which queues a passive declare has found, because the channel of those checks was closed.
+    /// Marks the queues that were only known to exist as unchecked again, after the broker closed the channel on which
+    /// they were being declared. Unless `fault` says that the work queue is missing, later checks are thorough.
     pub(super) fn reset_found_queues(&mut self, fault: &Fault) {
         let is_missing = self.is_work_queue_missing(fault);
         if !is_missing {
@@ -171,11 +174,13 @@ impl<P: Content> Core<P> {
         let is_result = matches!(route.actual, Destination::Results(_));
         let is_mismatch = is_mismatch(fault, &route.queue);
         if self.is_work_queue_missing(fault) && config.work.declare == Declare::Yes {
-            // The request ran on the connection's first channel, which also checks the work queue.
+            // The missing queue is the work queue, whichever queue the request was for: the request ran on the
+            // connection's first channel, which also checks that the work queue exists.
             self.routes[WORK_ROUTE].state = QueueState::Unknown;
             self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
         } else if is_mismatch && self.routes.lengthen_delay(index, config) {
-            // The next poll declares the replacement delay queue.
+            // The delay queue exists with other arguments, so `lengthen_delay` has switched to a queue with a slightly
+            // longer delay. The next poll declares that queue.
         } else if fault.is_transient() {
             for dependent in self.dependents(index) {
                 let refusal = Refusal::Undeclared(fault.to_string());
@@ -192,8 +197,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Refuses all waiting messages that depend on the queue of route `index`. A later message causes a
-    /// new attempt to declare the queue.
+    /// Reports as refused all waiting messages that need the queue of `self.routes[index]`, which could not be
+    /// declared. A later message causes a new attempt to declare the queue.
     fn refuse_route(&mut self, index: usize, fault: &Fault) {
         let dependents = self.dependents(index);
         let entries = self
@@ -201,7 +206,7 @@ impl<P: Content> Core<P> {
             .take_if(|entry| dependents.contains(&entry.route));
         dependents.for_each(|dependent| self.routes[dependent].declare_wanted = false);
         if entries.is_empty() && self.config.declared_by != DeclaredBy::Consumer {
-            // There is no message whose outcome could report the failure, and no later message could be
+            // Give up, because no waiting message can report the failure as its outcome, and no later message could be
             // published.
             self.outbox.push_back(Action::GiveUp(fault.clone()));
         }

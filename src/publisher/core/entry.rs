@@ -1,4 +1,4 @@
-//! A message as the core tracks it, whether waiting or in flight.
+//! A message as the publisher tracks it, from the time it waits to be published until the broker confirms it.
 
 use super::io::Sent;
 use super::suspicion::Suspicion;
@@ -8,7 +8,7 @@ use crate::queues::Destination;
 #[derive(Debug)]
 pub(super) struct Entry<P> {
     pub(super) number: u64,
-    /// The index of the message's route.
+    /// The index of the message's destination in the publisher's list of routes.
     pub(super) route: usize,
     pub(super) to: Destination,
     pub(super) state: EntryState,
@@ -18,16 +18,17 @@ pub(super) struct Entry<P> {
     pub(super) payload: P,
 }
 
-/// What has happened to an in-flight message ahead of its confirm.
+/// What has happened to a published message that the broker has not confirmed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntryState {
     /// The message is simply awaiting its confirm.
     Pending,
     /// The broker returned the message as unroutable.
     Returned,
-    /// Withdrawal was requested, and the confirm will decide the outcome.
+    /// The caller has asked to withdraw the message after it was published. An ack will still count as confirmed, and a
+    /// nack as withdrawn.
     Withdrawing,
-    /// The message was withdrawn, and that outcome is already reported.
+    /// The caller has withdrawn the message, and has already been told that outcome. A later confirm is ignored.
     Withdrawn,
     /// The task's result arrived, so the message counts as accepted even if it is nacked.
     ResultReceived,

@@ -1,4 +1,4 @@
-//! The messages in flight on one channel, by delivery tag.
+//! The messages that were published on one channel and are not confirmed yet, by delivery tag.
 
 use super::entry::{Entry, EntryState};
 use super::io::{Content, Sent};
@@ -6,14 +6,15 @@ use std::collections::VecDeque;
 
 /// The unconfirmed messages of one channel, in publishing order.
 ///
-/// Delivery tags start at 1 on each channel. A confirm covers one tag or, with `multiple`, all tags
-/// up to it. Settled and unknown tags are ignored. This replaces amiquip's `ConfirmSmoother`, which
-/// reports some nacks as acks.
+/// Delivery tags start at 1 on each channel. A confirm covers one tag or, with `multiple`, all tags up to it. Unknown
+/// tags and tags that were already confirmed are ignored. This type replaces amiquip's `ConfirmSmoother`, which reports
+/// some nacks as acks.
 #[derive(Debug)]
 pub(super) struct InFlight<T> {
-    /// The tag of the first item.
+    /// The delivery tag of the first element of `items`.
     first_tag: u64,
-    /// One slot per tag, `None` if settled out of order. The front slot is always `Some`.
+    /// One element for each delivery tag from `first_tag` on. An element is `None` if its message was confirmed ahead
+    /// of an earlier message, so the front element is always `Some`.
     items: VecDeque<Option<T>>,
     unsettled: usize,
 }
@@ -37,17 +38,18 @@ impl<T> InFlight<T> {
         tag
     }
 
-    /// Returns the oldest unsettled tag, or the next tag if all items are settled.
+    /// Returns the delivery tag of the oldest unconfirmed item, or the next tag to be assigned if there is no such
+    /// item.
     pub(super) fn first_tag(&self) -> u64 {
         self.first_tag
     }
 
-    /// Returns the number of unsettled items.
+    /// Returns the number of items that the broker has not confirmed yet.
     pub(super) fn len(&self) -> usize {
         self.unsettled
     }
 
-    /// Whether all items are settled.
+    /// Whether the broker has confirmed (acked or nacked) all items.
     pub(super) fn is_empty(&self) -> bool {
         self.unsettled == 0
     }
@@ -77,32 +79,34 @@ impl<T> InFlight<T> {
         }
     }
 
-    /// Returns the oldest unsettled item.
+    /// Returns the oldest item that the broker has not confirmed yet.
     pub(super) fn oldest(&self) -> Option<&T> {
         self.items.front().and_then(Option::as_ref)
     }
 
-    /// Returns the most recently published item, unless it is settled.
+    /// Returns the most recently published item, or `None` if the broker has already confirmed it.
     pub(super) fn last(&self) -> Option<&T> {
         self.items.back().and_then(Option::as_ref)
     }
 
-    /// Iterates over the unsettled items in publishing order.
+    /// Iterates over the unconfirmed items in publishing order.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.items.iter_mut().flatten()
     }
 
-    /// Removes all unsettled items in publishing order and resets the tags for a new channel.
+    /// Removes all unconfirmed items in publishing order, and restarts the delivery tags at 1 for a new channel.
     pub(super) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
         std::mem::take(self).items.into_iter().flatten()
     }
 }
 
 impl<P: Content> InFlight<Entry<P>> {
-    /// Marks the message with `id` on one of `routes` as returned. If the ID matches several
-    /// messages or none, all candidates are marked, because a duplicate is better than a loss.
+    /// Marks a message as returned by the broker (unroutable). The message is found by its `id` among the messages to
+    /// the destinations `routes`. If several messages match, all of them are marked, and if none matches, all messages
+    /// to `routes` are, because a duplicate is better than a loss.
     ///
-    /// Returns the number and [`Sent`] state of each message whose withdrawal this completes.
+    /// A marked message that the caller had asked to withdraw counts as withdrawn instead. Returns the number and
+    /// [`Sent`] state of each such message.
     pub(super) fn mark_returned(&mut self, routes: &[usize], id: Option<&str>) -> Vec<(u64, Sent)> {
         let mut candidates: Vec<_> = self
             .iter_mut()
@@ -129,13 +133,14 @@ impl<P: Content> InFlight<Entry<P>> {
         withdrawn
     }
 
-    /// Finds the message with `number`. Skips withdrawn messages, whose numbers may be reused.
+    /// Finds the unconfirmed message with `number`. Skips messages that the caller has withdrawn, because their numbers
+    /// may have been reused.
     pub(super) fn find_mut(&mut self, number: u64) -> Option<&mut Entry<P>> {
         self.iter_mut()
             .find(|entry| entry.number == number && entry.state != EntryState::Withdrawn)
     }
 
-    /// Whether every in-flight message is already withdrawn.
+    /// Whether the caller has withdrawn every unconfirmed message, so that no outcome is left to report.
     pub(super) fn all_withdrawn(&mut self) -> bool {
         self.iter_mut()
             .all(|entry| entry.state == EntryState::Withdrawn)

@@ -1,4 +1,4 @@
-//! Handles the core's inputs.
+//! Updates the publisher's state machine for each input, such as a new message, a confirm or a lost connection.
 
 use super::connection::ConnectionPhase;
 use super::entry::{Entry, EntryState};
@@ -24,7 +24,8 @@ impl<P: Content> Core<P> {
             Input::Connected { checks_queue } => self.on_connected(checks_queue, now),
             Input::ConnectFailed(fault) => {
                 self.connection.on_lost(now);
-                // Without a retry limit, the next poll retries a transient failure.
+                // Give up unless the failure is transient and retrying has no time limit. In that case, the next poll
+                // connects again.
                 if !fault.is_transient() || self.config.retry_for.is_some() {
                     self.outbox.push_back(Action::GiveUp(fault));
                 }
@@ -105,16 +106,18 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Withdraws an in-flight message and returns whether it may have arrived. Returns `None` if
-    /// its outcome was already reported or depends on the confirm.
+    /// Withdraws the published but unconfirmed message `number`, and returns whether it may have reached its queue.
+    /// Returns `None` if there is no withdrawal to report now, because the outcome is already decided or must wait for
+    /// the broker's confirm.
     fn withdraw_in_flight(&mut self, number: u64) -> Option<Sent> {
         let is_blocked = self.connection.blocked.is_some();
         let entry = self.in_flight.find_mut(number)?;
         let (state, sent) = match entry.state {
             EntryState::ResultReceived => return None,
-            // This attempt was unroutable, so only an earlier attempt can have arrived.
+            // The broker returned the latest publish as unroutable, so the message can be in its queue only from an
+            // earlier publish.
             EntryState::Returned => (EntryState::Withdrawn, Some(entry.sent)),
-            // A blocked broker may delay the confirm indefinitely.
+            // Do not wait for the confirm, because a broker that blocks the connection may delay it indefinitely.
             _ if is_blocked => (EntryState::Withdrawn, Some(Sent::Perhaps)),
             _ => (EntryState::Withdrawing, None),
         };
@@ -135,7 +138,8 @@ impl<P: Content> Core<P> {
 
     fn on_connected(&mut self, checks_queue: bool, now: Instant) {
         if checks_queue && self.expects_work_queue() {
-            // Assume that the queue exists. Otherwise the broker closes the first channel with 404.
+            // Proceed as if the check for the work queue had succeeded. If the queue is missing, the broker closes the
+            // first channel with 404.
             self.routes[WORK_ROUTE].replies.push(Ok(()));
         }
         self.connection.on_opened(now);
@@ -145,7 +149,7 @@ impl<P: Content> Core<P> {
     }
 
     fn on_channel_opened(&mut self, now: Instant) {
-        // The previous channel's confirms will never arrive.
+        // Publish the unconfirmed messages again, because the previous channel's confirms will never arrive.
         let unconfirmed = self.take_in_flight(Sent::Perhaps);
         self.routes.requeue(unconfirmed);
         self.connection.channel = ConnectionPhase::Open;
@@ -173,7 +177,7 @@ impl<P: Content> Core<P> {
         let mut unroutable = Vec::new();
         let mut any_accepted = false;
         self.in_flight.settle(tag, multiple, |mut entry| {
-            // A settled message did not close the channel.
+            // The broker has acked or nacked this message, so it is no longer suspected of closing the channel.
             entry.suspicion = None;
             let route = &mut routes[entry.route];
             route.throttle.window.remove(entry.payload.body_len());
@@ -184,7 +188,8 @@ impl<P: Content> Core<P> {
                 }
                 (_, EntryState::ResultReceived)
                 | (Confirm::Ack, EntryState::Pending | EntryState::Withdrawing) => true,
-                // A result that no client can receive counts as confirmed.
+                // The message was nacked or returned. If it is a task's result for a reply address, no client can
+                // receive it, so it counts as confirmed.
                 _ => matches!(entry.to, Destination::Reply(_)),
             };
             if is_accepted {
@@ -215,7 +220,8 @@ impl<P: Content> Core<P> {
         self.on_unroutable(unroutable);
     }
 
-    /// Retries returned messages, or refuses them if the missing work queue may not be declared.
+    /// Queues `entries`, which the broker returned as unroutable, for publishing again. Reports them as refused instead
+    /// if the work queue is missing and may not be declared.
     fn on_unroutable(&mut self, entries: Vec<Entry<P>>) {
         let Some(first) = entries.first() else { return };
         let work = &self.config.work;
@@ -250,12 +256,13 @@ impl<P: Content> Core<P> {
         reason: &str,
         now: Instant,
     ) {
-        // Only broker-generated reply addresses have this prefix.
+        // Only the reply addresses that the broker generates start with `amq.`, so the returned message is a task's
+        // result.
         if queue.starts_with("amq.") {
-            // The client waiting for this result is gone.
+            // The client that was waiting for this result is gone, so there is no point in retrying.
             return;
         }
-        // Two delays may share a queue.
+        // Several routes can match, because two different delays may use the same delay queue.
         let routes = 0..self.routes.list.len();
         let mut routes: Vec<_> = routes
             .filter(|&index| &*self.routes[index].queue == queue)
@@ -269,7 +276,8 @@ impl<P: Content> Core<P> {
         for index in routes {
             let route = &mut self.routes[index];
             let is_result = matches!(route.actual, Destination::Results(_));
-            // The queue may have been deleted. A pending request will detect that anyway.
+            // The queue may have been deleted, so mark it to be declared again. If a request to declare it is already
+            // under way, that request will detect the deletion.
             if !route.is_requested() {
                 route.state = if is_result {
                     QueueState::Unknown

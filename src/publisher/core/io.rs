@@ -1,4 +1,4 @@
-//! The core's interface: [`Input`], [`Action`] and [`Config`].
+//! The interface of the publisher's state machine: [`Input`], [`Action`] and [`Config`].
 
 use super::throttle::{Refusal, Size};
 use crate::amqp::{Properties, PublishEvent, QueueArguments};
@@ -8,7 +8,7 @@ use crate::task::Task;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// An event for the core to handle.
+/// An event for the publisher's state machine (`Core`) to handle.
 #[derive(Debug)]
 pub enum Input<P> {
     /// A new message to publish.
@@ -18,20 +18,22 @@ pub enum Input<P> {
     Withdraw(u64),
     /// The result of the task with this number arrived, which proves that the broker accepted it.
     ResultReceived(u64),
-    /// [`Action::Connect`] succeeded.
+    /// The connection that [`Action::Connect`] asked for is open.
     Connected {
-        /// Whether the first channel passively declares the queue named in [`Action::Connect`]. If
-        /// the queue is missing, the broker closes the channel with 404 and discards its messages.
+        /// Whether the connection's first channel checks, with a passive declare, that the queue named in
+        /// [`Action::Connect`] exists. If the queue is missing, the broker closes the channel with 404 and discards its
+        /// messages.
         checks_queue: bool,
     },
-    /// [`Action::Connect`] failed permanently or timed out.
+    /// The connection that [`Action::Connect`] asked for could not be opened: the error is permanent, or the time for
+    /// retries has run out.
     ConnectFailed(Fault),
-    /// [`Action::OpenChannel`] succeeded.
+    /// The publishing channel that [`Action::OpenChannel`] asked for is open.
     ChannelOpened,
-    /// The reply to [`Action::Request`]. A refusal closes the request's channel, so the request must
-    /// not be sent on the publishing channel.
+    /// The broker's reply to the queue declaration that [`Action::Request`] asked for. A refusal closes the request's
+    /// channel, so the request must not be sent on the publishing channel.
     Reply {
-        /// The request's number.
+        /// The number that `Action::Request` gave to the request.
         number: u64,
         /// Success, or the broker's refusal.
         result: Result<(), Fault>,
@@ -46,18 +48,18 @@ pub enum Input<P> {
     Written(u64),
 }
 
-/// The next step for the driver to perform.
+/// The next step that the publisher's state machine asks its caller to perform.
 #[derive(Debug)]
 pub enum Action<'a, P> {
-    /// Connect after a delay, optionally with jitter. Report [`Input::Connected`] or
-    /// [`Input::ConnectFailed`].
+    /// Connect to the broker after a delay, to which the caller may add jitter. Report the result as
+    /// [`Input::Connected`] or [`Input::ConnectFailed`].
     Connect {
         /// The delay before connecting.
         pause: Duration,
-        /// A queue for the first channel to declare passively.
+        /// A queue whose existence the connection's first channel should check with a passive declare.
         expected_queue: Option<String>,
     },
-    /// Abort the connection. No input is expected in response.
+    /// Abort the connection. The caller need not report back with an `Input`.
     Disconnect,
     /// Open a new publishing channel in confirm mode, replacing the previous one. Report
     /// [`Input::ChannelOpened`], [`Input::ChannelClosed`] or [`Input::ConnectionLost`].
@@ -65,7 +67,7 @@ pub enum Action<'a, P> {
     /// Send a declare request on a separate channel. Report [`Input::Reply`] or
     /// [`Input::ConnectionLost`].
     Request {
-        /// The request's number.
+        /// The number that identifies this request in `Input::Reply`.
         number: u64,
         /// The request to send.
         request: DeclareRequest,
@@ -82,19 +84,19 @@ pub enum Action<'a, P> {
     Publish {
         /// The routing key.
         queue: &'a str,
-        /// The message's number.
+        /// The number that the caller gave to the message.
         number: u64,
         /// The message's content.
         payload: &'a P,
     },
-    /// Deliver a message's final outcome.
+    /// Tell the sender of a message its final outcome: confirmed, refused or withdrawn.
     PublishOutcome(PublishOutcome<P>),
     /// Show a notice to the user.
     Notify(Notice),
     /// Record the detected type of the work queue.
     QueueTypeDetected(QueueType),
-    /// A configured timeout expired, or publishing is impossible. The core keeps the messages
-    /// without an outcome, so the caller can remove them or continue.
+    /// A configured timeout expired, or publishing is impossible. The messages that have no outcome yet are kept, so
+    /// the caller can either remove them or continue to publish.
     GiveUp(Fault),
     /// Wait for the next input, or until the given time.
     Wait(Option<Instant>),
@@ -105,16 +107,17 @@ pub enum Action<'a, P> {
 pub enum PublishOutcome<P> {
     /// The broker has taken responsibility for the message.
     Confirmed {
-        /// The message's number.
+        /// The number that the caller gave to the message.
         number: u64,
-        /// The queue that accepted the message; empty for a result sent to a reply address.
+        /// The queue that accepted the message. The name is empty if the message was a task's result sent to a
+        /// `reply_to` address.
         queue: Arc<str>,
         /// The message's content.
         payload: P,
     },
     /// The broker refuses the message permanently.
     Refused {
-        /// The message's number.
+        /// The number that the caller gave to the message.
         number: u64,
         /// The message's content.
         payload: P,
@@ -125,14 +128,14 @@ pub enum PublishOutcome<P> {
     },
     /// The message was withdrawn with [`Input::Withdraw`].
     Withdrawn {
-        /// The message's number.
+        /// The number that the caller gave to the message.
         number: u64,
         /// Whether the message may have reached its queue.
         sent: Sent,
     },
 }
 
-/// The extent of a permanent refusal.
+/// Which messages a permanent refusal by the broker applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// Only this message is refused.
@@ -151,13 +154,13 @@ pub enum Notice {
         /// The number of messages to republish.
         republished: usize,
     },
-    /// A destination temporarily refuses messages, which will be retried.
+    /// A queue temporarily refuses messages, which will be published again.
     Refused {
         /// The destination's queue.
         queue: Arc<str>,
-        /// The number of messages waiting for the destination.
+        /// The number of messages that are waiting to be published to the queue.
         waiting: usize,
-        /// The latest refusal.
+        /// Why the broker most recently refused a message for the queue.
         refusal: Refusal,
     },
     /// The broker has blocked publishing for the given reason.
@@ -166,12 +169,13 @@ pub enum Notice {
     Unblocked,
 }
 
-/// A payload that the core can publish.
+/// The content of a message that can be published: a body and its properties.
 pub trait Content: 'static {
     /// Returns the body and properties to publish.
     fn task(&self) -> &Task;
 
-    /// Returns the properties to publish now. They must be no larger than the properties of [`Self::task`].
+    /// Returns the properties to send when the message is actually published. They must be no larger than the
+    /// properties of [`Self::task`], which are used for the size checks.
     fn properties(&self) -> Properties {
         self.task().properties.clone()
     }
@@ -186,7 +190,7 @@ pub trait Content: 'static {
         self.task().body.len()
     }
 
-    /// Returns the payload size of the content header, which must fit into one frame.
+    /// Returns the encoded size of the message's properties and headers, which must fit into one AMQP frame.
     fn header_len(&self) -> usize {
         self.task().properties.header_len()
     }
@@ -201,7 +205,8 @@ impl Content for Task {
 /// A message to publish.
 #[derive(Clone, Debug)]
 pub struct Message<P> {
-    /// Identifies the message in its outcome. Each destination publishes lower numbers first.
+    /// A number, chosen by the caller, that identifies the message when its outcome is reported. Among the messages to
+    /// one destination, lower numbers are published first.
     pub number: u64,
     /// The message's destination.
     pub to: Destination,
@@ -225,25 +230,27 @@ pub struct Config {
     pub work: WorkQueue,
     /// Who declares the work queue.
     pub declared_by: DeclaredBy,
-    /// The work queue's type, which the dead-letter queue also gets.
+    /// The type of the work queue. The dead-letter queue is declared with the same type.
     pub queue_type: QueueType,
     /// The limit on unconfirmed messages per destination.
     pub window: Size,
-    /// The maximum connected time without a confirm.
+    /// The longest time to wait for any confirm before giving up. Time without a connection does not count.
     pub confirm_timeout: Option<Duration>,
-    /// How long to keep reconnecting while nothing is confirmed.
+    /// How long to keep reconnecting while no message gets confirmed, or `None` for no limit.
     pub retry_for: Option<Duration>,
-    /// How long to keep a channel on which messages are nacked. A new channel can help after a queue's
-    /// leader has died, but the direct replies addressed to the old channel are lost.
+    /// How long to keep using a channel on which the broker nacks messages, before replacing it. A new channel can help
+    /// after a queue's leader has died, but it loses the results that are addressed to the old channel by direct
+    /// reply-to.
     pub keep_channel: Duration,
 }
 
 /// Who is responsible for declaring the work queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeclaredBy {
-    /// This core connects immediately and declares the work queue. It does so for delayed messages
-    /// too, which would otherwise be dropped when their delay expires.
+    /// The publisher connects immediately and declares the work queue itself. It does so even if it sends only delayed
+    /// messages, which would be dropped if the queue were missing when their delay expires.
     Publisher(Thoroughness),
-    /// Another connection keeps the queue declared. The core connects only when it has a message.
+    /// A worker's consuming connection keeps the work queue declared. The publisher therefore connects only when it has
+    /// a message to publish.
     Consumer,
 }

@@ -5,11 +5,12 @@ use crate::base::{Fault, Kind};
 use crate::queues::Destination;
 use std::collections::VecDeque;
 
-/// The maximum frame payload until a connection negotiates one: RabbitMQ's default `frame_max`. The
-/// broker accepts a payload of this size although the limit nominally includes 8 framing bytes.
+/// The maximum size of a frame's payload that is assumed until a connection has negotiated the limit: RabbitMQ's
+/// default `frame_max`. The broker accepts a payload of this size although the limit nominally includes 8 framing
+/// bytes.
 const DEFAULT_FRAME_MAX: usize = 131_072;
 
-/// The number of unreachable reply addresses to remember.
+/// The maximum number of `reply_to` addresses that are remembered as making the broker close the connection.
 const MAX_UNREACHABLE_ADDRESSES: usize = 1000;
 
 /// The broker limits discovered so far.
@@ -17,15 +18,15 @@ const MAX_UNREACHABLE_ADDRESSES: usize = 1000;
 pub(super) struct Limits {
     /// The latest connection's maximum frame size, which bounds a message's headers.
     frame_max: Option<usize>,
-    /// The maximum body size, and the fault that revealed it. The limit can change only when the broker
-    /// restarts.
+    /// The broker's maximum body size, and the error from which it was learned. The limit can change only when the
+    /// broker restarts.
     body_max: Option<(usize, Fault)>,
-    /// Reply addresses that make the broker close the connection.
+    /// The `reply_to` addresses for which publishing a result makes the broker close the connection.
     unreachable: VecDeque<String>,
 }
 
 impl Limits {
-    /// Returns the fault for a payload that exceeds a known limit.
+    /// Returns an error if the headers or the body of `payload` exceed a known size limit of the broker.
     pub(super) fn violation(&self, payload: &impl Content) -> Option<Fault> {
         let len = payload.header_len();
         let max = self.frame_max.unwrap_or(DEFAULT_FRAME_MAX);
@@ -46,7 +47,7 @@ impl Limits {
         self.body_max = None;
     }
 
-    /// Whether `to` is a reply address known to be unreachable.
+    /// Whether `to` is a `reply_to` address for which publishing is known to make the broker close the connection.
     pub(super) fn is_unreachable(&self, to: &Destination) -> bool {
         matches!(to, Destination::Reply(address) if self.unreachable.contains(address))
     }

@@ -62,28 +62,30 @@ pub struct Core<P: 'static> {
     in_flight: InFlight<Entry<P>>,
     limits: Limits,
     connection: ConnectionState,
-    /// The start of the confirm timeout: when a message was last confirmed, or a new message was
-    /// published with nothing in flight. The time spent disconnected is added, so that it does not
-    /// count.
+    /// The time from which the confirm timeout is measured: when a message was last confirmed, or a new message was
+    /// published while no other was unconfirmed. It is moved forward by the time spent disconnected, so that this time
+    /// does not count.
     progress: Instant,
     /// The highest message number published so far.
     highest_published: u64,
     /// When the connection was lost, or `None` while connected.
     disconnected_since: Option<Instant>,
-    /// The end of the grace period after an expired deadline.
+    /// When a timeout has expired, the end of the short extra wait that lets confirms that have already arrived be
+    /// read.
     grace_until: Option<Instant>,
     /// The time at which timeouts were last checked.
     checked_at: Option<Instant>,
-    /// How thoroughly queues are checked before they are declared on the publishing channel.
+    /// Whether a queue is only checked to exist, or also checked to be declarable, before it is declared on the
+    /// publishing channel.
     care: Thoroughness,
-    /// The number of the latest declare request.
+    /// The number of the latest request to declare a queue. The numbers match replies to requests.
     last_request: u64,
     /// Actions waiting to be returned by [`Core::poll`].
     outbox: VecDeque<Action<'static, P>>,
 }
 
 impl<P: Content> Core<P> {
-    /// Creates a disconnected core with no messages.
+    /// Creates the publisher's state machine, with no connection and no messages.
     pub fn new(config: Config, now: Instant) -> Self {
         Self {
             routes: Routes::new(&config),
@@ -111,8 +113,8 @@ impl<P: Content> Core<P> {
         self.routes[index].declare_wanted = true;
     }
 
-    /// Whether a message to `to` would be published immediately. Call this only when a message is
-    /// available, because it also schedules the declaration of an unknown queue.
+    /// Whether a message to `to` would be published immediately. Call this only when a message is available, because it
+    /// also schedules the declaration of the destination's queue if that is still needed.
     pub fn has_room(&mut self, to: &Destination, now: Instant) -> bool {
         let Some(index) = self.routes.position(to) else {
             return false;
@@ -123,12 +125,12 @@ impl<P: Content> Core<P> {
         let is_empty = self.unfinished() == 0;
         let route = &mut self.routes[index];
         if is_empty && route.is_undeclared() {
-            // Admit one message although the queue cannot be declared, so that the failure is reported
-            // and eventually times out.
+            // Accept one message although the queue cannot be declared at present. With a message waiting, the failure
+            // is reported and eventually times out.
             return true;
         }
-        // After a refusal, nothing else would trigger the declaration. Schedule it even while busy,
-        // because there may be no other reason to open a channel.
+        // Ask for the queue to be declared, because after a refusal nothing else would trigger that. Do so even if
+        // `is_busy`, because there may be no other reason to open a channel.
         route.declare_wanted |= !route.is_ready();
         !is_busy
             && route.is_ready()
@@ -142,17 +144,18 @@ impl<P: Content> Core<P> {
         self.connection.blocked.is_some()
     }
 
-    /// Whether every message's outcome has been returned.
+    /// Whether the final outcome of every message has been returned to the caller.
     pub fn is_idle(&mut self) -> bool {
         self.outbox.is_empty() && self.routes.count_waiting() == 0 && self.in_flight.all_withdrawn()
     }
 
-    /// The number of messages that are waiting or in flight.
+    /// Returns the number of messages that are waiting to be published or to be confirmed.
     pub fn unfinished(&self) -> usize {
         self.in_flight.len() + self.routes.count_waiting()
     }
 
-    /// Returns the next queued outcome or notice without starting new work. Used at shutdown.
+    /// Returns the next action that is already queued, such as a message's outcome. Unlike `poll`, this starts no new
+    /// work, so it is used at shutdown.
     pub fn next_output(&mut self) -> Option<Action<'static, P>> {
         self.outbox.pop_front()
     }
@@ -173,7 +176,8 @@ impl<P: Content> Core<P> {
             .collect()
     }
 
-    /// Returns when a message was last confirmed, or when a new message was published with nothing in flight.
+    /// Returns when publishing last made progress, for example when a message was confirmed, or when a new message was
+    /// published while no other was unconfirmed.
     pub fn progress(&self) -> Instant {
         self.progress
     }

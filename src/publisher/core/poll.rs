@@ -1,4 +1,4 @@
-//! Chooses the core's next action.
+//! Chooses the next action of the publisher's state machine.
 
 use super::Core;
 use super::connection::ConnectionPhase;
@@ -52,7 +52,8 @@ impl<P: Content> Core<P> {
         self.config.declared_by != DeclaredBy::Consumer || self.routes.count_waiting() > 0
     }
 
-    /// Whether to open a publishing channel, because none is open or the current channel may be causing nacks.
+    /// Whether to open a new publishing channel, because none is open or because the current channel may be the reason
+    /// why the broker nacks messages.
     fn is_channel_wanted(&self, now: Instant) -> bool {
         match self.connection.channel {
             ConnectionPhase::Opening => false,
@@ -130,7 +131,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Returns the next time at which the core must be polled even without input.
+    /// Returns the next time at which `poll` must be called even if no input arrives.
     fn next_due(&self, now: Instant) -> Option<Instant> {
         if !self.connection.is_open() {
             return None;

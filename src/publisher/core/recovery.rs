@@ -1,7 +1,7 @@
 //! Recovers the in-flight messages after a channel or connection closes.
 //!
-//! If a message may have caused the close, the suspects are republished one at a time, so that only
-//! the offending message is refused.
+//! If a message may have caused the close, the unconfirmed messages are republished one at a time, so that only the
+//! offending message is refused.
 
 use super::entry::{Entry, EntryState};
 use super::io::{Action, Content, Notice, Scope, Sent};
@@ -13,8 +13,8 @@ use crate::queues::Destination;
 use std::time::{Duration, Instant};
 
 impl<P: Content> Core<P> {
-    /// Clears the in-flight messages and returns those to republish. `sent` states whether they may
-    /// have reached their queues.
+    /// Removes all published but unconfirmed messages, and returns those that must be published again. `sent` states
+    /// whether they may have reached their queues.
     pub(super) fn take_in_flight(&mut self, sent: Sent) -> Vec<Entry<P>> {
         let mut republish = Vec::new();
         for mut entry in self.in_flight.take_all() {
@@ -43,11 +43,12 @@ impl<P: Content> Core<P> {
         self.connection.on_channel_closed(now);
         let is_isolated = self.in_flight.len() == 1;
         let is_size_error = self.limits.record_body_limit(fault);
-        // A no-wait declaration on this channel may be the cause.
+        // The cause may be a queue declaration that was sent on this channel without waiting for the reply.
         let is_unproven = |route: &Route<P>| route.state == QueueState::Found;
         let is_declaration = !is_size_error && self.routes.list.iter().any(is_unproven);
-        // The broker discards the offending message and everything after a failed declaration. It
-        // may have accepted earlier messages.
+        // Decide whether the unconfirmed messages are certain not to have reached their queues. The broker discards
+        // everything after a failed declaration, and a message that itself closes the channel. It may have accepted any
+        // other message.
         let is_discarded = is_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
         let entries = self.take_in_flight(if is_discarded {
             Sent::No
@@ -81,7 +82,7 @@ impl<P: Content> Core<P> {
     /// Handles the loss of the connection.
     pub(super) fn on_connection_lost(&mut self, fault: Fault, now: Instant) {
         if !self.connection.is_open() {
-            // The core has already abandoned this connection.
+            // The loss has already been handled, because this state machine gave up the connection itself.
             return;
         }
         if blame(&fault) == Blame::Unrelated && !self.in_flight.is_empty() {
@@ -90,12 +91,14 @@ impl<P: Content> Core<P> {
         self.abandon_connection(fault, now);
     }
 
-    /// Requeues the in-flight messages for the next connection.
+    /// Treats the connection as lost, and queues its unconfirmed messages to be published again on the next connection.
+    /// Gives up if a timeout has expired.
     pub(super) fn abandon_connection(&mut self, fault: Fault, now: Instant) {
         let failing_for = self.connection.on_lost(now);
         self.limits.on_connection_lost();
         self.disconnected_since = Some(now);
-        // Connections close for many reasons, so only a deliberately isolated message is blamed.
+        // Connections close for many reasons. A `fault` that points to a message therefore counts against the only
+        // unconfirmed message only if that message was deliberately published alone, as a test.
         let is_isolated = self.in_flight.len() == 1
             && (self.is_suspect_in_flight() || blame(&fault) == Blame::Unrelated);
         let entries = self.take_in_flight(Sent::Perhaps);
@@ -119,8 +122,9 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Requeues `entries`, marks them as suspects or refuses one of them, depending on whether a
-    /// message may have caused `fault`. `is_isolated` means that only one message was in flight.
+    /// Decides what happens to `entries`, the messages that were unconfirmed when `fault` closed the channel or
+    /// connection. They are published again, and one at a time if one of them may have caused the fault. A message that
+    /// is proven to be the cause is refused. `is_isolated` means that only one message was unconfirmed.
     fn find_cause(
         &mut self,
         mut entries: Vec<Entry<P>>,
@@ -140,7 +144,8 @@ impl<P: Content> Core<P> {
         let Some(mut entry) = entries.pop() else {
             return;
         };
-        // RabbitMQ fails with 541 on a reply address that it cannot decode or whose node is gone.
+        // A message to a `reply_to` address is blamed at once, because RabbitMQ closes the connection with 541
+        // (internal error) if it cannot decode the address or the address's node is gone.
         let is_reply = matches!(entry.to, Destination::Reply(_));
         let blame = match blame {
             Blame::Possible if is_reply => Blame::Certain,
@@ -157,16 +162,18 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Resumes normal publishing once the offending message is found.
+    /// Stops publishing messages one at a time, because the message that closed the channel or connection has been
+    /// found.
     fn clear_suspects(&mut self) {
         self.connection.unexplained_losses = 0;
         self.routes.clear_suspects();
     }
 
-    /// Reports the outcome of the offending message.
+    /// Reports the outcome of `entry`, the message that was found to close the channel or connection with `fault`.
     fn refuse_cause(&mut self, entry: Entry<P>, fault: &Fault) {
         if let (Destination::Reply(address), true) = (&entry.to, fault.is_transient()) {
-            // Every further result to this address would close the connection again.
+            // Remember the address, because every further result for it would close the connection again. No client can
+            // receive this result, so it counts as confirmed.
             self.limits.mark_unreachable(address.clone());
             return self.confirm(entry);
         }

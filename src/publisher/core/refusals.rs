@@ -70,7 +70,7 @@ pub(super) fn confirm_timed_out(
     Fault::new(Kind::NotAccepted, text)
 }
 
-/// Builds the fault for an expired stall timeout.
+/// Builds the fault for a broker that has sent no confirm or other reply for the time `limit`.
 pub(super) fn stalled(limit: Duration) -> Fault {
     let text = format!(
         "the broker has sent no confirm or other reply for {}",

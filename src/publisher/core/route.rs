@@ -15,37 +15,41 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueueState {
     Unknown,
-    /// The declare request with this number awaits its reply.
+    /// The request with this number was sent to declare the queue, and the broker has not replied yet.
     Requested(u64),
-    /// The queue exists. Each publishing channel declares it without waiting, which may still fail.
+    /// The queue is known to exist, but its arguments are unchecked. Each new publishing channel therefore declares it
+    /// without waiting for the reply, which may still fail.
     Found,
     /// The queue needs no further declaration.
     Ready,
 }
 
-/// The state of one destination. All reply addresses share one route.
+/// The publishing state of one destination, such as the work queue or a delay queue. All `reply_to` addresses share a
+/// single `Route`.
 #[derive(Debug)]
 pub(super) struct Route<P> {
-    /// The requested destination.
+    /// The destination that the messages ask for.
     to: Destination,
-    /// The destination in use, whose delay may be a few milliseconds longer than requested.
+    /// The destination that is really published to. It differs from `to` only if a delay queue was unusable, and a
+    /// queue with a delay a few milliseconds longer replaced it.
     pub(super) actual: Destination,
-    /// The queue's name; empty for reply addresses.
+    /// The name of the destination's queue. It is empty if the destination is a `reply_to` address.
     pub(super) queue: Arc<str>,
     pub(super) state: QueueState,
-    /// The replies received so far for the declaration in progress.
+    /// The broker's replies so far to the series of requests that is declaring the queue.
     pub(super) replies: Vec<Result<(), Fault>>,
     /// Whether to declare the queue even if no message is waiting.
     pub(super) declare_wanted: bool,
     /// The messages to publish, ordered by number.
     pub(super) waiting: VecDeque<Entry<P>>,
     pub(super) throttle: Throttle,
-    /// How many stalls this route has caused since a connection was last healthy.
+    /// How many times the publisher has reconnected because a message to this destination was not confirmed in time.
+    /// Each time doubles that timeout, until a connection has worked for a long while.
     pub(super) stalls: u32,
 }
 
 impl<P> Route<P> {
-    /// Whether the route has no waiting or in-flight messages and no refusal.
+    /// Whether no message to this destination is waiting or unconfirmed, and the broker is not refusing its messages.
     fn is_idle(&self) -> bool {
         let in_flight = self.throttle.window.used.messages;
         self.waiting.is_empty() && in_flight == 0 && self.throttle.refusal().is_none()
@@ -78,12 +82,13 @@ impl<P> Route<P> {
         }
     }
 
-    /// Restarts an unfinished declaration, because the broker itself may have crashed.
+    /// Starts over with declaring the queue if the declaration was unfinished when the connection was lost, because the
+    /// broker itself may have crashed.
     pub(super) fn on_connection_lost(&mut self) {
         if self.state != QueueState::Ready {
             self.state = QueueState::Unknown;
-            // Keep a reply that reported the queue as missing. This core may just have created the
-            // queue, which a broker crash can lose, so the core must create it again.
+            // Keep the replies if one of them reported the queue as missing. This publisher may then just have created
+            // the queue, which a broker crash can lose, so it must create the queue again.
             if self.replies.iter().all(Result::is_ok) {
                 self.replies.clear();
             }
@@ -91,7 +96,7 @@ impl<P> Route<P> {
     }
 }
 
-/// The routes of all destinations.
+/// The publishing state of every destination, and the messages that are waiting to be published.
 #[derive(Debug)]
 pub(super) struct Routes<P> {
     pub(super) list: Vec<Route<P>>,
@@ -113,7 +118,7 @@ impl<P> IndexMut<usize> for Routes<P> {
     }
 }
 
-/// The index of the work queue's route.
+/// The index of the work queue in the publisher's list of destinations (`Routes::list`).
 pub(super) const WORK_ROUTE: usize = 0;
 
 impl<P: Content> Routes<P> {
@@ -138,7 +143,8 @@ impl<P: Content> Routes<P> {
         self.list.len() - 1
     }
 
-    /// Finds an idle results route to reuse, because results queues are short-lived.
+    /// Returns the index of an unused route to a results queue, which can be overwritten. Results queues are
+    /// short-lived, so the list of routes would otherwise keep growing.
     fn idle_results_route(&self) -> Option<usize> {
         (0..self.list.len()).find(|&index| {
             let mut suspects = self.suspects.iter();
@@ -155,8 +161,9 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// Replaces a stalled or conflicting delay queue with one whose delay is 1 ms longer. Returns
-    /// `false` if the route has no delay or queues may not be declared.
+    /// Switches the destination `index` from its delay queue, which does not confirm or has conflicting arguments, to
+    /// the queue whose delay is 1 ms longer. Returns `false` if the destination is not a delay queue or queues may not
+    /// be declared.
     pub(super) fn lengthen_delay(&mut self, index: usize, config: &Config) -> bool {
         let work = &config.work;
         let route = &mut self.list[index];
@@ -172,9 +179,11 @@ impl<P: Content> Routes<P> {
         true
     }
 
-    /// Takes the next message that may be published, excluding suspects.
+    /// Takes the next message that may be published now. Messages that are suspected of closing a channel or connection
+    /// are not considered.
     pub(super) fn next(&mut self, now: Instant) -> Option<Entry<P>> {
-        // Each route has its own window, so no route can starve the routes after it.
+        // Taking the first route that has room is fair: each route has its own limit on unconfirmed messages, so it
+        // cannot starve the routes after it.
         let mut open = self.list.iter_mut().filter(|route| route.is_open(now));
         open.find_map(|route| {
             let has_next = !route.waiting.is_empty() && route.throttle.window.has_room();
@@ -182,8 +191,9 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// Returns the index of the next suspect that is due to be republished. A suspect whose route is
-    /// not open is skipped, so that it does not block other messages.
+    /// Returns the index of the next message in `suspects` (messages that may have closed a channel or connection) that
+    /// is due to be republished. A message whose queue cannot be published to now is skipped, so that it does not block
+    /// other messages.
     pub(super) fn due_suspect(&self, now: Instant) -> Option<usize> {
         self.suspects.iter().position(|entry| {
             let is_due = entry
@@ -193,7 +203,7 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// Requeues `entries` for publishing, in order of number.
+    /// Puts `entries` back among the messages that wait to be published, in order of their numbers.
     pub(super) fn requeue(&mut self, entries: Vec<Entry<P>>) {
         let mut touched = Vec::new();
         for entry in entries {
@@ -216,7 +226,8 @@ impl<P: Content> Routes<P> {
         }
     }
 
-    /// Requeues `entries` as suspects.
+    /// Marks `entries` as possible causes of a closed channel or connection, and queues them to be published again one
+    /// at a time.
     pub(super) fn suspect(&mut self, mut entries: Vec<Entry<P>>) {
         for entry in &mut entries {
             entry.suspicion.get_or_insert_default();
@@ -224,8 +235,9 @@ impl<P: Content> Routes<P> {
         self.requeue(entries);
     }
 
-    /// Returns the suspects to their routes once the offending message is found. A message that has
-    /// failed while it was alone in flight remains a suspect.
+    /// Moves the messages that were suspected of closing a channel or connection back to normal publishing, after the
+    /// real cause was found. A message stays suspected if a close has happened while it was the only unconfirmed
+    /// message.
     pub(super) fn clear_suspects(&mut self) {
         let mut suspects = Vec::from(std::mem::take(&mut self.suspects));
         for entry in &mut suspects {
@@ -234,13 +246,15 @@ impl<P: Content> Routes<P> {
         self.requeue(suspects);
     }
 
-    /// Returns the number of messages waiting on route `index`, including suspects.
+    /// Returns the number of messages that wait to be published to the destination `index`, including those set aside
+    /// in `suspects`.
     pub(super) fn waiting(&self, index: usize) -> usize {
         let suspects = self.suspects.iter();
         self.list[index].waiting.len() + suspects.filter(|entry| entry.route == index).count()
     }
 
-    /// Returns the number of messages waiting on all routes, including suspects.
+    /// Returns the number of messages that wait to be published to any destination, including those set aside in
+    /// `suspects`.
     pub(super) fn count_waiting(&self) -> usize {
         let waiting = self.list.iter().map(|route| route.waiting.len());
         self.suspects.len() + waiting.sum::<usize>()
@@ -279,8 +293,8 @@ fn route<P>(to: Destination, config: &Config) -> Route<P> {
     }
 }
 
-/// Returns the initial declaration state of the queue for the destination `to`. Assuming `Ready` is
-/// safe, because the broker returns unroutable messages.
+/// Returns whether the queue of the destination `to` must be declared before the first publish (`Unknown`) or not
+/// (`Ready`). Skipping the declaration loses no message, because the broker returns unroutable messages.
 pub(super) fn initial_state(to: &Destination, config: &Config) -> QueueState {
     let needs_declare = match to {
         Destination::Reply(_) | Destination::Results(_) => false,

@@ -3,21 +3,23 @@
 use crate::base::{Fault, Kind};
 use std::time::{Duration, Instant};
 
-/// A message is refused after this many closes that it may have caused while it was alone in flight.
+/// A message is refused once the connection has closed this many times with an error that may concern the message,
+/// while it was the only unconfirmed message.
 const MAX_AMBIGUOUS_FAILURES: u32 = 5;
 
-/// The bounds of the exponential backoff between a suspect's attempts.
+/// The shortest wait before a message that may have closed a channel or connection is published again. The wait doubles
+/// up to `MAX_BACKOFF`.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// The evidence that a message closes channels or connections.
+/// The evidence that publishing a particular message makes the broker close the channel or connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Suspicion {
-    /// How often a channel or connection closed with only this message in flight.
+    /// How often a channel or connection closed while this message was the only unconfirmed message.
     failures: u32,
-    /// How many of the failures had a reply code that may concern the message.
+    /// How many of the closes in `failures` had a reply code that may or may not be due to the message.
     ambiguous_failures: u32,
-    /// The earliest time of the next attempt.
+    /// The earliest time at which the message may be published again.
     pub(super) not_before: Option<Instant>,
 }
 
@@ -26,13 +28,13 @@ impl Suspicion {
         self.not_before.is_none_or(|at| at <= now)
     }
 
-    /// Whether a channel or connection has ever closed with only this message in flight.
+    /// Whether a channel or connection has ever closed while this message was the only unconfirmed message.
     pub(super) fn has_failed_in_isolation(&self) -> bool {
         self.failures > 0
     }
 
-    /// Records that a channel or connection closed with only this message in flight, and schedules the
-    /// next attempt. Returns whether the message should be refused permanently instead.
+    /// Records that a channel or connection closed while this message was the only unconfirmed message, and sets when
+    /// it may be published again. Returns whether the message should be refused permanently instead.
     pub(super) fn record_failure(&mut self, blame: Blame, now: Instant) -> bool {
         self.failures += 1;
         self.ambiguous_failures += u32::from(blame == Blame::Possible);
@@ -46,28 +48,30 @@ impl Suspicion {
 /// Whether an in-flight message caused a channel or connection to close.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blame {
-    /// The reason does not point to a message.
+    /// Nothing in the reason for the close suggests that a published message caused it.
     Unrelated,
-    /// A message may be the cause.
+    /// A published message may have caused the close.
     Possible,
-    /// A message is the cause.
+    /// A published message has caused the close.
     Certain,
 }
 
-/// Assigns blame by reply code. RabbitMQ sends 320 when a node stops or an administrator closes the
-/// connection, 404 for a missing queue, 505 for frames out of order, and 541 when one of its
-/// processes crashes for any reason.
+/// Judges from the reply code of `fault` whether a published message caused the channel or connection to close.
+/// RabbitMQ sends 320 when a node stops or an administrator closes the connection, 404 for a missing queue, 505 for
+/// frames out of order, and 541 when one of its processes crashes for any reason.
 pub(super) fn blame(fault: &Fault) -> Blame {
     if fault.kind == Kind::AcknowledgementTimeout {
-        // The timeout concerns a consumed result that is still waiting to be processed.
+        // This timeout is about a task's result that was received and not yet acknowledged, not about a published
+        // message.
         return Blame::Unrelated;
     }
     if fault.is_limit() {
-        // A limit concerns a connection, channel or queue, never a message.
+        // The broker's limits apply to the number of connections, channels or queues, never to a message.
         return Blame::Unrelated;
     }
     match fault.reply().map(|reply| reply.code) {
-        // 505 occurs when amiquip sends a reply in the middle of a message.
+        // 505 (unexpected frame) is not the message's fault: it occurs when amiquip sends a reply between the frames of
+        // a message.
         None | Some(320 | 404 | 505) => Blame::Unrelated,
         Some(541) => Blame::Possible,
         Some(_) => Blame::Certain,

@@ -1,17 +1,18 @@
-//! Per-destination flow control: the confirm window and the backoff after refusals.
+//! Flow control for each destination: the limit on unconfirmed messages, and the backoff after the broker refuses a
+//! message.
 
 use std::time::{Duration, Instant};
 
-/// The initial backoff after a refusal. A queue elects a new leader in 0.2 s, and the doubling
-/// limits retries against a full queue to about one per second.
+/// The first pause in publishing after the broker refuses a message. It is short because a queue elects a new leader in
+/// 0.2 s. The pause then doubles, until a full queue is retried about once per second.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_DOUBLINGS: u32 = 3;
 
-/// The number of refused attempts between two channel replacements, once refusals persist. A
-/// replacement waits for the confirms of all destinations, so it must be rare.
+/// While the broker keeps nacking messages, the publishing channel is replaced once per this many attempts. A
+/// replacement must be rare, because it waits for the confirms of all destinations.
 const ATTEMPTS_PER_CHANNEL: u32 = 16;
 
-/// The minimum interval between notices about refusals.
+/// The minimum interval between two notices to the user that a queue refuses messages.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why the broker did not accept a message.
@@ -29,20 +30,21 @@ pub enum Refusal {
 #[derive(Debug)]
 pub(super) struct Throttle {
     pub(super) window: Window,
-    /// How long to keep a channel on which messages are nacked.
+    /// How long the broker may nack messages before the publishing channel is replaced.
     keep_channel: Duration,
     /// The earliest time at which publishing may resume.
     pub(super) paused_until: Option<Instant>,
-    /// The latest refusal since the last confirm.
+    /// Why the broker last refused a message, or `None` if it has accepted a message since.
     refusal: Option<Refusal>,
-    /// The time of the first refusal since the last confirm.
+    /// When the broker first refused a message after the last message that it accepted.
     refused_since: Option<Instant>,
-    /// The latest refusal that has not been reported.
+    /// The latest refusal by the broker that the user has not been told about.
     unreported: Option<Refusal>,
     reported_at: Option<Instant>,
-    /// The refused attempts since the last confirm.
+    /// The number of attempts to publish that the broker has refused since it last accepted a message.
     attempts: u32,
-    /// Whether to replace the channel before the next attempt, in case it causes the nacks.
+    /// Whether to replace the publishing channel before the next attempt, in case the channel is the reason why the
+    /// broker nacks messages.
     pub(super) wants_channel: bool,
 }
 
@@ -76,16 +78,17 @@ impl Throttle {
         self.paused_until = self.paused_until.max(Some(until));
     }
 
-    /// The latest refusal since the last confirm.
+    /// Returns why the broker last refused a message, or `None` if it has accepted a message since.
     pub(super) fn refusal(&self) -> Option<&Refusal> {
         self.refusal.as_ref()
     }
 
-    /// Records a refusal, which shrinks the window and starts a backoff.
+    /// Records that the broker refused a message. This lowers the limit on unconfirmed messages and pauses publishing.
     pub(super) fn on_refusal(&mut self, refusal: Refusal, now: Instant) {
         self.window.limit = WINDOW_AFTER_REFUSAL.min(self.window.max.messages);
         let since = *self.refused_since.get_or_insert(now);
-        // Messages that were in flight together count as one attempt.
+        // Count an attempt only if publishing is not paused already, so that messages that were published together
+        // count as one attempt.
         if self.is_open(now) {
             self.paused_until =
                 Some(now + MIN_BACKOFF * 2_u32.pow(self.attempts.min(MAX_DOUBLINGS)));
@@ -99,10 +102,11 @@ impl Throttle {
         self.refusal = Some(refusal);
     }
 
-    /// Records a confirm. A running backoff continues, because other in-flight messages may have
-    /// been refused.
+    /// Records that the broker accepted a message. Any current pause in publishing continues, because the broker may
+    /// have refused other messages.
     pub(super) fn on_confirm(&mut self) {
-        // The window grows by one message per confirm, so it doubles each time that a full window is confirmed.
+        // The limit on unconfirmed messages grows by one per confirm, so it doubles each time that a whole limit's
+        // worth is confirmed.
         self.window.limit = self.window.max.messages.min(self.window.limit + 1);
         self.refusal = None;
         self.refused_since = None;
@@ -110,7 +114,8 @@ impl Throttle {
         self.wants_channel = false;
     }
 
-    /// Takes the unreported refusal, unless a notice was issued recently.
+    /// Takes the latest refusal that the user has not been told about. Returns `None` if a refusal was reported less
+    /// than `NOTICE_INTERVAL` ago.
     pub(super) fn take_due_notice(&mut self, now: Instant) -> Option<Refusal> {
         if self
             .reported_at
@@ -124,19 +129,19 @@ impl Throttle {
     }
 }
 
-/// The window size after a refusal. A small window avoids resending a thousand messages to a full queue
-/// each time that one message is consumed.
+/// The limit on unconfirmed messages right after the broker has refused a message. A small limit avoids resending a
+/// thousand messages to a full queue each time that one message is consumed.
 const WINDOW_AFTER_REFUSAL: usize = 16;
 
 /// Limits the unconfirmed messages of one destination.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     max: Size,
-    /// The current limit on the number of messages.
+    /// The current limit on the number of unconfirmed messages. It is lowered after a refusal, and grows back to `max`.
     limit: usize,
-    /// The unconfirmed messages.
+    /// The number and total size of the messages that are currently unconfirmed.
     pub(super) used: Size,
-    /// Whether the window has filled up and not yet drained to half.
+    /// Whether the unconfirmed messages have reached the limit and not yet fallen to half of it.
     is_full: bool,
 }
 
@@ -150,8 +155,9 @@ pub struct Size {
 }
 
 impl Window {
-    /// Whether another message may be published. A full window must first drain to half, because
-    /// batches cost the client, network and broker much less than one publish per confirm.
+    /// Whether another message may be published. Once the unconfirmed messages reach the limit, they must first fall to
+    /// half of it, because publishing in batches costs the client, network and broker much less than one publish per
+    /// confirm.
     pub(super) fn has_room(&mut self) -> bool {
         let Size { messages, bytes } = self.used;
         if messages >= self.limit || bytes >= self.max.bytes {

@@ -1,4 +1,5 @@
-//! The stall timeout, which triggers a reconnect, and the confirm timeout, which fails publishing.
+//! The publisher's two timeouts for missing confirms: the stall timeout, which triggers a reconnect, and the confirm
+//! timeout, which makes publishing fail.
 
 use super::connection::ConnectionPhase;
 use super::io::{Action, Content, Notice};
@@ -7,30 +8,32 @@ use super::route::Route;
 use super::{Core, refusals};
 use std::time::{Duration, Instant};
 
-/// The initial stall timeout. If an unblocked broker does not confirm the oldest message within it,
-/// the publisher reconnects, preferably to another node. Confirms normally take milliseconds.
+/// How long the publisher initially waits for the confirm of the oldest message before it reconnects, preferably to
+/// another node. Confirms normally take milliseconds. The timeout does not apply while the broker blocks the
+/// connection.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often the stall timeout can double. Doubling keeps a slow broker from receiving the same
-/// messages repeatedly.
+/// The maximum number of times that `STALL_TIMEOUT`, the wait for a confirm before reconnecting, is doubled. Doubling
+/// keeps a slow broker from receiving the same messages repeatedly.
 const MAX_DOUBLINGS: u32 = 5;
 
-/// The assumed speed of a very slow link, which extends the stall timeout for written bytes that
-/// may still be in socket buffers.
+/// The assumed speed of a very slow network. The wait for a confirm is extended by the time that the bytes in the
+/// socket buffers would take at this speed.
 const SLOW_LINK_BYTES_PER_SECOND: u64 = 100_000;
 
 /// The maximum number of bytes that Linux buffers for both ends of a connection.
 const MAX_BUFFERED_BYTES: usize = 8 << 20;
 
-/// How long publishing may pause for outstanding confirms before the channel is replaced.
+/// The longest time that publishing pauses to collect the outstanding confirms when the channel is to be replaced.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The grace period after a deadline. If this process was suspended or blocked on its output, the
-/// broker's confirms may not have been read yet.
+/// The extra time to wait after a timeout expires, before acting on it. If this process was suspended or blocked on its
+/// output, the broker's confirms may have arrived but not been read yet.
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
 
 impl<P: Content> Core<P> {
-    /// Reports refusals and acts on expired timeouts.
+    /// Notifies the user of queues that refuse messages, and reconnects or gives up if the broker has not confirmed in
+    /// time.
     pub(super) fn check_timeouts(&mut self, now: Instant) {
         if !self.connection.is_open() {
             return;
@@ -68,7 +71,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Whether publishing is paused until nothing is in flight, so that the channel can be
+    /// Whether publishing is paused until all published messages are confirmed, so that the channel can then be
     /// replaced.
     pub(super) fn is_draining(&self, now: Instant) -> bool {
         let wants_channel = |route: &Route<P>| {
@@ -97,7 +100,7 @@ impl<P: Content> Core<P> {
             .min()
     }
 
-    /// Returns the time at which the oldest in-flight message exceeds the stall timeout.
+    /// Returns the time at which the publisher reconnects unless the broker has confirmed the oldest message by then.
     fn stall_deadline(&self) -> Option<Instant> {
         let oldest = self.in_flight.oldest();
         let oldest = oldest.filter(|_| self.connection.blocked.is_none())?;
@@ -109,7 +112,8 @@ impl<P: Content> Core<P> {
         Some(self.connection.stall_timer_start + timeout * 2_u32.pow(self.doublings(oldest.route)))
     }
 
-    /// Returns how many times the stall timeout of `route` has doubled.
+    /// Returns how many times to double the wait for a confirm from the destination `route`: once for each recent
+    /// reconnect that a missing confirm from it has caused.
     fn doublings(&self, route: usize) -> u32 {
         let stalls = self.routes[route].stalls;
         if self.connection.was_healthy() {
@@ -119,8 +123,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Reconnects after a stall. If the stalled message was for a delay queue, its route also switches
-    /// to a queue whose delay is 1 ms longer.
+    /// Reconnects because the broker has not confirmed the oldest message in time. If that message was for a delay
+    /// queue, also switches to the queue whose delay is 1 ms longer, in case the queue itself is stuck.
     fn reconnect_stalled(&mut self, now: Instant) {
         if let Some(oldest) = self.in_flight.oldest() {
             let index = oldest.route;
@@ -141,14 +145,16 @@ impl<P: Content> Core<P> {
         })
     }
 
-    /// Returns the time at which the confirm timeout expires.
+    /// Returns the time at which the publisher gives up unless the broker confirms a message, or `None` if there is no
+    /// such limit.
     pub(super) fn confirm_deadline(&self) -> Option<Instant> {
         let limit = self.effective_confirm_timeout()?.duration;
         self.progress.checked_add(limit)
     }
 
-    /// Returns the confirm timeout in effect. A queue that temporarily cannot be declared is treated
-    /// like an unreachable broker, so `--retry-for` applies if it is longer.
+    /// Returns how long the publisher waits for any confirm before it gives up. This is normally `--confirm-timeout`. A
+    /// queue that temporarily cannot be declared is treated like an unreachable broker, so `--retry-for` then applies
+    /// if it is longer.
     fn effective_confirm_timeout(&self) -> Option<Timeout> {
         let limit = self.config.confirm_timeout?;
         let is_unavailable = self.routes.list.iter().any(Route::is_undeclared);
@@ -165,7 +171,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Reports that the confirm timeout has expired.
+    /// Queues a `GiveUp` action, with an error that says that the broker has not confirmed any message in time.
     pub(super) fn give_up(&mut self, now: Instant) {
         let Some(timeout) = self.effective_confirm_timeout() else {
             return;

@@ -10,7 +10,8 @@ use crossbeam_channel::never;
 use std::ops::ControlFlow;
 use std::time::Instant;
 
-/// Maximum number of broker events between two clock checks, so that a flood cannot hide a timeout.
+/// The maximum number of broker events that are handled before the clock is checked again, so that a flood of events
+/// cannot delay a timeout.
 const MAX_EVENTS_PER_TURN: usize = 1024;
 
 impl<C: Client> Driver<'_, C> {
@@ -34,17 +35,18 @@ impl<C: Client> Driver<'_, C> {
         }
         self.core.handle(Input::ChannelOpened, Instant::now());
         let mut exit = self.publish_loop(connection, channel, &mut confirms, &mut consumer);
-        // Confirms and results that arrived before the exit still count.
+        // Process the confirms and results that arrived before the loop ended, because they are still valid.
         let drained = self.drain_events(&mut confirms);
         let before = connection.written();
         let is_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
         let has_acked = is_usable && matches!(self.ack_results(channel, None), Ok(true));
         if has_acked && (exit.is_err() || drained.is_err()) {
-            // The connection will be dropped without a close handshake, so let the acks out first.
+            // The connection will be dropped without a close handshake, so wait until the acknowledgements have been
+            // written.
             await_write(connection, before);
         }
         if exit.is_err() && self.core.is_blocked() {
-            // A blocked connection would never reply to closing the channel.
+            // Abort, because a broker that blocks the connection would never reply to the closing of the channel.
             connection.abort();
         }
         drained?;
@@ -57,7 +59,8 @@ impl<C: Client> Driver<'_, C> {
             }
             let has_reason = matches!(&exit, Ok(Exit::Broken(fault)) if fault.reply().is_some());
             if !has_reason && !matches!(exit, Ok(Exit::Done | Exit::Replaced)) {
-                // Otherwise, cancelling the consumer would wait for an unresponsive broker.
+                // Abort the connection, because cancelling the consumer would otherwise wait for an unresponsive
+                // broker.
                 connection.abort();
             }
         }
@@ -86,7 +89,8 @@ impl<C: Client> Driver<'_, C> {
             {
                 match self.double_prefetch(connection, stuck)? {
                     Some(more) => confirms.receive_replies_from(&consumer.insert(more).consuming),
-                    // Starting the consumer on a new channel reveals the cause.
+                    // The broker refused the new consumer. Start over on a new channel, where starting a consumer
+                    // reveals the reason.
                     None => return Ok(Exit::Replaced),
                 }
             }
@@ -101,7 +105,8 @@ impl<C: Client> Driver<'_, C> {
                 NextStep::OpenChannel => return Ok(Exit::Replaced),
                 NextStep::Wait(until) => until,
             };
-            // Handling outcomes may have released held results.
+            // Acknowledge again, because handling the outcomes of messages may have let the client output results that
+            // it had held back.
             if let Err(fault) = self.ack_results(channel, consumer.as_mut()) {
                 return Ok(Exit::Broken(fault));
             }
@@ -125,7 +130,8 @@ impl<C: Client> Driver<'_, C> {
         }
     }
 
-    /// Waits for the next event. Returns `None` if the channel stays in use.
+    /// Waits for the next event, such as a confirm or new input, and handles it. Returns why the channel's loop must
+    /// end, or `None` if it continues.
     fn wait_on_channel(
         &mut self,
         confirms: &mut Confirms<'_>,
@@ -138,7 +144,8 @@ impl<C: Client> Driver<'_, C> {
         match confirms.wait(inbox, self.when_interrupted(), now + timeout) {
             ConfirmsEvent::Event(news) => self.handle_news(news),
             ConfirmsEvent::Reply(delivery) => self.handle_result(delivery)?,
-            // Starting the consumer on a new channel reveals the cause.
+            // The broker cancelled the consumer of results. Start over on a new channel, where starting a consumer
+            // reveals the reason.
             ConfirmsEvent::ConsumerCancelled => return Ok(Some(Exit::Replaced)),
             ConfirmsEvent::Inbox(item) => self.client.accept(item, &mut self.core, Instant::now()),
             ConfirmsEvent::Closed => {
@@ -146,7 +153,7 @@ impl<C: Client> Driver<'_, C> {
                 return Ok(Some(Exit::Broken(Fault::new(Kind::Lost, text))));
             }
             ConfirmsEvent::Cancelled => {
-                // Confirms that have already arrived still count.
+                // Process the confirms that have already arrived, because they are valid despite the interrupt.
                 self.drain_events(confirms)?;
                 return Err(interrupted("interrupted"));
             }

@@ -8,11 +8,13 @@ use crate::publisher::{Client, ConnectionEvent, ResultEvent};
 use crossbeam_channel::never;
 use std::time::{Duration, Instant};
 
-/// How often to check a connection that has no channel to signal its loss.
+/// The interval at which a connection is checked for being alive while it has no open channel, whose closing would
+/// reveal the loss.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);
 
 impl<C: Client> Driver<'_, C> {
-    /// Connects when the core requests it. Returns `None` if the client finishes first.
+    /// Runs the event loop while there is no connection, and connects when the state machine (`self.core`) asks for it.
+    /// Returns the new connection, or `None` if the client finishes first.
     pub(super) fn await_connection(&mut self) -> Result<Option<Connection>, Fault> {
         let no_attempt = never();
         let mut connecting = None;
@@ -34,7 +36,8 @@ impl<C: Client> Driver<'_, C> {
                         .filter(|_| !self.has_seen_alarm && !self.client.wants_counts());
                     let has_no_deadline = self.client.tick(&mut self.core, now)?.is_none();
                     if self.client.inbox().is_none() && pause.is_zero() && has_no_deadline {
-                        // Nothing else needs attention, so save the cost of starting a thread.
+                        // Connect on this thread. There is no input or deadline to attend to meanwhile, so starting a
+                        // thread is not worth its cost.
                         let retrying = |fault: &Fault| report_retry(self.client, fault);
                         match connector.connect_with(self.last_address.as_deref(), Ok, retrying) {
                             Ok(connection) => return Ok(Some(self.connected(connection))),
@@ -48,7 +51,7 @@ impl<C: Client> Driver<'_, C> {
                     }
                     continue;
                 }
-                // These steps need a connection.
+                // Nothing needs to be done for these steps, because they apply only to an open connection.
                 NextStep::Again
                 | NextStep::Disconnect
                 | NextStep::OpenChannel
@@ -73,7 +76,7 @@ impl<C: Client> Driver<'_, C> {
     }
 
     fn connected(&mut self, connection: Connection) -> Connection {
-        // Tokens from a closed channel cannot be acknowledged.
+        // Discard the pending acknowledgements, because they belong to a channel of the previous connection.
         drop(self.take_acks());
         self.last_address = Some(connection.address().to_owned());
         self.version = connection.version();
@@ -148,10 +151,11 @@ impl<C: Client> Driver<'_, C> {
         }
     }
 
-    /// Opens the channel for declaring a queue that turned out to be missing or different.
+    /// Opens a spare channel on which to declare a queue that turned out to be missing or to have other arguments.
+    /// Returns why the connection must be given up, or `None` on success.
     ///
-    /// The first publish does not wait for the queue to be checked. During a resource alarm, that
-    /// publish makes the broker block the connection, and only a new connection can then declare the
+    /// The connection may be blocked by then: the first publish does not wait for the queue to be checked, and during a
+    /// resource alarm any publish makes the broker block the connection. Only a new connection can then declare the
     /// queue.
     fn reserve_channel(&self, connection: &mut Connection) -> Option<Exit> {
         if self.core.is_blocked() {
@@ -171,7 +175,8 @@ impl<C: Client> Driver<'_, C> {
     /// Handles a channel that closed or failed to open. Returns `None` if the connection survives.
     fn channel_failed(&mut self, connection: &Connection, fault: Fault) -> Option<Exit> {
         let is_alive = connection.is_alive();
-        // The channel's close reason counts even if the connection closed right after it.
+        // If the broker gave a reason for closing the channel, report it even if the connection closed right
+        // afterwards.
         let has_reason = fault.kind != Kind::Lost && fault.reply().is_some();
         if !is_alive && !has_reason {
             return Some(Exit::Broken(fault));
@@ -181,8 +186,8 @@ impl<C: Client> Driver<'_, C> {
         (!is_alive).then(|| Exit::Broken(Fault::new(Kind::Lost, "the connection broke")))
     }
 
-    /// Runs the event loop while there is no publishing channel. Returns `None` when the core requests
-    /// a channel.
+    /// Runs the event loop while the connection has no publishing channel. Returns `None` when it is time to open a
+    /// channel, and otherwise why the connection has ended.
     fn without_channel(&mut self, connection: &mut Connection) -> Result<Option<Exit>, Fault> {
         loop {
             let now = Instant::now();

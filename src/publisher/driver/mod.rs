@@ -1,4 +1,4 @@
-//! Carries out the core's actions against a real broker, on one thread.
+//! Carries out the actions of the publisher's state machine (`core`) against a real broker, on one thread.
 //!
 //! Three loops nest: over connections (this file), over the channels of a connection
 //! (`connection`), and over the events of a channel (`channel`).
@@ -21,15 +21,16 @@ use std::time::{Duration, Instant};
 /// Maximum number of publishes between two checks for confirms.
 const MAX_BURST: usize = 64;
 
-/// How often to check for the reply to a slow request.
+/// The interval at which the event loop checks whether a slow request to declare or count a queue has been answered.
 const REPLY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often a declaration is retried at `max-queues`. With backoff, that takes several seconds.
+/// The number of times that a worker retries declaring a queue when the broker's limit on queues (`max-queues`) is
+/// reached. With backoff, the retries take several seconds.
 const QUEUE_LIMIT_RETRIES: u32 = 10;
 
-/// An action that the enclosing loop must carry out.
+/// What the event loop that called `Driver::next` must do next.
 enum NextStep {
-    /// More work is ready; check for events and continue.
+    /// More work is ready, so the caller should check for events and then call `next` again without waiting.
     Again,
     Wait(Option<Instant>),
     Connect {
@@ -44,42 +45,44 @@ enum NextStep {
 
 /// Why the loop of a channel or connection exited.
 enum Exit {
-    /// The client has finished.
+    /// The code that supplies the messages has no more work.
     Done,
     /// The channel or connection failed.
     Broken(Fault),
     /// The broker has blocked the connection because of a resource alarm, so no channel can be opened.
     Blocked(Fault),
-    /// The core wants another channel.
+    /// The publishing channel must be replaced by a new channel on the same connection.
     Replaced,
-    /// The core wants another connection.
+    /// The connection must be dropped and replaced by a new connection.
     Abandoned,
 }
 
-/// Publishes a client's messages until they are confirmed.
+/// Publishes the messages that `client` supplies, and retries each message until the broker confirms or permanently
+/// refuses it.
 pub struct Driver<'a, C: Client> {
     client: &'a mut C,
     core: Core<C::Payload>,
     connector: Connector,
     /// How long a publish may block without any bytes being written.
     write_timeout: Duration,
-    /// The node of the last connection.
+    /// The `host:port` of the broker node that the latest connection went to.
     last_address: Option<String>,
     version: BrokerVersion,
     requests: Requests,
-    /// Whether the results queue has been declared, so that its absence means lost results.
+    /// Whether the results queue has already been declared. If the queue is then found missing, it was deleted and
+    /// results may be lost.
     results_queue_exists: bool,
-    /// The delivery tag of the latest result on the current channel.
+    /// The delivery tag of the latest task result that was received on the current channel.
     last_result_tag: u64,
     queue_limit_refusals: u32,
-    /// Whether a connection was given up because of a resource alarm. From then on, queues are declared
-    /// before publishing.
+    /// Whether a connection was given up because the broker blocked it during a resource alarm. From then on, the work
+    /// queue is checked before the first publish instead of together with it.
     has_seen_alarm: bool,
     has_warned_unindexed: bool,
 }
 
 impl<'a, C: Client> Driver<'a, C> {
-    /// Creates a driver for a `core` that has not connected yet.
+    /// Creates a driver that performs the I/O for the state machine `core`, which must not have connected yet.
     pub fn new(connector: Connector, core: Core<C::Payload>, client: &'a mut C) -> Self {
         const DEFAULT_WRITE_TIMEOUT: Duration = Duration::from_secs(60);
         Self {
@@ -101,8 +104,8 @@ impl<'a, C: Client> Driver<'a, C> {
         }
     }
 
-    /// Publishes until the client has finished. After an error, the returned core holds the
-    /// messages that have no outcome.
+    /// Publishes until the client has finished or an error occurs. Returns the state machine too, because after an
+    /// error it still holds the messages that have no outcome.
     pub fn run(mut self) -> (Core<C::Payload>, Result<(), Fault>) {
         let ended = self.run_connections();
         let flushed = self.flush_outcomes();
@@ -110,7 +113,7 @@ impl<'a, C: Client> Driver<'a, C> {
         (self.core, ended.and(flushed).and(closed))
     }
 
-    /// Passes the core's remaining outcomes to the client.
+    /// Passes to the client the outcomes of messages that are still queued in the state machine.
     fn flush_outcomes(&mut self) -> Result<(), Fault> {
         let mut flushed = Ok(());
         while let Some(action) = self.core.next_output() {
@@ -147,8 +150,8 @@ impl<'a, C: Client> Driver<'a, C> {
         Ok(())
     }
 
-    /// Carries out the core's actions until an action must be handled by the enclosing loop. `open` is
-    /// the publishing channel.
+    /// Carries out the state machine's actions, such as publishing, until there is an action that the calling loop must
+    /// handle, such as connecting or waiting. `open` is the publishing channel, if there is one.
     fn next(
         &mut self,
         mut connection: Option<&mut Connection>,
@@ -187,7 +190,8 @@ impl<'a, C: Client> Driver<'a, C> {
                         return Ok(NextStep::Again);
                     }
                 }
-                // End the burst first: a slow client must not trigger the write timeout.
+                // Drop `burst` first, which ends its write timeout, so that a slow `on_outcome` cannot make that
+                // timeout expire.
                 Action::PublishOutcome(outcome) => {
                     burst = None;
                     self.client.on_outcome(outcome)?;
@@ -212,7 +216,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     number,
                     request: ask,
                 } => {
-                    // Flush the published messages before blocking on the request.
+                    // Dropping `burst` lets the published messages be written before this thread blocks on the request.
                     drop(burst);
                     if let Some(connection) = connection {
                         let index = self.index();
@@ -247,7 +251,8 @@ impl<'a, C: Client> Driver<'a, C> {
                     poller.on_poll(counts, now)?;
                 }
             }
-            // The core is informed of a lost connection separately.
+            // Ignore a declaration that failed because the connection was lost. The state machine learns of that loss
+            // separately.
             Reply::Declare {
                 result: Err(fault), ..
             } if fault.kind == Kind::Lost && !connection.is_alive() => {}
@@ -276,9 +281,9 @@ impl<'a, C: Client> Driver<'a, C> {
         }
     }
 
-    /// Reports and returns the `fault` of a failed declaration. In a worker, the `max-queues` limit is
-    /// turned into a transient fault for several attempts, during which workers release their optional
-    /// queues. `new_task` has no such queues and fails immediately.
+    /// Returns the `fault` of a failed queue declaration, after telling the client if it is due to a broker limit. In a
+    /// worker, a fault from the limit on queues (`max-queues`) is made transient for several attempts, during which
+    /// workers delete the queues that they can do without. `new_task` has no such queues, so it fails immediately.
     fn declare_failed(&mut self, mut fault: Fault) -> Fault {
         report_limit(self.client, &fault);
         if fault.limit() == Some(Limit::Queues)
@@ -294,7 +299,8 @@ impl<'a, C: Client> Driver<'a, C> {
         fault
     }
 
-    /// Waits for an item on `first`, an item in the client's inbox, or the deadline.
+    /// Waits until `until` for an item on `first` and returns it. Returns `None` at the deadline, or after passing new
+    /// input from the client's inbox to the client.
     fn wait<T>(
         &mut self,
         first: &Receiver<T>,
@@ -315,7 +321,7 @@ impl<'a, C: Client> Driver<'a, C> {
         Ok(None)
     }
 
-    /// Calls the client's `tick` method and returns how long the driver may block.
+    /// Lets the client do its periodic work, and returns how long the event loop may block before anything is due.
     fn timeout(&mut self, until: Option<Instant>, now: Instant) -> Result<Duration, Fault> {
         const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
         let tick = self.client.tick(&mut self.core, now)?;

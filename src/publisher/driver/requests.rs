@@ -7,34 +7,37 @@ use crate::queues::{DeclareRequest, IndexWriter};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::time::{Duration, Instant};
 
-/// An unanswered poll is repeated after this time, because the queue's leader may have died.
+/// How long a request for the queue's counts may stay unanswered before it is repeated. The queue's leader may have
+/// died.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the driver blocks for a reply. Usually nothing can be published without it.
+/// How long the publishing thread blocks for the reply to a request about a queue before it continues with other work.
+/// Blocking is worthwhile because usually nothing can be published without the reply.
 const REPLY_WAIT: Duration = Duration::from_millis(500);
 
-/// The broker's reply to a request.
+/// The broker's reply to a request to declare or count a queue.
 pub(super) enum Reply {
-    /// The reply to the core's request with this number.
+    /// The reply to the request with this `number` to declare a queue.
     Declare {
         number: u64,
-        /// The queue's name and its counts.
+        /// The queue's name and its numbers of messages and consumers, or why it could not be declared.
         result: Result<(String, Declared), Fault>,
-        /// Why a new delay queue could not be indexed.
+        /// A warning for the user if a new delay queue could not be added to the list through which other commands find
+        /// the delay queues.
         warning: Option<String>,
     },
-    /// The work queue's counts.
+    /// The reply to a request for the work queue's numbers of messages and consumers.
     Poll(Result<Declared, Fault>),
 }
 
-/// A finished request.
+/// What the thread that ran a request sends back when the request has finished.
 struct Completion {
     reply: Reply,
-    /// The request's channel, if it is still open.
+    /// The channel that the request used, if it is still open and can be reused.
     channel: Option<Channel>,
 }
 
-/// The outstanding requests of one connection.
+/// The requests to declare or count queues that are running on one connection, each on its own thread.
 pub(super) struct Requests {
     outstanding: usize,
     poll_started: Option<Instant>,
@@ -62,8 +65,8 @@ impl Requests {
             .is_none_or(|started| now >= started + POLL_TIMEOUT)
     }
 
-    /// Sends the core's declare `request`, which is identified by `number`. Returns a reply if one
-    /// arrives promptly.
+    /// Sends `request`, which declares a queue and is identified by `number`, on another thread. Returns a reply if one
+    /// arrives within `REPLY_WAIT`.
     pub(super) fn declare(
         &mut self,
         connection: &mut Connection,
@@ -93,8 +96,8 @@ impl Requests {
         }
     }
 
-    /// Declares `queue` passively. Returns a reply if one arrives promptly. A slow reply does not
-    /// close the connection.
+    /// Requests the numbers of messages and consumers of `queue` on another thread. Returns a reply if one arrives
+    /// within `REPLY_WAIT`. A slow reply does not close the connection.
     pub(super) fn poll(&mut self, connection: &mut Connection, queue: String) -> Option<Reply> {
         let started = self.start(connection, move |channel| {
             let channel = channel.into_background();
@@ -111,7 +114,7 @@ impl Requests {
         self.await_reply(connection)
     }
 
-    /// Returns a reply that has already arrived.
+    /// Returns the reply to an earlier request, if one has arrived. Does not block.
     pub(super) fn try_reply(&mut self, connection: &mut Connection) -> Option<Reply> {
         let completion = self.completions.try_recv().ok()?;
         Some(self.complete(connection, completion))

@@ -19,15 +19,16 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The prefetch of the first consumer.
+/// The initial limit on the number of task results that the broker delivers without an acknowledgement.
 const PREFETCH: NonZeroU16 = NonZeroU16::new(64).unwrap();
 
 /// A running consumer of results.
 pub(super) struct ResultConsumer<'c> {
     pub(super) consuming: Consuming<'c>,
-    /// The consumer's prefetch; `None` is unlimited.
+    /// The consumer's limit on unacknowledged deliveries, or `None` if it has no limit.
     prefetch: Option<NonZeroU16>,
-    /// The tag of the last delivery to an earlier consumer of the channel.
+    /// The delivery tag of the last delivery to an earlier consumer on this channel. Higher tags belong to this
+    /// consumer.
     previous_tag: u64,
     /// The number of this consumer's deliveries that have been acknowledged.
     acknowledged: u64,
@@ -41,9 +42,9 @@ impl ResultConsumer<'_> {
         self.acknowledged += tokens.iter().filter(is_own).count() as u64;
     }
 
-    /// Whether results that are held for `--keep-order` fill the prefetch, so that no further result
-    /// can arrive. `newest` is the latest delivery tag. `held` is the number of held results, including
-    /// those delivered to earlier consumers. Results that are not held will be acknowledged soon.
+    /// Whether no further result can arrive, because the consumer's prefetch limit is used up by results that
+    /// `--keep-order` holds back unacknowledged. `newest` is the latest delivery tag. `held` is the number of such
+    /// results, including those delivered to earlier consumers. All other results will be acknowledged soon.
     pub(super) fn is_stuck(&self, newest: u64, held: usize) -> bool {
         let delivered = newest.saturating_sub(self.previous_tag);
         let waiting = delivered.saturating_sub(self.acknowledged);
@@ -92,7 +93,8 @@ impl<C: Client> Driver<'_, C> {
     /// Decides how to continue after the results queue could not be declared or consumed.
     fn consumer_failed(&mut self, queue: &ResultsQueue, fault: Fault) -> Result<Exit, Fault> {
         if fault.limit() == Some(Limit::Queues) {
-            // Deleting an optional queue may make room for another attempt.
+            // The broker's limit on queues is reached. Deleting an auxiliary queue that is not essential may make room
+            // for another attempt.
             let writer = self.index();
             let mut warn = |text: String| self.warn_unindexed(&text);
             let mut optional = OptionalQueue::DELETION_ORDER.into_iter();
@@ -111,7 +113,7 @@ impl<C: Client> Driver<'_, C> {
         } else if fault.kind == Kind::Refused {
             notify_results(self.client, ResultEvent::QueueRefused(fault))?;
         } else {
-            // For example, the queue's node is down.
+            // Any other error about the queue, such as that its node is down, counts as temporary.
             let text = format!("the results cannot be received: {fault}");
             let fault = Fault::new(Kind::Lost, text);
             notify_results(self.client, ResultEvent::QueueUnavailable(fault.clone()))?;
@@ -198,7 +200,7 @@ impl<C: Client> Driver<'_, C> {
     pub(super) fn delete_results(&mut self, channel: &Channel) {
         let sink = self.client.result_sink().filter(|sink| sink.is_drained());
         if let Some(ResultSource::Queue(queue)) = sink.map(|sink| sink.source()) {
-            // If the deletion is lost, the queue expires.
+            // The error can be ignored: if the queue is not deleted now, it expires later.
             let _ = channel.delete_nowait(&queue.name);
         }
     }
@@ -227,8 +229,8 @@ impl<C: Client> Driver<'_, C> {
             .unwrap_or_default()
     }
 
-    /// Acknowledges all written results and returns whether there were any. A lost ack only causes
-    /// a redelivery.
+    /// Acknowledges the task results that the client has finished writing, and returns whether there were any. If an
+    /// acknowledgement is lost, the result is merely delivered again.
     pub(super) fn ack_results(
         &mut self,
         channel: &Channel,
