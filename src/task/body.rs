@@ -1,5 +1,5 @@
-//! The copy of a task's body in the headers of its result, for collectors that did not send the
-//! task.
+//! Copies a task's body into the headers of its result, so that a process that collects results can show the body even
+//! if it did not send the task.
 
 use super::display::truncated_line;
 use super::message::Task;
@@ -7,15 +7,15 @@ use crate::amqp::Properties;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-/// How many bytes of a body are copied. All headers must fit into one frame of 128 KiB, and command
-/// lines are rarely longer.
+/// The maximum number of bytes of a task's body that are copied into the headers of its result. All headers must fit
+/// into one frame of 128 KiB, and bodies, which usually go on a command line, are rarely longer.
 const MAX_COPIED_BYTES: usize = 16 * 1024;
 
-/// The header for a body that is UTF-8.
+/// The header of a result that holds a copy of the task's body, if the body is UTF-8.
 const BODY: &str = "task-body";
-/// The header for any other body, in base64.
+/// The header of a result that holds a base64 copy of the task's body, if the body is not UTF-8.
 const BODY_BASE64: &str = "task-body-base64";
-/// The header for the size of the whole body.
+/// The header of a result that holds the size of the task's whole body, in bytes.
 const SIZE: &str = "task-size";
 
 /// A task's body, or its beginning.
@@ -34,7 +34,7 @@ impl TaskBody {
         Self { bytes, size }
     }
 
-    /// Copies the part of `body` that a result carries in its headers.
+    /// Keeps only as much of a task's `body` as fits into the headers of the task's result, along with its full size.
     pub fn repeated(body: &[u8]) -> Self {
         Self {
             bytes: prefix(body).to_vec(),
@@ -42,18 +42,19 @@ impl TaskBody {
         }
     }
 
-    /// Reads the body from a result's headers; `None` if an older worker sent the result.
+    /// Reads the copy of the task's body from the headers of a `result`. Returns `None` if there is no copy, as in
+    /// results from older workers.
     pub fn from_result(result: &Properties) -> Option<Self> {
         let text = result.header(BODY).map(String::into_bytes);
         let bytes = text.or_else(|| BASE64_STANDARD.decode(result.header(BODY_BASE64)?).ok())?;
         let size = result.header(SIZE).and_then(|size| size.parse().ok());
-        // The size header is untrusted.
+        // Do not trust the size header: the body is at least as large as the part that was copied.
         let size = size.unwrap_or(0).max(bytes.len());
         let bytes = prefix(&bytes).to_vec();
         Some(Self { bytes, size })
     }
 
-    /// Whether nothing was cut off.
+    /// Whether `bytes` holds the whole body rather than only its beginning.
     pub fn is_whole(&self) -> bool {
         self.bytes.len() == self.size
     }
@@ -76,12 +77,12 @@ impl Task {
     }
 }
 
-/// Returns the properties of a result without the task's body.
+/// Removes the copy of the task's body from the headers of a `result`.
 pub fn without_body(result: Properties) -> Properties {
     result.without_header(BODY).without_header(BODY_BASE64)
 }
 
-/// Returns the part of a body that is copied, cut at a character boundary.
+/// Returns at most the first `MAX_COPIED_BYTES` of `body`, without splitting a UTF-8 character.
 fn prefix(body: &[u8]) -> &[u8] {
     let Some(cut) = body.get(..MAX_COPIED_BYTES) else {
         return body;

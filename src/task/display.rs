@@ -2,7 +2,7 @@
 
 use crate::base::escape;
 
-/// How many bytes of a body are displayed. JSON events contain the whole body.
+/// The maximum number of bytes of a task's body that are shown in a text message. JSON events contain the whole body.
 const LINE_MAX: usize = 1024;
 
 /// Formats a body as one escaped, truncated line.
@@ -10,7 +10,8 @@ pub fn line(body: &[u8]) -> String {
     truncated_line(body, body.len())
 }
 
-/// Formats a body of `size` bytes that starts with `bytes`.
+/// Formats a task's body as one escaped line, truncated if it is long. `bytes` may be only the start of the body, whose
+/// full length is `size`.
 pub(super) fn truncated_line(bytes: &[u8], size: usize) -> String {
     match bytes.get(..LINE_MAX) {
         Some(prefix) if size > LINE_MAX => format!("{}… ({size} bytes)", visible(prefix)),

@@ -1,11 +1,12 @@
-//! The groups of `new_task -n`, whose bodies are terminated lines.
+//! Splits the body of a group, a task into which `new_task -n` has packed several items. Each item ends with a newline
+//! or NUL.
 
 use super::headers;
 use super::message::Task;
 
 impl Task {
-    /// Returns the body as a single value. If the body is a group of one item, its terminator is
-    /// removed. Any other body is unchanged, because its final newline may be data.
+    /// Returns the body as a single value. If `new_task -n` packed exactly one item into the body, the item's final
+    /// newline or NUL is removed. Any other body is unchanged, because its final newline may be data.
     pub fn item(&self) -> &[u8] {
         match &self.body[..] {
             [item @ .., end @ (b'\n' | b'\0')]
@@ -17,7 +18,8 @@ impl Task {
         }
     }
 
-    /// Returns the items of a group without their terminators. A body that is not a group is returned as one item.
+    /// Returns the items that `new_task -n` packed into the body, without the newline or NUL that ends each item. Any
+    /// other body is returned as one item.
     pub fn items(&self) -> Vec<&[u8]> {
         match &self.body[..] {
             [items @ .., end @ (b'\n' | b'\0')]

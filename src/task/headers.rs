@@ -3,54 +3,62 @@
 use super::message::Task;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// How many attempts have failed.
+/// The header that counts the task's failed attempts.
 pub const ATTEMPTS: &str = "task-attempts";
-/// How often the task was redelivered since its last finished attempt.
+/// The header that counts how often the task was redelivered since its last finished attempt.
 pub const REDELIVERIES: &str = "task-redeliveries";
-/// The workers on which the task has failed, separated by spaces.
+/// The header that lists the workers and hosts on which the task has failed, separated by spaces.
 pub const FAILED_ON: &str = "task-failed-on";
-/// How often a worker has left the task's last attempt to another worker.
+/// The header that counts how often a worker has deferred the task, which means that it left the task's last attempt
+/// for another worker to run.
 pub const DEFERRALS: &str = "task-deferrals";
-/// The time of the first deferral, in milliseconds since 1970.
+/// The header with the time at which a worker first left the task's last attempt to another worker, in milliseconds
+/// since 1970.
 pub const DEFERRED_AT: &str = "task-deferred-at";
-/// How often the task was replayed from the dead-letter queue.
+/// The header that counts how often the task was sent again from the dead-letter queue.
 pub const REPLAYS: &str = "task-replays";
-/// The time of the last replay, in seconds since 1970.
+/// The header with the time at which the task was last sent again from the dead-letter queue, in seconds since 1970.
 pub const REPLAYED_AT: &str = "task-replayed-at";
-/// Why the task failed.
+/// The header that says why the task failed.
 pub const ERROR: &str = "task-error";
-/// The end of the last attempt's stderr.
+/// The header with the end of what the task's last attempt wrote to stderr.
 pub const STDERR: &str = "task-stderr";
-/// The host of the last attempt.
+/// The header that names the host on which the task's last attempt ran.
 pub const HOST: &str = "task-host";
-/// When the task was dead-lettered.
+/// The header with the time at which the task was dead-lettered.
 pub const FAILED_AT: &str = "task-failed-at";
-/// A unique ID for each failure. It distinguishes the dead letters of identical tasks from copies of one dead letter.
+/// The header with a unique ID for each failure. The ID distinguishes the dead letters of identical tasks from copies
+/// of one dead letter.
 pub const FAILURE_ID: &str = "task-failure-id";
-/// The start of the last attempt, in milliseconds since 1970. Only results have it.
+/// The header with the start time of the task's last attempt, in milliseconds since 1970. Only result messages have it.
 pub const STARTED_AT: &str = "task-started-at";
-/// The last attempt's file under `--log-dir`, on its host.
+/// The header with the path of the last attempt's log file (see `--log-dir`) on the host where the attempt ran.
 pub const LOG: &str = "task-log";
-/// A generated ID that identifies a task in the history, if the user chose the task's own ID.
+/// The header with a generated ID that identifies the task in the `--history` records. It is set if the user chose the
+/// task's ID, which may then not be unique.
 pub const KEY: &str = "task-key";
-/// Marks the body as terminated lines or NUL-terminated records. The value is the N of `new_task -n`.
+/// The header that marks a body as a group of items, each ending with a newline or NUL. Its value is the maximum number
+/// of items, the N of `new_task -n N`.
 pub const GROUP: &str = "task-group";
-/// Marks a task as an input of `worker run`. The value says how the run passes the input to its
-/// command: [`AS_ARGUMENT`] or [`ON_STDIN`].
+/// The header that marks a task as an input of `worker run`. Its value says how the input is passed to the command:
+/// [`AS_ARGUMENT`] or [`ON_STDIN`].
 pub const RUN: &str = "task-run";
 pub const AS_ARGUMENT: &str = "argument";
 pub const ON_STDIN: &str = "stdin";
-/// The position of another input of the same run, which has the same file under `--output`.
+/// The header that marks an input of `worker run` whose `--output` file would be the same as another input's. Its value
+/// is the position of that other input in the list.
 pub const SAME_OUTPUT_AS: &str = "task-same-output-as";
-/// The work queue of a dead letter.
+/// The header of a dead letter that names the work queue from which the task came.
 pub const QUEUE: &str = "task-queue";
 
-/// A quorum queue's own count of redeliveries.
+/// The header in which a quorum queue itself counts a message's redeliveries.
 pub const DELIVERY_COUNT: &str = "x-delivery-count";
-/// Since RabbitMQ 4.3, this header counts all deliveries and [`DELIVERY_COUNT`] omits requeues.
+/// The header in which a quorum queue counts all deliveries of a message, since RabbitMQ 4.3. From that version on,
+/// [`DELIVERY_COUNT`] omits requeues.
 pub const ACQUIRED_COUNT: &str = "x-acquired-count";
 
-/// How many workers and hosts [`FAILED_ON`] names. The earliest are forgotten.
+/// The maximum number of workers and hosts that the header [`FAILED_ON`] lists as places where a task has failed. The
+/// earliest are dropped first.
 const MAX_FAILED_ON: usize = 32;
 
 /// Whether a header belongs to the worker or the broker rather than to the user.
@@ -64,15 +72,17 @@ pub fn count(task: &Task, header: &str) -> u64 {
     text.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// Returns when the task was sent or last replayed, in seconds since 1970. Returns 0 if the task has a
-/// generated ID and was never replayed.
+/// Returns when the task was sent or last replayed, in seconds since 1970, for deciding whether a cancellation is
+/// recent enough to apply to it. For a task with a generated ID, which is unique, only a replay counts, and the result
+/// is 0 if there was none.
 pub fn sent_since(task: &Task) -> u64 {
     let sent = task
         .properties
         .timestamp()
         .filter(|_| !task.has_generated_id());
     let replayed = match count(task, REPLAYED_AT) {
-        // An earlier release replayed the task, and did not record the time.
+        // An older release of this program replayed the task without recording the time, so assume the latest possible
+        // time.
         0 if count(task, REPLAYS) > 0 => u64::MAX,
         at => at,
     };
@@ -89,14 +99,16 @@ pub fn redeliveries(task: &Task, redelivered: bool) -> u64 {
     count(task, REDELIVERIES).saturating_add(uncounted(task, redelivered))
 }
 
-/// Returns the redeliveries that the header [`REDELIVERIES`] does not include yet.
+/// Returns how many redeliveries of `task` its header [`REDELIVERIES`] does not include yet. `redelivered` is the
+/// broker's flag on this delivery.
 pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
-    // A quorum queue counts redeliveries itself; elsewhere the flag means at least one.
+    // A quorum queue counts redeliveries in a header. Otherwise the `redelivered` flag counts as one redelivery, unless
+    // the broker (RabbitMQ 4.3 or later) counts exactly and the flag may stem from a mere requeue.
     let is_counted = task.properties.header(ACQUIRED_COUNT).is_some();
     count(task, DELIVERY_COUNT).max(u64::from(redelivered && !is_counted))
 }
 
-/// Where an attempt has failed.
+/// The worker or host on which an attempt to run a task has failed.
 #[derive(Clone, Copy, Debug)]
 pub enum Place<'a> {
     /// The worker with this ID.
@@ -105,7 +117,8 @@ pub enum Place<'a> {
 }
 
 impl Place<'_> {
-    /// Returns the word in [`FAILED_ON`]: the random end of a worker's ID, or `@` and a host name.
+    /// Returns the word that stands for this worker or host in the header [`FAILED_ON`]: the random last part of a
+    /// worker's ID, or `@` and a host name.
     fn word(self) -> String {
         match self {
             Self::Worker(id) => id.rsplit('-').next().unwrap_or(id).to_owned(),
@@ -114,14 +127,14 @@ impl Place<'_> {
     }
 }
 
-/// Whether an attempt of the task has failed in this place.
+/// Whether an attempt of `task` has failed on the worker or host `place`.
 pub fn has_failed_on(task: &Task, place: Place) -> bool {
     let places = task.properties.header(FAILED_ON).unwrap_or_default();
     let word = place.word();
     places.split(' ').any(|each| each == word)
 }
 
-/// Records that an attempt has failed in this place.
+/// Returns `task` with a note in its headers that an attempt has failed on the worker or host `place`.
 pub fn with_failure_on(mut task: Task, place: Place) -> Task {
     if !has_failed_on(&task, place) {
         let earlier = task.properties.header(FAILED_ON).unwrap_or_default();
@@ -133,7 +146,8 @@ pub fn with_failure_on(mut task: Task, place: Place) -> Task {
     task
 }
 
-/// Removes the headers that count how often and since when a task was deferred.
+/// Removes the headers that record how often, and since when, workers have left the task's last attempt to another
+/// worker.
 pub fn without_deferrals(mut task: Task) -> Task {
     for name in [DEFERRALS, DEFERRED_AT] {
         task.properties = task.properties.without_header(name);
@@ -141,7 +155,8 @@ pub fn without_deferrals(mut task: Task) -> Task {
     task
 }
 
-/// Removes the headers that decide where the last attempt runs.
+/// Removes the headers that steer the task's last attempt away from the workers and hosts on which it has already
+/// failed.
 pub fn without_placement(mut task: Task) -> Task {
     task = without_deferrals(task);
     task.properties = task.properties.without_header(FAILED_ON);

@@ -10,7 +10,8 @@ use uuid::Uuid;
 /// A task to publish, or one that was delivered.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Task {
-    /// Arbitrary bytes, shared with the task's retries and dead letter.
+    /// The task's data, which can be any bytes. It is reference-counted, so that the task's retries and dead letter
+    /// need no copy.
     pub body: Bytes,
     pub properties: Properties,
 }
@@ -37,8 +38,8 @@ impl Task {
         id.rsplit('/').next()?.parse().ok()
     }
 
-    /// Returns the task's position among the tasks that were sent as `batch`, from 1. Unlike
-    /// [`Self::number`], the position leaves no gap for a record that was too large to send.
+    /// Returns the task's position among the tasks that were actually sent with the batch ID `batch`, from 1. Unlike
+    /// [`Self::number`], this position leaves no gap for an input that was too large to send.
     pub fn position_in(&self, batch: &str) -> Option<u64> {
         let position = position_of_id(self.id(), batch).filter(|_| self.has_generated_id())?;
         let laps = self.number()?.checked_sub(position)? / MAX_POSITION_OF_ID;
@@ -51,8 +52,8 @@ impl Task {
         id.is_ok_and(|id| id.get_version_num() == 7) && self.id_time().is_some()
     }
 
-    /// Returns the time embedded in a generated ID, since 1970. An ID whose time differs from the
-    /// task's timestamp was given by the user.
+    /// Returns the time since 1970 that is embedded in the task's ID, if `new_task` generated the ID. An ID whose time
+    /// is more than two seconds from the task's timestamp was given by the user, and yields `None`.
     fn id_time(&self) -> Option<Duration> {
         let timestamp = Duration::from_secs(self.properties.timestamp()?);
         let id = Uuid::try_parse(self.id()).ok()?;
@@ -61,13 +62,14 @@ impl Task {
         (id_time.abs_diff(timestamp) <= Duration::from_secs(2)).then_some(id_time)
     }
 
-    /// Returns the batch ID, if `new_task` generated the task's ID.
+    /// Returns the ID of the task's batch (the `new_task` call that sent it), if `new_task` generated the task's ID.
     pub fn batch(&self) -> Option<&str> {
         let id = self.id();
         self.has_generated_id().then(|| id.rsplit('-').next())?
     }
 
-    /// Returns when the task was sent: to the millisecond with a generated ID, otherwise to the second.
+    /// Returns when the task was sent. The time is accurate to the millisecond if `new_task` generated the task's ID,
+    /// and otherwise to the second.
     pub fn sent_at(&self) -> Option<SystemTime> {
         let timestamp = Duration::from_secs(self.properties.timestamp()?);
         UNIX_EPOCH.checked_add(self.id_time().unwrap_or(timestamp))

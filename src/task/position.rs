@@ -1,11 +1,13 @@
-//! The position of a task in its list, which a generated ID contains.
+//! Extracts from a generated task ID the task's position in the list that `new_task` sent.
 
 use uuid::Uuid;
 
-/// The highest position that an ID can hold. Its sequence number has 26 bits, so the positions of a longer list repeat.
+/// The highest position in a list of tasks that a generated task ID can hold. The ID has 26 bits for the position, so
+/// in a longer list the positions start again from 1.
 pub const MAX_POSITION_OF_ID: u64 = 1 << 26;
 
-/// Returns the position of a task among those of `batch`, from 1, if `id` was generated for that batch.
+/// Returns the position, from 1, that the generated task ID `id` holds. Returns `None` if `id` was not generated for
+/// the batch (the `new_task` call) with the ID `batch`.
 pub fn position_of_id(id: &str, batch: &str) -> Option<u64> {
     let uuid = Uuid::try_parse(id.ends_with(batch).then_some(id)?).ok()?;
     let (high, low) = uuid.as_u64_pair();

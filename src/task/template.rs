@@ -10,7 +10,7 @@ use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::{Builder, Uuid};
 
-/// The largest batch ID, which has 48 bits.
+/// The largest possible batch ID, the 48-bit number that all tasks of one `new_task` call share.
 pub const MAX_BATCH: u64 = 0xffff_ffff_ffff;
 
 /// The user's settings for new tasks.
@@ -22,16 +22,19 @@ pub struct TaskOptions {
     pub ttl: Option<Duration>,
     /// Custom message headers.
     pub headers: Vec<Header>,
-    /// The task ID; `None` generates one per task.
+    /// The ID to give to every task, or `None` to generate a unique ID for each task.
     pub id: Option<ShortString>,
-    /// Whether a task with a given ID also gets a generated one, for the history.
+    /// Whether each task also gets a generated ID in a header if the user sets `id`. The `--history` records need it to
+    /// tell the tasks apart.
     pub has_key: bool,
-    /// The most records in one body, if the bodies are groups.
+    /// The maximum number of input items that are packed into one task's body (`new_task -n`), or `None` if items are
+    /// not packed.
     pub group: Option<NonZeroU32>,
     pub content_type: Option<ShortString>,
-    /// The batch ID; `None` generates one.
+    /// The batch ID, which all these tasks share, or `None` to generate a random ID.
     pub batch: Option<u64>,
-    /// The value of [`headers::RUN`], for the inputs of `worker run`.
+    /// If the tasks are inputs of `worker run`, the value of their header [`headers::RUN`], which says how an input is
+    /// passed to the command.
     pub run: Option<&'static str>,
 }
 
@@ -41,7 +44,7 @@ pub fn new_batch() -> u64 {
     Uuid::now_v7().as_u64_pair().1 & MAX_BATCH
 }
 
-/// Creates the tasks of one batch.
+/// Creates the tasks of one batch (one `new_task` call), which share their options and a batch ID.
 #[derive(Clone, Debug)]
 pub struct Template {
     id: Option<ShortString>,
@@ -55,7 +58,7 @@ pub struct Template {
 }
 
 impl Template {
-    /// Starts a batch with these options.
+    /// Creates the template for a new batch of tasks, all of which get these `options`.
     pub fn new(options: &TaskOptions) -> Self {
         let mut properties = Properties::persistent();
         if let Some(priority) = options.priority {
@@ -89,8 +92,8 @@ impl Template {
     pub(super) fn new_id(&self) -> String {
         let count = self.count.replace(self.count.get().wrapping_add(1));
         let mut rest = [0; 10];
-        // The UUID's version overwrites the top 4 bits of byte 0, and its variant the top 2 of byte
-        // 2.
+        // Store 26 bits of `count` in bytes 0 to 3, avoiding the top 4 bits of byte 0 and the top 2 bits of byte 2,
+        // which the UUID's version and variant overwrite.
         rest[..2].copy_from_slice(&(count >> 14).to_be_bytes()[2..]);
         rest[2..4].copy_from_slice(&count.to_be_bytes()[2..]);
         rest[4..].copy_from_slice(&self.batch.to_be_bytes()[2..]);
@@ -105,7 +108,7 @@ impl Template {
         format!("{:012x}", self.batch)
     }
 
-    /// Sets the sequence number so that the next generated ID contains `position`, which counts from 1.
+    /// Makes the next generated task ID contain `position`, the task's position in its batch, which counts from 1.
     pub fn skip_to(&self, position: u64) {
         let count = position.saturating_sub(1) % MAX_POSITION_OF_ID;
         self.count.set(u32::try_from(count).unwrap_or_default());

@@ -9,7 +9,8 @@ pub const TRACE_CONTEXT: [(&str, &str); 3] = [
     ("baggage", "BAGGAGE"),
 ];
 
-/// The longest value that is propagated, in bytes: the minimum that W3C Baggage requires.
+/// The maximum length in bytes of a trace context value that is propagated. The W3C Baggage standard requires support
+/// for at least this length.
 const VALUE_MAX: usize = 8192;
 
 /// Whether `value` is acceptable in a trace context field.
@@ -25,7 +26,7 @@ pub fn trace_headers(given: &[Header], variable: impl Fn(&str) -> Option<String>
             .iter()
             .any(|header| header.name.eq_ignore_ascii_case(name))
     };
-    // A `tracestate` is only valid with its own `traceparent`.
+    // If the user gave a `traceparent` header, ignore the environment's `tracestate`, which belongs to another trace.
     let is_another_trace = is_given("traceparent");
     let wanted = TRACE_CONTEXT
         .into_iter()

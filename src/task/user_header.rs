@@ -1,4 +1,4 @@
-//! Custom headers and short strings, validated as the user gives them.
+//! Parses and validates the custom message headers and the AMQP short strings that the user gives on the command line.
 
 use std::str::FromStr;
 
@@ -24,7 +24,7 @@ impl FromStr for ShortString {
     }
 }
 
-/// One header, as `NAME=VALUE`.
+/// A custom message header, which the user gives as `NAME=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
     pub(super) name: String,
@@ -39,8 +39,8 @@ impl FromStr for Header {
             return Err("it should look like NAME=VALUE".to_owned());
         };
         let ShortString(name) = name.parse().map_err(|why| format!("its name: {why}"))?;
-        // RabbitMQ routes by `CC` and `BCC`, which must be lists. The broker writes `x-` headers
-        // such as `x-death`, and `worker` writes `task-` headers.
+        // Reject the reserved names. RabbitMQ routes by `CC` and `BCC`, which must be lists, and writes `x-` headers
+        // such as `x-death`. `worker` writes `task-` headers.
         let lower = name.to_ascii_lowercase();
         if ["cc", "bcc"].contains(&lower.as_str()) || lower.starts_with("x-") {
             return Err(format!("`{name}` is reserved by RabbitMQ"));

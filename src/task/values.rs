@@ -1,4 +1,4 @@
-//! The body of a task that has a value from each of several lists.
+//! Encodes several values, one from each of several input lists, as the body of a single task.
 //!
 //! This format is stored in the broker, so later releases must still read it. The values are written like the words of
 //! a shell, as in `a.mov 'b c'`, so they may hold any byte and stay readable in messages.
