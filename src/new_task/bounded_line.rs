@@ -55,8 +55,8 @@ pub fn read(
     }
 }
 
-/// Removes the byte order marks that start a line. `cat` leaves one for each file that it joins,
-/// even for an empty one.
+/// Returns `line` without its leading byte order marks. There can be several, because `cat` keeps
+/// the mark of each file that it joins, even if that file has no other content.
 pub fn without_boms(mut line: &[u8]) -> &[u8] {
     while let Some(rest) = line.strip_prefix(BOM) {
         line = rest;

@@ -18,7 +18,7 @@ use crate::output::Report;
 use crossbeam_channel::{Receiver, select};
 use std::time::Instant;
 
-/// Sends the list, and writes the metrics file whether or not sending succeeds.
+/// Sends a list of tasks, and writes the `--metrics-file` whether or not sending succeeds.
 pub fn run(
     config: &Config,
     files: &BulkConfig,
@@ -42,7 +42,7 @@ pub fn run(
     outcome
 }
 
-/// Sends the list and prints the summary. Sets `counts` even if sending fails.
+/// Sends a list of tasks and prints the summary. Stores the totals in `counts` even if sending fails.
 fn send_list(
     config: &Config,
     files: &BulkConfig,
@@ -61,7 +61,7 @@ fn send_list(
     drop(group_guard);
     let outcome = save_unsent(outcome, &mut parts, &signals);
     parts.warn_about_input();
-    // After an early stop, the list was not read to its end.
+    // Skipped empty lines are normally reported at the end of the list, which an early stop does not reach.
     parts.reporter.skipped_empty(parts.pending.take_empty());
     *counts = parts.recorder.counts();
     counts.failed += parts.pending.too_large();
@@ -87,7 +87,7 @@ fn send_list(
     Ok(exit_code(*counts, results, halt))
 }
 
-/// Opens all files and starts reading the list.
+/// Opens the input and output files of a bulk send, and starts reading the list of tasks in the background.
 fn open<'a>(
     config: &'a Config,
     files: &BulkConfig,
@@ -105,12 +105,12 @@ fn open<'a>(
         .map(open_sent_log)
         .transpose()?
         .unzip();
-    // The job log and the unsent file come last, because opening empties them.
+    // The job log and the `--unsent` file are opened last, because opening empties them and an earlier step may fail.
     let mut printer = Printer::open(&config.printer, report)?;
     let unsent = files.unsent.as_deref().map(Unsent::create).transpose()?;
     let mut reporter = Reporter::new(&config.reporter, report);
     match files.source.terminal_prompt() {
-        // A progress bar would get in the way of typing.
+        // The user types the list on the terminal, where a progress bar would get in the way.
         Some(prompt) => reporter.note(&prompt),
         None => reporter.show_bar(),
     }
@@ -131,7 +131,8 @@ fn open<'a>(
     Ok((parts, group_guard))
 }
 
-/// Returns the exit code of a run without a fatal error. `halt` is the policy that stopped the run, if any.
+/// Returns the exit code of a bulk send that had no fatal error. `halt` is the `--halt` policy, if
+/// it stopped the sending early.
 fn exit_code(counts: SendCounts, results: ResultCounts, halt: Option<Halt>) -> ExitCode {
     let is_clean =
         |halt: &Halt| counts.failed == 0 && (halt.mode == HaltMode::Now || counts.unanswered == 0);
@@ -146,7 +147,8 @@ fn exit_code(counts: SendCounts, results: ResultCounts, halt: Option<Halt>) -> E
     }
 }
 
-/// Completes the `--unsent` file after an early stop, and adds any write error to `outcome`.
+/// If sending stopped early, copies the rest of the input to the `--unsent` file. Returns
+/// `outcome`, combined with any error from writing that file.
 fn save_unsent(
     outcome: Result<(), Fault>,
     parts: &mut Components<'_>,
@@ -173,7 +175,7 @@ fn save_unsent(
     })
 }
 
-/// Copies the input to the `--unsent` file until it ends or a signal arrives.
+/// Copies the remaining input to the `--unsent` file, until the input ends or a signal arrives.
 fn copy_remaining(parts: &mut Components<'_>, file: &str, reason: &str, signals: &Receiver<()>) {
     let mut has_warned = false;
     loop {

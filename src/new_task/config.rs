@@ -1,4 +1,4 @@
-//! The settings of a run, independent of the command-line parser.
+//! The settings of one `new_task` call, independent of the command-line parser.
 
 use super::halt::Halt;
 use super::input::{EmptyRecords, ListSource};
@@ -13,11 +13,11 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Builds the connector. Reading the password file may block, so each mode calls this after it has
-/// installed its signal handler.
+/// A function that builds the `Connector`. Building is deferred until the signal handler is
+/// installed, because reading the password file may block.
 pub type MakeConnector<'a> = &'a dyn Fn(WhenInterrupted) -> Result<Connector, Fault>;
 
-/// All settings, grouped by the component that uses them.
+/// All settings of `new_task`, grouped by the component that uses them.
 pub struct Config {
     pub mode: Mode,
     pub task: TaskOptions,
@@ -27,7 +27,7 @@ pub struct Config {
     pub reporter: ReporterConfig,
 }
 
-/// What a run does.
+/// What a `new_task` call does: send one task or a list, or collect or count results.
 pub enum Mode {
     Single(BodySource),
     Bulk(BulkConfig),
@@ -44,7 +44,7 @@ pub enum BodySource {
 /// The input and the output files of a bulk send.
 pub struct BulkConfig {
     pub source: ListSource,
-    /// The maximum number of records in one task, if records are grouped.
+    /// The maximum number of input lines that are joined into one task, if `--group` is given.
     pub group: Option<NonZeroU32>,
     pub empty: EmptyRecords,
     pub unsent: Option<PathBuf>,

@@ -3,21 +3,21 @@
 /// What happened to the tasks of the input.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SendCounts {
-    /// Tasks passed to the publisher.
+    /// The number of tasks that were passed to the publisher.
     pub sent: u64,
-    /// Tasks that the broker confirmed.
+    /// The number of tasks that the broker confirmed.
     pub confirmed: u64,
-    /// Tasks that were refused, unconfirmed or too large.
+    /// The number of tasks that the broker refused or never confirmed, or that were too large to send.
     pub failed: u64,
-    /// Tasks copied to the `--unsent` file without an attempt.
+    /// The number of tasks that were never tried because sending stopped early. They are counted for `--unsent`.
     pub not_sent: u64,
-    /// Tasks skipped by `--resume` or `--skip-sent`.
+    /// The number of tasks that `--resume` or `--skip-sent` skipped.
     pub skipped: u64,
-    /// Confirmed tasks whose awaited result did not arrive.
+    /// The number of confirmed tasks whose result `--wait` did not receive.
     pub unanswered: u64,
 }
 
-/// The results received.
+/// The numbers of successful and failed results that have been received.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ResultCounts {
     pub done: u64,

@@ -1,4 +1,4 @@
-//! Sends a list on behalf of another command, which handles the signals and reports the totals.
+//! Sends a list of tasks on behalf of `worker run`, which itself handles the signals and reports the totals.
 
 use super::NewTaskArgs;
 use super::config::{Config, Mode};
@@ -20,17 +20,18 @@ use std::time::Duration;
 /// The maximum number of waiting tasks when the list is a pipe. An endless pipe would otherwise fill the broker's disk.
 const MAX_BACKLOG: u32 = 1_000_000;
 
-/// A list that has been opened but not yet sent.
+/// A list of tasks that has been opened but not yet sent.
 pub struct List {
     config: Config,
     source: ListSource,
     input: TaskList,
-    /// The accumulated counts of the chunks that [`Self::read`] has consumed.
+    /// The totals, such as bytes and skipped lines, of the input that [`Self::read`] has already consumed.
     read: Chunk,
 }
 
 impl List {
-    /// Opens the list of `args`. Blocks on a named pipe, and while a CSV file is validated.
+    /// Opens the list of tasks that `args` names. Blocks until a named pipe has a writer, and while
+    /// a CSV file is validated.
     pub fn open(args: &NewTaskArgs, report: &Report) -> Result<Self, Fault> {
         let mut config = args.config();
         config.reporter.suggests_cancelling = false;
@@ -59,7 +60,7 @@ impl List {
         })
     }
 
-    /// Takes the next records off the list, and prints the warnings about them. Returns `None` at the end.
+    /// Returns the next records (task bodies) of the list, or `None` at its end. Prints any warnings about them.
     pub fn read(&mut self, report: &Report) -> Result<Option<VecDeque<ListRecord>>, Fault> {
         let Some(chunk) = self.input.read()? else {
             return Ok(None);
@@ -147,7 +148,7 @@ impl List {
         let complete = || outcome.and_then(|()| on_complete());
         let (outcome, ()) =
             concurrently(complete, || send::close_history(&mut parts, fault.as_ref()));
-        // Unconfirmed tasks are counted too, because a task may run before its confirm arrives.
+        // The count includes unconfirmed tasks, because a task may run before its confirm arrives.
         (counts.sent, outcome)
     }
 }

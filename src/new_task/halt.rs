@@ -14,19 +14,19 @@ pub struct Halt {
     pub is_percentage: bool,
 }
 
-/// How a halt treats outstanding results.
+/// Whether `--halt` stops the sending early and, if so, whether the results of the tasks already sent are awaited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HaltMode {
     /// Never halt.
     #[default]
     Never,
-    /// Wait for outstanding results.
+    /// Stop sending, but wait for the results of the tasks already sent.
     Soon,
-    /// Exit without waiting.
+    /// Stop sending, and exit without waiting for the outstanding results.
     Now,
 }
 
-/// Which results count towards the threshold.
+/// Which results count towards the threshold of `--halt`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Trigger {
     Fail,
@@ -36,7 +36,8 @@ enum Trigger {
 }
 
 impl Halt {
-    /// Whether the threshold is reached, in a list of `total` tasks.
+    /// Whether `counts` has reached the threshold of `--halt`. A threshold in percent needs
+    /// `total`, the number of tasks in the list.
     pub fn is_due(self, counts: ResultCounts, total: Option<u64>) -> bool {
         let enough = match total {
             _ if self.mode == HaltMode::Never => return false,
@@ -58,7 +59,8 @@ impl Halt {
         self.mode != HaltMode::Never && self.trigger != Trigger::Success
     }
 
-    /// Returns the exit code after a halt. Reaching a success threshold outweighs earlier failures.
+    /// Returns the exit code after `--halt` has stopped the sending. With `success=N`, the code is
+    /// 0 even if some tasks have failed.
     pub fn exit_code(self, counts: ResultCounts) -> ExitCode {
         if self.trigger == Trigger::Success || counts.failed == 0 {
             ExitCode::DONE
@@ -90,7 +92,7 @@ impl FromStr for Halt {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // The numbers are GNU parallel's short forms.
+        // `0`, `1` and `2` are GNU parallel's short forms of `--halt`.
         let text = match text {
             "never" | "0" => return Ok(Self::default()),
             "1" => "soon,fail=1",

@@ -1,4 +1,5 @@
-//! Records in the history how many tasks of this run were confirmed, and that more may follow.
+//! Records in the queue's history stream (`--history`) how many of this sender's tasks were
+//! confirmed, and whether more may follow.
 
 use super::counts::SendCounts;
 use super::input::Pending;
@@ -23,10 +24,10 @@ pub struct BatchHistory {
     index: IndexWriter,
     /// The sender's name, as `HOST:PID`.
     name: String,
-    /// Whether the writer has been given the last record, which states that the list was not cut short.
+    /// Whether the final history record, which states that the whole list was sent, has been passed to the writer.
     is_finished: bool,
-    /// Whether a signal has arrived; `None` unless the input is a pipe. A signal to the whole pipeline
-    /// also closes the pipe, and the sender may see the end of its input before it handles the signal.
+    /// A flag that is set when a signal arrives; `None` unless the input is a pipe. The flag tells an interrupted
+    /// pipeline from a complete list, because the sender may see the pipe close before it handles the signal.
     was_signalled: Option<Arc<AtomicBool>>,
 }
 
@@ -43,9 +44,10 @@ impl BatchHistory {
             is_run: false,
             defaults_to_stdin: false,
         };
-        // Refusals are ignored here, because `close` reports a refusal that persists.
+        // The callback ignores the broker's refusals to store history, because `close` reports a refusal that persists.
         let writer = Writer::start(origin, queue, connector, |_| {})?;
-        // A sender has little to record, and its publisher may need the connection.
+        // The history writer holds a connection only while it writes. It has little to record, and the
+        // publisher of the tasks may need that connection.
         writer.release_connection();
         let batch = Batch {
             id: input.recorded_batch(),
@@ -63,15 +65,15 @@ impl BatchHistory {
         })
     }
 
-    /// Writes the first record now. If the input may stall, the record must exist before the first task
-    /// has run. Otherwise `worker wait` could return while more tasks are still to come.
+    /// Writes this sender's first history record at once. For input from a pipe, the record must exist before
+    /// the first task has run. Otherwise `worker wait` could return while more tasks are still to come.
     pub fn announce(&self) {
         self.writer.resume_and_wait(OPEN_TIMEOUT);
     }
 
-    /// Passes `counts` to the writer. Writing starts at the latest after the first confirm, when the
-    /// publisher already has its connection. The last record is written when all tasks are confirmed or
-    /// have failed, even if `--wait` is still waiting for results.
+    /// Passes the latest `counts` to the history writer. Does nothing before the first confirm, so that
+    /// the publisher gets its connection first. Once the input has ended and every task is confirmed or
+    /// has failed, the final record is written, even if `--wait` is still waiting for results.
     pub fn update(&mut self, counts: SendCounts, input: &Pending) {
         if counts.confirmed == 0 {
             return;
@@ -96,8 +98,8 @@ impl BatchHistory {
         input.check().is_err() || was_signalled.is_some_and(|flag| flag.load(Ordering::SeqCst))
     }
 
-    /// Writes the last record, unless the writer has never been started. `fault` is the error that
-    /// stopped the sending, if any.
+    /// Writes this sender's final history record, unless the history writer never started writing.
+    /// `fault` is the error that stopped the sending, if any.
     pub fn close(
         mut self,
         counts: SendCounts,
@@ -106,13 +108,14 @@ impl BatchHistory {
     ) -> Result<(), Fault> {
         if counts.confirmed == 0 {
             if !self.writer.is_suspended() {
-                // The error is ignored, because without this record `worker wait` only takes longer.
+                // The error is ignored, because without the final history record `worker wait` only takes longer.
                 let _ = self.writer.close(CLOSE_TIMEOUT);
             }
             return Ok(());
         }
         if !self.is_finished && (fault.is_some() || self.is_broken(input)) {
-            // The entry comes first, because the last record lets `worker wait` return.
+            // Store the notice that the list was cut short before the final history record, because
+            // `worker wait` may return as soon as it sees that record.
             let list = CutShort::new(now_ms(), counts.confirmed, self.name.clone());
             self.index.record_notice(list.entry());
             self.batch.cut_short = true;

@@ -24,7 +24,7 @@ const GAUGES: [(&str, &str); 7] = [
     (LAST_SUCCESS, "When a run last ended with exit code 0"),
 ];
 
-/// Replaces the file atomically. A failed run keeps the timestamp of the last success.
+/// Replaces the metrics file atomically. After a failed run, the time of the last success is copied from the old file.
 pub fn write(
     path: &Path,
     queue: &str,
@@ -76,7 +76,7 @@ fn text(
     text.map_err(io::Error::other)
 }
 
-/// Reads the timestamp of the last success from the previous file.
+/// Reads the time of the last successful run from the existing metrics file.
 fn last_success(path: &Path) -> Option<f64> {
     let text = fs::read_to_string(path).ok()?;
     let mut lines = text.lines();
@@ -85,7 +85,7 @@ fn last_success(path: &Path) -> Option<f64> {
     time.parse().ok()
 }
 
-/// Checks that the file can be written, before any task is sent.
+/// Fails if the metrics file cannot be written, so that the problem is found before any task is sent.
 pub fn check(path: &Path) -> Result<(), Fault> {
     let usable = if path.is_dir() {
         Err(io::ErrorKind::IsADirectory.into())
@@ -99,7 +99,7 @@ pub fn check(path: &Path) -> Result<(), Fault> {
 fn temporary_sibling(path: &Path) -> io::Result<NamedTempFile> {
     let directory = directory_of(path);
     fs::metadata(directory)?;
-    // The collector runs as another user. The umask still applies.
+    // The mode is 0666, less the umask, because `node_exporter` reads the file as another user.
     let made = tempfile::Builder::new()
         .prefix(".new_task.")
         .permissions(Permissions::from_mode(0o666))

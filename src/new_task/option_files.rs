@@ -14,7 +14,7 @@ pub type FileOption<'a> = (&'static str, &'a Option<PathBuf>);
 struct FileId {
     device: u64,
     inode: u64,
-    /// The name of a file that does not exist yet. `inode` is then that of its directory.
+    /// The file's name, only if the file does not exist yet. In that case `inode` identifies its directory.
     new_name: Option<OsString>,
 }
 
@@ -32,7 +32,7 @@ pub fn check_distinct(read: &[FileOption<'_>], written: &[FileOption<'_>]) -> Re
     Ok(())
 }
 
-/// Identifies a file. Returns `None` for pipes and devices, which have no content to lose.
+/// Returns the identity of the file at `path`, or `None` for a pipe or device, which has no content to overwrite.
 fn id(path: &Path) -> Option<FileId> {
     let is_stdin = path == Path::new("-");
     let path = if is_stdin {
@@ -48,7 +48,7 @@ fn id(path: &Path) -> Option<FileId> {
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let directory = directory_of(path);
-            // Writing to a dangling symlink creates its target.
+            // For a dangling symlink, identify its target, because writing to the link would create that file.
             if let Ok(to) = fs::read_link(path) {
                 return id(&directory.join(to));
             }

@@ -7,7 +7,7 @@ use super::sent_log::SentLog;
 use super::unsent::Unsent;
 use crate::base::Fault;
 
-/// The outcomes of a run so far.
+/// Counts what has happened to the tasks so far, and writes their bodies to the `--unsent` or `--skip-sent` file.
 #[derive(Default)]
 pub struct Recorder {
     counts: SendCounts,
@@ -77,7 +77,7 @@ impl Recorder {
         self.results
     }
 
-    /// Returns the exit status in the latest result.
+    /// Returns the exit status of the task whose result arrived last.
     pub fn last_status(&self) -> Option<u8> {
         self.last_status
     }

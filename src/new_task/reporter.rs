@@ -1,4 +1,4 @@
-//! Renders the sender's messages, events and progress bar. Holds no control state.
+//! Renders the messages, JSON events and progress bar of `new_task`. Nothing here affects what is sent.
 
 use super::counts::{ResultCounts, SendCounts};
 use super::results::{Progress, ResultFormat, Stall, TaskResult};
@@ -14,7 +14,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The settings that appear in messages.
+/// The settings that affect what `new_task` prints in its messages.
 #[derive(Clone, Debug)]
 pub struct ReporterConfig {
     pub queue: WorkQueue,
@@ -26,14 +26,15 @@ pub struct ReporterConfig {
     pub joblog: Option<PathBuf>,
 }
 
-/// Whether groups or results depend on the positions in the list. A skipped empty line shifts the positions.
+/// Whether the tasks' positions in the list matter, as with `--group` or `--keep-order`. If they
+/// do, a skipped empty line gets a warning, because it shifts the later positions.
 #[derive(Clone, Copy, Debug)]
 pub enum Positions {
     Unused,
-    /// The positions matter only if a later `--collect` uses them.
+    /// The tasks' positions in the list matter only if a later `--collect` uses them, as with `--keep-order`.
     MayBeUsed,
-    /// The positions do not matter, but skipped lines get a note, because the user may expect a task
-    /// for each line, as with GNU parallel.
+    /// The tasks' positions in the list do not matter. Skipped empty lines still get a note,
+    /// because the user may expect a task for each line, as with GNU parallel.
     Announced,
     Used,
 }
@@ -42,7 +43,7 @@ pub enum Positions {
 pub struct Summary {
     pub counts: SendCounts,
     pub results: ResultCounts,
-    /// A description of the `--unsent` file, unless it is empty.
+    /// The part of the summary line that describes the `--unsent` file. `None` if no task was written to that file.
     pub unsent: Option<String>,
     pub batch: Option<String>,
     pub elapsed: Duration,
@@ -96,7 +97,7 @@ impl<'a> Reporter<'a> {
             .results(progress.done, progress.failed, progress.sent);
     }
 
-    /// Reports the confirm of a single task.
+    /// Prints `[x] Sent` or its JSON event, after the broker has confirmed a single task.
     pub fn sent(&mut self, task: &Task) {
         let line = format!(" [x] Sent {}", task.line());
         if self.config.waits && !self.report.is_json() {
@@ -128,7 +129,7 @@ impl<'a> Reporter<'a> {
         warn(self, &text);
     }
 
-    /// Reports a task that will not be confirmed.
+    /// Emits the JSON event `failed` for a task that the broker refused or never confirmed.
     pub fn failed(&mut self, task: &Task, fault: &Fault) {
         self.report.json_event("failed", || {
             let mut fields = task_fields(task);
@@ -142,7 +143,7 @@ impl<'a> Reporter<'a> {
         self.bar.suspend(|| format.write(result, self.report))
     }
 
-    /// Reports confirmed tasks whose results can no longer arrive.
+    /// Warns that the tasks with these `ids` are in the queue, but that their results can no longer reach this process.
     pub fn unanswered(&mut self, ids: &[String]) {
         match ids {
             [] => {}
@@ -222,7 +223,7 @@ impl<'a> Reporter<'a> {
         self.warn(&format!("{fault}; retrying (--retry-for)"));
     }
 
-    /// Reports a problem that the publisher is still retrying.
+    /// Prints a message about a problem that the publisher is still retrying, or about the end of such a problem.
     pub fn notice(&self, notice: Notice) {
         match notice {
             Notice::Lost { fault, republished } => self.warn(&match republished {
@@ -249,7 +250,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Explains why no result is arriving.
+    /// Prints a message that explains why no result is arriving.
     pub fn stall(&self, stall: Stall) {
         const CONSEQUENCE: &str = "they have expired (--ttl) or were purged (worker purge), and \
                                    only Ctrl+C or --wait-timeout ends this wait";

@@ -17,8 +17,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
-/// The text that is appended to a line that a crash left incomplete. Such a line could otherwise match
-/// a shorter body. The result matches no body, because no entry contains a raw tab.
+/// The text that is appended to a line of the `--skip-sent` file that a crash left incomplete. The partial line
+/// could otherwise match a shorter body. With this text it matches none, because entries never contain a raw tab.
 const INCOMPLETE: &[u8] = b"\t(incomplete)\n";
 
 /// The bodies to skip, as 128-bit fingerprints so that memory use does not depend on their length.
@@ -30,7 +30,7 @@ pub struct SentBodies {
 }
 
 impl SentBodies {
-    /// Removes the records that were sent before or that occurred earlier in this list.
+    /// Removes from `chunk` the tasks whose body was sent by an earlier run, or occurred earlier in this list.
     pub fn skip_sent(&mut self, chunk: &mut Chunk) {
         let before = chunk.records.len();
         chunk
@@ -39,23 +39,23 @@ impl SentBodies {
         chunk.skipped += (before - chunk.records.len()) as u64;
     }
 
-    /// Adds an encoded body and returns whether it is new.
+    /// Adds `entry`, an escaped task body, to the set. Returns whether it was new.
     fn insert(&mut self, entry: &[u8]) -> bool {
         let fingerprint = self.hashers.each_ref().map(|hasher| hasher.hash_one(entry));
         self.fingerprints.insert(fingerprint)
     }
 }
 
-/// The file, locked and open for appending.
+/// The `--skip-sent` file, locked and open for appending.
 pub struct SentLog {
     path: PathBuf,
     file: BufWriter<File>,
-    /// The first write error. Later entries would be glued to a partial line, so none is written.
+    /// The first write error. Nothing is written after it, because the next entry would be joined to a partial line.
     fault: Option<Fault>,
 }
 
 impl SentLog {
-    /// Opens or creates the file, waits for its lock, and loads its entries.
+    /// Opens or creates the `--skip-sent` file, waits for its lock, and loads the task bodies that it lists.
     pub fn open(
         path: &Path,
         when_interrupted: &WhenInterrupted,
@@ -86,7 +86,7 @@ impl SentLog {
         Ok((log, bodies))
     }
 
-    /// Buffers the entry for a confirmed body.
+    /// Appends the body of a confirmed task to the file. The write is buffered until `flush`.
     pub fn add(&mut self, body: &[u8]) -> Result<(), Fault> {
         let mut line = encode(body);
         line.push(b'\n');
@@ -121,8 +121,8 @@ fn open_regular(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Locks `file` and reads its entries. If the last line has no newline, marks that line as incomplete
-/// in the file, and also returns it, escaped for display.
+/// Locks the `--skip-sent` file and returns the bodies in it. A last line without a newline is
+/// marked as incomplete in the file, and is returned separately, escaped for display.
 fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
     retry_on_intr(|| flock(file, FlockOperation::LockExclusive))?;
     let mut bodies = SentBodies::default();
@@ -141,7 +141,7 @@ fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
         // An editor may have added carriage returns and a byte order mark.
         let entry = line.strip_suffix(b"\r").unwrap_or(&line);
         if number == 1 {
-            // Only the start of the file can show that it is UTF-16.
+            // Fail if the file is UTF-16, which only a byte order mark on its first line can show.
             strip_bom(entry).map_err(io::Error::other)?;
         }
         bodies.fingerprints.try_reserve(1)?;
@@ -155,11 +155,11 @@ fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
     Ok((bodies, Some(task::line(rest))))
 }
 
-/// Escapes a body so that it fits on one line and differs from every other body's entry.
+/// Escapes a task's body as one line of the `--skip-sent` file. Different bodies always give different lines.
 fn encode(body: &[u8]) -> Vec<u8> {
     let mut entry = Vec::with_capacity(body.len() + 1);
     if body.starts_with(BOM) || strip_bom(body).is_err() {
-        // The start of this body must not be taken for a file's byte order mark.
+        // This body starts like a byte order mark. A leading backslash keeps it from being removed on reading.
         entry.push(b'\\');
     }
     for &byte in body {

@@ -13,7 +13,7 @@ use crate::base::{
 use crate::output::Report;
 use std::os::unix::ffi::OsStrExt as _;
 
-/// Sends the task. With `--wait`, the exit code is the task's own.
+/// Sends a single task. With `--wait`, returns the exit code of the task's command.
 pub fn run(
     config: &Config,
     source: &BodySource,
@@ -37,7 +37,8 @@ pub fn run(
     let counts = parts.recorder.counts();
     let status = parts.recorder.last_status();
     if let Err(fault) = outcome {
-        // The confirm may have arrived together with the signal.
+        // An interruption is not an error if the task's confirm arrived together with the signal,
+        // and no result is expected.
         let is_complete = counts.confirmed > 0 && !config.results.are_requested();
         if fault.kind != Kind::Interrupted || !is_complete {
             return Err(fault);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 pub struct Unsent {
     path: PathBuf,
     file: File,
-    /// How many records are in the file, and their size in bytes.
+    /// The number of records in the file. `size` is their total size in bytes.
     written: u64,
     size: u64,
     /// The number of records that could not be written.
@@ -35,7 +35,8 @@ impl Unsent {
         })
     }
 
-    /// Appends a record without buffering, because reading the next one may block indefinitely.
+    /// Appends a task's body and its terminator. The write is unbuffered, because reading the next
+    /// task from the input may block indefinitely.
     pub fn add(&mut self, body: &[u8], end: &[u8]) {
         let record = [body, end].concat();
         if let Err(error) = self.file.write_all(&record) {
@@ -51,12 +52,11 @@ impl Unsent {
         }
     }
 
-    /// Returns the name of the file.
     pub fn file(&self) -> String {
         self.path.display().to_string()
     }
 
-    /// Returns the file's part of the summary line, or `None` if the file is empty.
+    /// Returns the text for the summary line that says how many tasks are in this file, or `None` if the file is empty.
     pub fn summary(&self) -> Option<String> {
         let written = self.written;
         let file = self.file();

@@ -16,7 +16,7 @@ use crate::queues::Destination;
 use crate::task::{TaskOptions, trace_headers};
 
 impl NewTaskArgs {
-    /// Fails if one option would overwrite the file of another.
+    /// Fails if an option that writes a file names the same file as another option.
     pub(in crate::new_task) fn check_files(&self) -> Result<(), Fault> {
         let mut read = vec![
             ("--file", &self.file),
@@ -169,7 +169,7 @@ impl NewTaskArgs {
             batch: None,
             run: None,
             priority: self.priority,
-            // Tasks in a delay queue carry their own expiration.
+            // Without `--ttl`, a task that goes to a delay queue may need its delay as its own expiration time.
             ttl: self.ttl.or(send.destination.expiration(send.queue.declare)),
             headers,
             id: self.id.clone(),

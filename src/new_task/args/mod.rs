@@ -17,7 +17,7 @@ use std::num::{NonZeroU32, NonZeroU64};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The forms of the command line.
+/// The usage lines of the help text, one for each form of the command line.
 const USAGE: &str = "new_task [OPTIONS] [MESSAGE]...
        new_task [OPTIONS] --body-file FILE
        new_task [OPTIONS] --file FILE | --csv FILE | --each WORD...
@@ -284,8 +284,8 @@ fn delay(text: &str) -> Result<Duration, String> {
     duration(text).map(rounded_up)
 }
 
-/// Rounds up to whole milliseconds and three significant digits, which adds at most 1 %. Each
-/// distinct delay gets a permanent queue, so computed delays would otherwise create thousands.
+/// Rounds a delay up to whole milliseconds and three significant digits, which adds at most 1 %. Without rounding,
+/// computed delays would create thousands of queues, because each distinct delay gets a permanent queue.
 fn rounded_up(time: Duration) -> Duration {
     let milliseconds = time.as_nanos().div_ceil(1_000_000);
     let mut unit = 1;
@@ -296,7 +296,8 @@ fn rounded_up(time: Duration) -> Duration {
     Duration::from_millis(u64::try_from(milliseconds).unwrap_or(u64::MAX))
 }
 
-/// Parses `--results-expire`. RabbitMQ refuses an `x-expires` of 0.
+/// Parses `--results-expire`. Zero is rejected, because the value becomes a queue's `x-expires`,
+/// which RabbitMQ requires to be positive.
 fn results_expire(text: &str) -> Result<Duration, String> {
     match duration(text)? {
         Duration::ZERO => Err("it must be greater than 0".to_owned()),

@@ -1,4 +1,5 @@
-//! The event loop of `--collect`. Each result is printed, then journalled, then acknowledged.
+//! The event loop of `--collect`. Each result is printed, then recorded as collected in the journal
+//! (a queue that all collectors share), then acknowledged.
 
 use crate::amqp::connector::Connector;
 use crate::amqp::{
@@ -18,11 +19,12 @@ use std::collections::HashSet;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
-/// The initial prefetch. The limit keeps results in the broker when stdout is slow. It doubles whenever
-/// it is used up by results that `--keep-order` holds back.
+/// The initial limit on unacknowledged results, which keeps results in the broker when stdout is
+/// slow. The limit doubles whenever it is used up by results that `--keep-order` holds back.
 const PREFETCH: NonZeroU16 = NonZeroU16::new(64).unwrap();
 
-/// How often an idle collector reads the journal, which other senders and collectors may update.
+/// How often an idle collector rereads the journal (the shared record of sent tasks and collected
+/// results), which other processes may update.
 const JOURNAL_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A connection that is lost sooner than this counts as a failed attempt for `--retry-for`.
@@ -35,12 +37,12 @@ pub struct CollectorConfig {
     pub wait_timeout: Option<Duration>,
 }
 
-/// Consumes one result set.
+/// Receives and prints the results that are stored in the broker under one name (`--collect NAME`).
 pub struct Collector<'a, 'r> {
     config: CollectorConfig,
-    /// The journal's state, merged with the results printed here.
+    /// Which tasks were sent and which results were collected, by other processes or by this collector.
     state: State,
-    /// The number of successful results received here.
+    /// The number of successful results that this collector has received.
     done: u64,
     /// The failed results that this collector has received. A later success of the same task replaces its failure.
     failed: HashSet<ResultKey>,
@@ -81,13 +83,13 @@ impl<'a, 'r> Collector<'a, 'r> {
         self.state.progress().waiting
     }
 
-    /// Collects until the set is complete, including tasks that are added meanwhile.
+    /// Prints results until every task's result is collected, including tasks that are sent in the meantime.
     pub fn run(&mut self, connector: &Connector) -> Result<(), Fault> {
         let outcome = self.run_connections(connector);
         if self.printer.printed().is_empty() {
             return outcome;
         }
-        // Keep the next collector from printing these results again.
+        // Record the printed results in the broker, so that the next collector does not print them again.
         let append = |mut connection: Connection| {
             journal::append(&mut connection, &self.config.queue, self.printer.printed())?;
             let _ = connection.close();
@@ -107,8 +109,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         Ok(())
     }
 
-    /// Collects results over one connection. Returns `None` when the set is complete, or the fault if a
-    /// connection that had been working was lost.
+    /// Collects results over one connection. Returns `None` once all results are collected. Returns
+    /// `Some(fault)` if a working connection was lost, in which case the caller reconnects.
     fn run_connection(
         &mut self,
         mut connection: Connection,
@@ -130,13 +132,14 @@ impl<'a, 'r> Collector<'a, 'r> {
 
     fn collect(&mut self, connection: &mut Connection, connector: &Connector) -> Result<(), Fault> {
         let channel = connection.channel()?;
-        // Unacknowledged results of the previous connection will be redelivered.
+        // The previous connection's ack tokens are useless. The broker will redeliver those results.
         drop(self.printer.take_acks());
         let mut prefetch = PREFETCH;
         let mut consuming = self.consume(connection, &channel, prefetch)?;
         let mut delivered = 0;
         let mut last_read = Instant::now();
-        // Whether the last journal read found the set complete. Deliveries may still be in transit.
+        // Whether the journal, when last read, showed all results as collected. The loop then
+        // checks once more for deliveries before it exits, because some may still be in transit.
         let mut is_finished = false;
         loop {
             let is_complete = self.state.is_complete();
@@ -147,7 +150,7 @@ impl<'a, 'r> Collector<'a, 'r> {
                     is_finished = false;
                     delivered += 1;
                     self.receive(delivery)?;
-                    // Journal all available results in one update.
+                    // Keep receiving, so that a single journal update records all results that are available.
                     if self.printer.pending_acks() < usize::from(PREFETCH.get()) {
                         continue;
                     }
@@ -185,7 +188,8 @@ impl<'a, 'r> Collector<'a, 'r> {
             }
             let capacity = usize::from(prefetch.get());
             if delivered >= capacity && self.printer.held() >= capacity {
-                // Held results have used up the prefetch. Start a new consumer, whose prefetch does not count them.
+                // Results that `--keep-order` holds back have used up the prefetch limit. Start a
+                // new consumer, because they do not count against a new consumer's limit.
                 for delivery in consuming.cancel()? {
                     self.receive(delivery)?;
                 }
@@ -196,7 +200,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             }
         }
         drop(consuming);
-        // Deletion fails while another collector is consuming. Queues that remain will expire.
+        // Errors are ignored: deletion fails while another collector is consuming, and the queues expire anyway.
         let deleted = channel.delete_unused(&self.config.queue.name);
         let _ = deleted.and_then(|()| channel.delete_unused(&self.config.queue.state().name));
         Ok(())
@@ -224,7 +228,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         })
     }
 
-    /// Polls the work queue when results have stopped, and reports a likely cause.
+    /// If no result has arrived for a while, polls the work queue and prints a likely cause, such as a lack of workers.
     fn check_for_stall(
         &mut self,
         connection: &mut Connection,
@@ -249,7 +253,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         self.printer.pending_acks() == 0 && self.printer.printed().is_empty()
     }
 
-    /// Journals the printed results, then acknowledges them.
+    /// Records the printed results as collected in the broker's journal queue, then acknowledges their messages.
     fn settle(&mut self, connection: &mut Connection, channel: &Channel) -> Result<(), Fault> {
         if !self.printer.printed().is_empty() {
             journal::append(connection, &self.config.queue, self.printer.printed())?;
@@ -278,7 +282,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             return Ok(());
         }
         if is_done && self.failed.remove(&key) {
-            // The task was replayed, and its success replaces the failure.
+            // This task failed earlier and has now succeeded, so its failure is dropped if not yet printed.
             self.printer.discard_held(key);
         } else if self.printer.merge_duplicate(key, token) {
             return Ok(());
@@ -292,8 +296,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         self.print_due()
     }
 
-    /// Discards the held results that another collector has printed. That can happen after a lost
-    /// connection has requeued them.
+    /// Discards the results that `--keep-order` holds back here, but that another collector has
+    /// already printed. Another collector can receive them when a lost connection has requeued them.
     fn drop_collected(&mut self) {
         for key in self.printer.discard_collected(&self.state) {
             if !self.failed.remove(&key) {
@@ -302,13 +306,14 @@ impl<'a, 'r> Collector<'a, 'r> {
         }
     }
 
-    /// Prints the held results that no longer wait for an earlier one.
+    /// Prints the results that `--keep-order` has held back and whose turn has come.
     fn print_due(&mut self) -> Result<(), Fault> {
         loop {
             self.state.merge(self.printer.printed());
             let due = match self.state.next() {
                 Some(next) => next,
-                // Any results still held are successes of tasks that had failed before.
+                // Every task has a collected result, so any result still held back is a success
+                // after an earlier failure. Print them all.
                 None if self.state.is_complete() => ResultKey::LAST,
                 None => return Ok(()),
             };

@@ -13,7 +13,7 @@ use crate::output::Report;
 use crate::queues::{IndexWriter, ResultsName, ResultsQueue};
 use collector::{Collector, CollectorConfig};
 
-/// Prints the results of the set `name` until it is complete.
+/// Runs `--collect`: prints the results that are stored as `name`, until no more are expected.
 pub fn run(
     config: &Config,
     name: &ResultsName,
@@ -24,7 +24,8 @@ pub fn run(
     let queue = config.results.queue(&config.send.queue, name)?;
     let index = IndexWriter::new(&connector, &config.send.queue);
     let (_, state) = read_journal(&connector, &queue, report).inspect_err(|fault| {
-        // The results may have expired. If no other results remain, their index can be deleted too.
+        // The results queue is missing, perhaps because it has expired. Delete the index (the queue
+        // that lists the names of results) too, unless other results remain.
         if fault.kind == Kind::Queue {
             index.prune_results();
         }
@@ -57,7 +58,7 @@ pub fn run(
     })
 }
 
-/// Prints the progress of the set `name` without collecting anything.
+/// Runs `--collect --status`: prints the counts of the results that are stored as `name`, without collecting any.
 pub fn print_status(
     config: &Config,
     name: &ResultsName,

@@ -6,7 +6,8 @@ use crate::output::Report;
 use crate::queues::ResultsName;
 use serde_json::json;
 
-/// Prints the progress of a result set whose queue holds `ready` messages.
+/// Prints how many tasks of the result set `name` are sent, done, failed and outstanding. `ready`
+/// is the number of messages in the results queue.
 pub fn print(
     ready: u32,
     state: &State,
@@ -14,7 +15,7 @@ pub fn print(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let counts = state.progress();
-    // A killed collector may have printed some ready results without acknowledging them.
+    // `ready` can be too high, because it includes results that a killed collector printed but did not acknowledge.
     let ready = u64::from(ready).min(counts.waiting);
     let waiting = counts.waiting - ready;
     report.event(

@@ -18,14 +18,14 @@ pub enum Link {
     Longest,
 }
 
-/// An iterator over bodies, in which the last list changes fastest.
+/// An iterator that yields one task body per combination of the lists' values. The last list changes fastest.
 pub(super) struct Combinations {
     factors: Vec<Factor>,
     next: u64,
     total: u64,
 }
 
-/// Lists whose values are paired.
+/// One factor of the Cartesian product: a single list, or several lists whose values are paired by position.
 struct Factor {
     lists: Vec<Values>,
     length: usize,
@@ -65,7 +65,7 @@ impl Combinations {
         self.total
     }
 
-    /// Whether some values have no partner, and so are in no combination.
+    /// Whether `:::+` pairs lists of different lengths, so that the last values of the longer list are never used.
     pub fn drops_values(&self) -> bool {
         let drops = |factor: &Factor| factor.lists.iter().any(|it| it.len() > factor.length);
         self.factors.iter().any(drops)

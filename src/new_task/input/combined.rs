@@ -9,8 +9,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{io, iter};
 
-/// The maximum number of lines in a file of values; the next constant limits its bytes. The file is
-/// held in memory, and might be an endless pipe.
+/// The maximum number of lines in a file whose lines are combined with another list; `MAX_BYTES`
+/// limits its size. The limits exist because the file is held in memory, and might be an endless pipe.
 const MAX_LINES: usize = 10_000_000;
 const MAX_BYTES: u64 = 256 << 20;
 
@@ -30,7 +30,8 @@ pub enum ValueSource {
     File(PathBuf),
 }
 
-/// Returns the reader and the list's size, in which each combination counts as one byte.
+/// Loads `lists`. Returns a reader of their combinations, and the number of combinations. That number
+/// stands in for the input's size in bytes, so the reader counts each combination as one byte.
 pub(super) fn open(
     lists: &[CombinedList],
     separator: u8,
@@ -40,7 +41,8 @@ pub(super) fn open(
     let mut remarks = Chunk::default();
     let mut loaded = Vec::new();
     for (index, list) in lists.iter().enumerate() {
-        // Skipping a line of a paired list would give all later lines the wrong partner.
+        // A list that is paired with another keeps its empty lines. Skipping one would give all
+        // later lines the wrong partner.
         let mut links = lists.iter().skip(index).take(2).map(|it| it.link);
         let is_paired = links.any(|link| link != Link::Product);
         let empty = if is_paired { EmptyRecords::Keep } else { empty };

@@ -28,7 +28,7 @@ pub(super) fn open_list_file(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Reads a whole file as one body. Fails with [`Kind::NotAccepted`] if it is too large.
+/// Reads a whole file as the body of one task. Fails with [`Kind::NotAccepted`] if the file is too large.
 pub fn read_body(path: &Path) -> Result<Vec<u8>, Fault> {
     let mut body = Vec::new();
     let read = open(path).and_then(|file| file.take(MAX_LINE as u64 + 1).read_to_end(&mut body));

@@ -7,11 +7,11 @@ use std::io;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// The largest group in bytes: half of RabbitMQ 4's default limit for a message, so that a result
-/// can be larger than its task. A longer record is sent alone.
+/// The maximum size of a task that joins several lines (`--group`): half of RabbitMQ 4's default
+/// message limit, so that a result can be larger than its task. A longer line is sent alone.
 const MAX_GROUP_BYTES: usize = 8 << 20;
 
-/// How long a pipe may be silent before an incomplete group is sent.
+/// How long to wait for more lines from a pipe before sending a task with fewer lines than `--group` asks for.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 /// A guard that is held while tasks are being sent. Once all its clones are dropped, an incomplete
@@ -29,24 +29,25 @@ impl GroupGuard {
     }
 }
 
-/// An iterator over chunks whose records are groups.
+/// An iterator that joins consecutive records (lines) of the input into groups, each of which becomes one task.
 pub struct Groups {
     input: Receiver<io::Result<Chunk>>,
     size: NonZeroU32,
-    /// Disconnects when sending has stopped. `None` for a file, whose groups never end early,
-    /// because they must be the same in every run.
+    /// A channel that disconnects when sending has stopped, which ends the current group early.
+    /// `None` if the input is a file, because a file must yield the same groups in every run.
     stop: Option<Receiver<()>>,
-    /// The incomplete group, and the number of records in it.
+    /// The joined lines of the group that is still being filled. `records` counts them.
     body: Vec<u8>,
     records: u32,
-    /// The number of the last task.
+    /// The sequence number of the latest task, counted from 1.
     number: u64,
     /// A read error, which is yielded after the incomplete group that was read before it.
     error: Option<io::Error>,
 }
 
 impl Groups {
-    /// Reads `chunks` on another thread, because a read cannot time out.
+    /// Starts joining the records of `chunks` into groups of `size`. A separate thread reads
+    /// `chunks`, because a blocking read cannot time out.
     pub fn start(
         chunks: impl Iterator<Item = io::Result<Chunk>> + Send + 'static,
         size: NonZeroU32,
@@ -72,14 +73,14 @@ impl Groups {
         })
     }
 
-    /// Replaces the records of `chunk` with the groups that they complete.
+    /// Adds the records of `chunk` to the current group. Returns the chunk with the completed groups as its records.
     fn regroup(&mut self, mut chunk: Chunk) -> Chunk {
         for ListRecord { body, end, .. } in std::mem::take(&mut chunk.records) {
             if self.body.len() + body.len() >= MAX_GROUP_BYTES {
                 chunk.records.extend(self.take_group());
             }
             self.body.extend(body);
-            // As in a task of one line, the CR of a CRLF is dropped.
+            // Append only the last byte of the line's terminator, so that CRLF becomes LF.
             self.body.extend(end.last());
             self.records += 1;
             if self.records == self.size.get() {

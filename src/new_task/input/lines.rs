@@ -9,8 +9,8 @@ use doubts::Doubts;
 use memchr::memchr;
 use std::io::{self, BufRead as _, BufReader, Read};
 
-/// An oversized record is skipped up to this length in bytes. Beyond it, the input counts as
-/// endless.
+/// The maximum length in bytes of an oversized line that is skipped. If a line is longer still, the
+/// input is taken to be endless and reading fails.
 const MAX_SKIPPED: u64 = 4 << 30;
 
 /// The maximum number of consecutive NUL bytes. An input with more, such as `/dev/zero`, is not a list.
@@ -19,7 +19,7 @@ const MAX_CONSECUTIVE_NULS: u32 = 1_000_000;
 const BOM_IGNORED: &str =
     "a line of the list begins with a byte order mark (U+FEFF), which is ignored";
 
-/// Reads the records of `--file` and `--each`.
+/// Splits the input of `--file` or `--each` into records (task bodies), at newlines or NUL bytes.
 #[derive(Debug)]
 pub struct LineReader<R> {
     input: BufReader<R>,
@@ -72,7 +72,7 @@ impl<R: Read> LineReader<R> {
                 }
                 LineEnd::EndOfInput => {
                     let (body, end) = self.clean(&mut chunk, body)?;
-                    // An empty record counts only if it has a terminator.
+                    // The text after the last separator is a record only if it is not empty.
                     if !body.is_empty() {
                         self.push(&mut chunk, body, end)?;
                     }
@@ -83,7 +83,7 @@ impl<R: Read> LineReader<R> {
                     chunk.too_large += 1;
                     let subject = format!("task {} of the list", self.count);
                     chunk.warnings.push(too_large(&subject).to_string());
-                    // Deliver the warning before skipping, which may take long.
+                    // Return the warning now, and skip the rest of the record in the next call, as that may take long.
                     self.is_skipping = true;
                     return Ok(Some(chunk));
                 }
@@ -119,7 +119,7 @@ impl<R: Read> LineReader<R> {
         if self.separator == b'\n' {
             end = b"\n";
             if std::mem::take(&mut self.at_start) {
-                // Only the start of the input can show that it is UTF-16.
+                // Fail if the input is UTF-16, which only a byte order mark on its first line can show.
                 strip_bom(&body).map_err(io::Error::other)?;
             }
             let text = without_boms(&body);

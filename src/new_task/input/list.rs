@@ -20,13 +20,15 @@ use std::num::NonZeroU32;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-/// How many chunks are read ahead. Each holds a few tens of kilobytes, or one large record.
+/// The maximum number of chunks of input that are read ahead of the sender. A chunk holds a few
+/// tens of kilobytes, or one large record.
 const READ_AHEAD: usize = 2;
 
-/// The chunks of a list. The channel closes at the end of the list or after an error.
+/// The channel on which the input thread delivers the list of tasks in chunks. It closes at the end
+/// of the list or after an error.
 pub type Chunks = Receiver<Result<Chunk, Fault>>;
 
-/// Where a list comes from.
+/// Where a list of tasks comes from.
 #[derive(Clone, Debug)]
 pub enum ListSource {
     Lines {
@@ -56,7 +58,7 @@ impl ListSource {
         }
     }
 
-    /// Returns the name of the input for the history, if it is a pipe.
+    /// If the input is a pipe, returns the name that identifies the pipe in this sender's history records.
     pub fn pipe_name(&self) -> Option<String> {
         let metadata = match self {
             Self::Words { .. } | Self::Combined { .. } => return None,
@@ -80,13 +82,13 @@ impl ListSource {
     }
 }
 
-/// Adds, removes or renumbers records before they are sent.
+/// A callback that may add, remove or renumber the records (task bodies) of a list before they are sent.
 pub type Filter = Box<dyn FnMut(&mut VecDeque<ListRecord>) -> Result<(), Fault> + Send>;
 
 /// Which records of a list are sent.
 #[derive(Default)]
 pub struct Selection {
-    /// The job log to resume from, which must match the list.
+    /// The tasks in the job log that `--resume` continues. They must match the list.
     pub logged: Option<LoggedTasks>,
     /// The bodies in the `--skip-sent` file.
     pub sent: Option<SentBodies>,
@@ -95,20 +97,21 @@ pub struct Selection {
     pub filter: Option<Filter>,
 }
 
-/// An open list.
+/// A list of tasks that is open for reading.
 pub struct TaskList {
     path: PathBuf,
     reader: Reader,
-    /// The size in bytes, or 0 if unknown.
+    /// The input's size in bytes, or 0 if unknown.
     size: u64,
-    /// The number of records read so far, whether selected or not.
+    /// The number of records read so far, including those that are not sent.
     records_read: u64,
-    /// Keeps incomplete groups from being yielded early until the list has been compared with the job log.
+    /// While this guard exists, an incomplete `--group` from a pipe keeps waiting for more lines.
+    /// The guard is dropped once the list has been compared with the job log.
     group_guard: Option<GroupGuard>,
 }
 
 impl TaskList {
-    /// Opens a list. Blocks on a named pipe, and while a regular CSV file is validated.
+    /// Opens a list of tasks. Blocks until a named pipe has a writer, and while a regular CSV file is validated.
     pub fn open(
         source: &ListSource,
         group: Option<NonZeroU32>,
@@ -134,12 +137,13 @@ impl TaskList {
         (self.size > 0).then_some(self.size)
     }
 
-    /// Returns the guard to hold while tasks are being sent.
+    /// Returns a guard that the caller holds while it sends tasks. Dropping the guard makes an
+    /// incomplete `--group` from a pipe stop waiting for more lines.
     pub fn group_guard(&self) -> Option<GroupGuard> {
         self.group_guard.clone()
     }
 
-    /// Reads the next chunk on this thread.
+    /// Reads the next chunk of the list on the calling thread. Returns `None` at the end.
     pub fn read(&mut self) -> Result<Option<Chunk>, Fault> {
         let chunk = self.reader.next().transpose();
         chunk.map_err(|error| read_error(&self.path, error))
@@ -151,7 +155,8 @@ impl TaskList {
         self
     }
 
-    /// Starts a thread that reads slightly ahead of the sender.
+    /// Starts a thread that reads the list slightly ahead of the sender, and returns the channel
+    /// that delivers the selected records.
     pub fn read_in_background(mut self, mut selection: Selection) -> Result<Chunks, Fault> {
         let (sender, chunks) = bounded(READ_AHEAD);
         spawn("input", move || {
@@ -184,8 +189,8 @@ impl TaskList {
         Ok(())
     }
 
-    /// Reads what must be known before anything is sent: the part that the job log covers, or the
-    /// whole list if its total is needed.
+    /// Reads the part of the list that is needed before anything is sent: the tasks that must be
+    /// compared with the job log, or the whole list if its tasks must be counted.
     fn preload(&mut self, selection: &mut Selection) -> io::Result<Vec<Chunk>> {
         let last = selection.logged.as_ref().map_or(0, LoggedTasks::last);
         let mut chunks = Vec::new();
@@ -221,7 +226,7 @@ impl TaskList {
     }
 }
 
-/// Returns the reader for `source`, and the input's size in bytes or 0.
+/// Returns the reader for `source`, and the input's size in bytes, which is 0 if unknown.
 fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, u64)> {
     match source {
         ListSource::Lines { path, separator } => {

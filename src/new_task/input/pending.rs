@@ -10,10 +10,10 @@ use crossbeam_channel::{Receiver, TryRecvError};
 /// A task on its way to the broker.
 #[derive(Debug)]
 pub struct PendingTask {
-    /// The position in the input, from 1.
+    /// The task's position in the input, counted from 1.
     pub number: u64,
     pub task: Task,
-    /// The record's terminator, for the `--unsent` file.
+    /// The terminator of the task's input line, which is needed if the task is written to the `--unsent` file.
     pub end: &'static [u8],
 }
 
@@ -23,11 +23,11 @@ impl Content for PendingTask {
     }
 }
 
-/// The remaining input.
+/// The part of the input that has not been passed to the publisher yet.
 pub struct Pending {
-    /// The reader's channel, until the input ends.
+    /// The channel from the thread that reads the input. `None` once the input has ended.
     chunks: Option<Chunks>,
-    /// The buffered records, with the totals of all chunks so far.
+    /// The records that were read but not yet sent, and the counts for all input read so far.
     received: Chunk,
     /// The input's size in bytes, if known.
     size: Option<u64>,
@@ -35,8 +35,8 @@ pub struct Pending {
     pipe: Option<String>,
     template: Template,
     generates_ids: bool,
-    /// Whether each task's ID contains its record's number. A caller that chooses the batch ID also
-    /// numbers the records, and later reads those numbers from the IDs.
+    /// Whether each task's ID must contain the number of its input record. `worker run` needs this,
+    /// because it numbers the records itself and later reads those numbers from the IDs.
     keeps_numbers: bool,
     is_halted: bool,
     read_error: Option<Fault>,
@@ -80,7 +80,8 @@ impl Pending {
         }
     }
 
-    /// Returns the channel to wait on, if the buffer is empty and the input has not ended.
+    /// Returns the channel that delivers more input. Returns `None` while records are buffered, or
+    /// after the input has ended.
     pub fn chunks(&self) -> Option<&Chunks> {
         self.chunks
             .as_ref()
@@ -99,7 +100,7 @@ impl Pending {
         }
     }
 
-    /// Refills an empty buffer, without blocking.
+    /// Takes the next chunk from the input thread if no record is buffered. Does not block.
     pub fn refill(&mut self) {
         while !self.is_halted {
             match self.chunks().map(Receiver::try_recv) {
@@ -139,7 +140,7 @@ impl Pending {
         Some(PendingTask { number, task, end })
     }
 
-    /// Stops offering tasks. The remaining records can still be copied to the `--unsent` file.
+    /// Stops offering tasks for sending (`--halt`). The remaining input can still be copied to the `--unsent` file.
     pub fn halt(&mut self) {
         self.is_halted = true;
     }
@@ -157,7 +158,7 @@ impl Pending {
         self.pipe.clone()
     }
 
-    /// Whether no further task will be offered.
+    /// Whether no task is left to send, because the input is used up or `--halt` has stopped the sending.
     pub fn is_finished(&self) -> bool {
         self.is_halted || self.chunks.is_none() && self.received.records.is_empty()
     }
@@ -175,7 +176,7 @@ impl Pending {
         std::mem::take(&mut self.received.corrections)
     }
 
-    /// Whether the reader has delivered its last chunk.
+    /// Whether the input has been read to its end, although some records may still be buffered.
     pub fn is_read(&self) -> bool {
         self.chunks.is_none()
     }
@@ -190,12 +191,13 @@ impl Pending {
         self.generates_ids.then(|| self.template.batch())
     }
 
-    /// Returns the batch ID in the history, which a task has even if the user chose its ID.
+    /// Returns the batch ID for history records. Unlike `batch`, this returns an ID even if the
+    /// user chose the task's ID.
     pub fn recorded_batch(&self) -> String {
         self.template.batch()
     }
 
-    /// Returns the bytes read and the input's size, if that is known.
+    /// Returns the number of bytes read and the input's size, or `None` if the size is unknown.
     pub fn position(&self) -> Option<(u64, u64)> {
         self.size.map(|size| (self.received.bytes, size))
     }
@@ -205,7 +207,7 @@ impl Pending {
         self.received.total
     }
 
-    /// Returns the number of lines that were read, but wait in an incomplete group.
+    /// Returns the number of lines that were read but are not in a task yet, because their `--group` is incomplete.
     pub fn held(&self) -> u32 {
         self.received.held
     }

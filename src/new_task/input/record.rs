@@ -11,15 +11,16 @@ pub const READ_SIZE: usize = 32 * 1024;
 
 pub(super) type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
 
-/// One entry of a list.
+/// One entry of a list of tasks, such as a line or a CSV row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListRecord {
-    /// The position in the list, from 1. Empty records count only if they are kept.
+    /// The position in the list, counted from 1. Empty entries are counted only with `--keep-empty`.
     pub number: u64,
     pub body: Vec<u8>,
-    /// The terminator to write to the `--unsent` file. An unterminated last record gets one too.
+    /// The terminator, such as a newline, that follows the body in the `--unsent` file. It is set
+    /// even if the input's last line had none.
     pub end: &'static [u8],
-    /// In a run with `--output`, the position of another input that has the same file.
+    /// With `worker run --output`, the position of another input whose output file has the same name.
     pub same_output_as: Option<NonZeroU64>,
 }
 
@@ -42,7 +43,7 @@ pub enum EmptyRecords {
     Keep,
 }
 
-/// Records that were read together.
+/// The records (task bodies) from one read of a list, with the counts and warnings of that read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Chunk {
     pub records: VecDeque<ListRecord>,
@@ -56,7 +57,7 @@ pub struct Chunk {
     pub skipped: u64,
     /// The number of empty records that were skipped.
     pub empty: u64,
-    /// The number of lines that wait in an incomplete group after this chunk.
+    /// The number of lines read up to this chunk that are not in a task yet, because their `--group` is incomplete.
     pub held: u32,
     /// Warnings that wrong tasks may be sent, or that some tasks are left out. They are printed even with `--quiet`.
     pub warnings: Vec<String>,
@@ -65,7 +66,7 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// Takes the records of the `next` chunk, and adds its totals.
+    /// Replaces this chunk's records with those of `next`, and adds the counts and warnings of `next` to its own.
     pub fn absorb(&mut self, next: Self) {
         self.records = next.records;
         self.bytes += next.bytes;

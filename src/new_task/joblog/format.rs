@@ -8,28 +8,28 @@ use std::fmt::Write as _;
 use std::str::FromStr;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The names of the columns.
+/// The first line of a job log, which names its columns.
 pub const HEADER: &str =
     "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
 
-/// The columns of a line that matter for resuming.
+/// The columns of a job log line that `--resume` needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line<'a> {
     /// The task's place in its list, from 1.
     pub number: u64,
     pub has_failed: bool,
-    /// The body, as [`command`] writes it.
+    /// The task's body, escaped as [`command`] writes it.
     pub command: Cow<'a, [u8]>,
 }
 
-/// The columns of a line that is to be written.
+/// The columns of a job log line that is to be written.
 pub struct Row<'a> {
     pub number: u64,
     pub host: Option<&'a str>,
-    /// The start of the last attempt, since 1970.
+    /// When the task's last attempt started, as the time since 1970.
     pub started: Duration,
     pub elapsed: Duration,
-    /// The sizes of the body and of stdout, in bytes.
+    /// The size of the task's body in bytes. `received` is the size of its stdout.
     pub sent: usize,
     pub received: u64,
     /// The exit code and the signal, at least one of which is 0.
@@ -38,7 +38,7 @@ pub struct Row<'a> {
     pub command: &'a str,
 }
 
-/// Formats a result as a line, with its newline.
+/// Formats a task's result as a job log line, including the newline.
 pub fn format_line(result: &TaskResult) -> String {
     let started = result
         .started
@@ -56,7 +56,7 @@ pub fn format_line(result: &TaskResult) -> String {
     })
 }
 
-/// Formats a line, with its newline.
+/// Formats `row` as a job log line, including the newline.
 pub fn format_row(row: &Row<'_>) -> String {
     let (exit_code, signal) = row.exit_status;
     format!(
@@ -72,13 +72,13 @@ pub fn format_row(row: &Row<'_>) -> String {
     )
 }
 
-/// Parses a line without its newline, as written by `new_task` or GNU parallel.
+/// Parses a job log line that `new_task` or GNU parallel wrote. `line` must not include the newline.
 pub fn parse_line(line: &[u8]) -> Option<Line<'_>> {
     let columns: Vec<&[u8]> = line.splitn(9, |byte| *byte == b'\t').collect();
     let [seq, host, _, _, _, _, exit_code, signal, command] = columns[..] else {
         return None;
     };
-    // GNU parallel writes -1 for a job that it killed.
+    // The exit code is parsed as signed, because GNU parallel writes -1 for a job that it killed.
     let exit_code: i64 = number(exit_code)?;
     let signal: i64 = number(signal)?;
     Some(Line {
@@ -99,14 +99,14 @@ fn number<T: FromStr>(column: &[u8]) -> Option<T> {
     std::str::from_utf8(column).ok()?.parse().ok()
 }
 
-/// Escapes a body for the `Command` column. Backslashes are doubled, so that different bodies never
-/// look alike. A truncated body is marked.
+/// Escapes a task's body for the job log's `Command` column. Backslashes are doubled, so that
+/// different bodies never look alike. A truncated body gets a suffix with its full size.
 pub fn command(body: &TaskBody) -> String {
     let pieces = body.bytes.split(|byte| *byte == b'\\').map(escape);
     let pieces: Vec<String> = pieces.collect();
     let mut command = pieces.join("\\\\");
     if !body.is_whole() {
-        // The single backslash distinguishes the marker from any body.
+        // This suffix cannot be mistaken for part of a body, whose backslashes are doubled.
         let _ = write!(command, "\\… ({} bytes)", body.size);
     }
     command
@@ -122,9 +122,10 @@ fn exit_status(result: &TaskResult) -> (u8, u8) {
     }
 }
 
-/// Returns the `Host` column, without whitespace because readers split on it.
+/// Returns the job log's `Host` column. Whitespace is replaced, because tools that read the log
+/// split lines at whitespace.
 fn host(name: Option<&str>) -> String {
-    // GNU parallel calls its own host `:`.
+    // The name `:` is avoided, because in a job log it marks a line that GNU parallel wrote for its own host.
     let name = name.filter(|name| !["", ":"].contains(name));
     escape(name.unwrap_or("-").as_bytes()).replace(char::is_whitespace, "_")
 }

@@ -17,30 +17,30 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufRead, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-/// How to treat the existing content of a log.
+/// How to treat the existing content of a job log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogMode {
     Overwrite,
     /// Keep the lines of earlier `--collect` runs.
     Append,
-    /// Keep the lines of earlier sessions of `worker run`. The run's ledger, not the log, records which
-    /// inputs are done.
+    /// Keep the lines that earlier calls of `worker run` wrote for this job. They do not decide
+    /// which inputs are done, because `worker run` keeps its own record of that.
     Continue,
     Resume(Resend),
 }
 
-/// Which of the logged tasks are sent again.
+/// Which of the tasks that a job log lists are sent again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resend {
-    /// No logged task (`--resume`).
+    /// No task in the job log is sent again (`--resume`).
     Nothing,
-    /// The failed tasks (`--resume-failed`).
+    /// The tasks that the job log lists as failed are sent again (`--resume-failed`).
     Failed,
     /// The log does not decide which tasks are sent again, so its tasks are neither compared nor remembered.
     Undecided,
 }
 
-/// The tasks in the log of an earlier run.
+/// The tasks that the job log of an earlier run lists.
 #[derive(Debug, Default)]
 pub struct LoggedTasks {
     /// The tasks by sequence number.
@@ -61,7 +61,7 @@ impl LoggedTasks {
         self.tasks.keys().max().copied().unwrap_or(0)
     }
 
-    /// Removes the records that need not be sent again.
+    /// Removes from `chunk` the tasks that, according to the job log, need not be sent again.
     ///
     /// Fails with [`Kind::Config`] if the log belongs to another list.
     pub fn skip_logged(&self, chunk: &mut Chunk) -> io::Result<()> {
@@ -72,7 +72,7 @@ impl LoggedTasks {
                 return true;
             };
             let matches = |body| logged.command_hash == self.hash(command(&body).as_bytes());
-            // A log written by `--collect` has only the start of a long body.
+            // Also compare the truncated body, because a log written by `--collect` has only the start of a long body.
             let body = &record.body;
             if !matches(TaskBody::whole(body.clone())) && !matches(TaskBody::repeated(body)) {
                 other.get_or_insert((record.number, task::line(body)));
@@ -86,8 +86,8 @@ impl LoggedTasks {
         })
     }
 
-    /// Hashes a `Command` column without its leading byte order marks. Up to release 0.3.0, a line in
-    /// the middle of a list kept its mark.
+    /// Hashes a job log's `Command` column without its leading byte order marks. They are ignored
+    /// because releases up to 0.3.0 kept, and logged, the mark of a line in the middle of a list.
     fn hash(&self, command: &[u8]) -> u64 {
         self.hasher.hash_one(without_boms(command))
     }
@@ -99,7 +99,7 @@ pub fn has_content(path: &Path) -> bool {
     path.is_file() && !is_blank()
 }
 
-/// Returns the error for a log that belongs to another list.
+/// Returns the error for a job log that was written for a different list of tasks.
 pub fn list_mismatch(why: &str) -> io::Error {
     let text =
         format!("the job log belongs to another list of tasks: {why} (--joblog); nothing was sent");
@@ -111,9 +111,9 @@ pub fn list_mismatch(why: &str) -> io::Error {
 pub struct JobLog {
     path: PathBuf,
     file: File,
-    /// Whether an incomplete last line was removed.
+    /// Whether an incomplete last line was removed when the log was opened.
     was_truncated: bool,
-    /// The tasks of an earlier run, if the log was read.
+    /// The tasks that the log already listed when it was opened, if it was read.
     logged: Option<LoggedTasks>,
 }
 
@@ -139,13 +139,13 @@ impl JobLog {
         Ok(log)
     }
 
-    /// Takes the tasks of the run that is being resumed.
+    /// Removes and returns the tasks that the log listed when it was opened, which `--resume` may skip.
     pub fn take_logged(&mut self) -> Option<LoggedTasks> {
         self.logged.take()
     }
 
-    /// Opens or creates a log. With `resend`, the log is read and an incomplete last line removed.
-    /// Otherwise it is emptied, as GNU parallel does.
+    /// Opens or creates a job log. If `resend` is given, the log is read and an incomplete last
+    /// line is removed. Otherwise the log is emptied, as GNU parallel does.
     ///
     /// Fails with [`Kind::Config`] if the file is not a job log.
     fn open_file(path: &Path, resend: Option<Resend>) -> Result<Self, Fault> {
@@ -189,7 +189,7 @@ impl JobLog {
         self.append(&format_line(result))
     }
 
-    /// Appends a line of `worker run`.
+    /// Appends `row` to the log. `worker run` uses this, as it fills in the columns itself.
     pub fn add_row(&mut self, row: &Row<'_>) -> Result<(), Fault> {
         self.append(&format_row(row))
     }
@@ -201,14 +201,15 @@ impl JobLog {
     }
 }
 
-/// Reads a log. Returns its tasks and the offset after its last complete line.
+/// Reads a job log. Returns its tasks and the offset after its last complete line.
 ///
 /// Fails with [`io::ErrorKind::InvalidData`] if the input is not a job log.
 fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64)> {
     let mut logged = LoggedTasks::default();
     let mut end = 0;
     let mut line = Vec::new();
-    // Read no more than a header, because another kind of file may have lines of any length.
+    // Limit the first line to the length of a job log's header, because another kind of file may
+    // have lines of any length.
     let most = (BOM.len() + HEADER.len() + 1) as u64;
     input.by_ref().take(most).read_until(b'\n', &mut line)?;
     let text = strip_bom(&line).map_err(invalid_log)?;
@@ -234,7 +235,7 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
         if text.trim_ascii().is_empty() {
             continue;
         }
-        // Accept CRLF. A carriage return in a body is always escaped.
+        // Accept CRLF line ends. This cannot damage a task's body, in which a carriage return is always escaped.
         let text = text.strip_suffix(b"\r").unwrap_or(text);
         let Some(task) = parse_line(text) else {
             return Err(invalid_log(format!(
@@ -244,7 +245,7 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
         if resend == Resend::Undecided {
             continue;
         }
-        // The last line for a sequence number wins.
+        // If several lines have the same sequence number, the last one decides whether the task is skipped.
         let seq = task.number;
         let command_hash = logged.hash(&task.command);
         let is_skipped = !task.has_failed || resend == Resend::Nothing;

@@ -1,4 +1,5 @@
-//! The journal of a result set: a queue whose messages are updates to its [`State`].
+//! The journal of a result set: a queue that records which tasks were sent and which results were
+//! collected. Each message is an update to the [`State`].
 
 use super::state::State;
 use crate::amqp::connector::{Connector, RetryFor};
@@ -15,27 +16,28 @@ use crossbeam_channel::never;
 use std::thread;
 use std::time::Duration;
 
-/// Timeout for a journal operation, and for reconnecting to write the final update.
+/// The timeout for reading or writing the journal (the queue that records which results were
+/// collected), and for reconnecting to write the final update.
 const JOURNAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long to reconnect for the final update after Ctrl+C.
+/// After Ctrl+C, how long to try to reconnect in order to record which tasks were sent or collected.
 const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A journal with more messages than this is compacted into one.
+/// When the journal queue holds more updates than this, a reader replaces them with one merged message.
 const COMPACTION_THRESHOLD: usize = 32;
 
-/// What a sender found in the broker.
+/// Which queues of a result set already existed when a sender declared them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Found {
-    /// The results queue or its journal was missing.
+    /// The results queue or its journal (the queue that records what was collected) did not exist.
     Nothing,
     Results,
-    /// The results have outlived their work queue, so they belong to an earlier job.
+    /// The results queue existed but the work queue did not, so the results belong to an earlier job.
     Leftovers,
 }
 
-/// Returns the number of ready results and the merged state. The journal is locked while it is read.
-/// The journal's messages are consumed together, so that they do not cost a round trip each.
+/// Returns the number of messages in the results queue, and the state merged from all updates in its journal queue.
+/// The journal is locked while it is read. Its messages are consumed together, to avoid a round trip for each.
 ///
 /// Fails with [`Kind::Queue`] if the result set does not exist.
 pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, State), Fault> {
@@ -48,12 +50,12 @@ pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, S
         return Err(Fault::new(Kind::Queue, text));
     };
     let name = queue.state().name;
-    // Messages that one reader holds are invisible to another.
+    // Readers take turns under a lock, because the messages that one reader holds are invisible to another.
     let lock_name = Auxiliary::ResultsLock.name(&name);
     let channel = lock(connection, &lock_name)?;
     let (state, tokens) = messages(&channel, connection, &name)?;
     if tokens.len() > COMPACTION_THRESHOLD && append(connection, queue, &state).is_ok() {
-        // If the ack is lost, merging the old messages again is harmless.
+        // The merged state replaces the old messages. A lost ack is harmless, since merging them again changes nothing.
         let _ = channel.ack_all(tokens);
     }
     // Closing the channel requeues the messages before the lock is released.
@@ -88,12 +90,13 @@ fn messages(
         }
         tokens.push(delivery.token);
     }
-    // Later updates are requeued for the next read.
+    // Cancelling requeues any updates that arrived after the count, so the next read gets them.
     let _ = consuming.cancel();
     Ok((state, tokens))
 }
 
-/// Appends `update` to the journal and waits for its confirm. If the journal was deleted, that is not an error.
+/// Appends `update` to the journal queue of the result set, and waits for the broker's confirm. A
+/// deleted journal is not an error.
 pub fn append(
     connection: &mut Connection,
     queue: &ResultsQueue,
@@ -106,8 +109,8 @@ pub fn append(
         .map(drop)
 }
 
-/// Declares the results queue, its journal and `work` if they are missing, then waits once until
-/// all are durable.
+/// Declares the results queue, its journal queue and the `work` queue if they are missing. Then
+/// waits, once for all of them, until the new queues are on disk.
 fn declare_queues(
     connection: &mut Connection,
     queue: &ResultsQueue,
@@ -156,7 +159,7 @@ fn declare_queues(
     Ok(found)
 }
 
-/// Appends an update over a new connection, declaring missing queues first.
+/// Appends `update` to the journal queue of the result set over a new connection, after declaring any missing queues.
 pub fn record(
     connector: &Connector,
     queue: &ResultsQueue,
@@ -191,7 +194,7 @@ pub fn for_cleanup(connector: &Connector) -> Connector {
     connector
 }
 
-/// Records which tasks a `--results` run has sent.
+/// Records in the result set's journal which tasks this `--results` call has sent, and that it will send no more.
 ///
 /// Fails with [`Kind::NotAccepted`] if results were lost or `--collect` will not terminate.
 pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> Result<(), Fault> {

@@ -3,7 +3,7 @@
 use rangemap::RangeInclusiveSet;
 use std::ops::RangeInclusive;
 
-/// The largest task number, far above what one run sends.
+/// The largest valid sequence number of a task, far above what one `new_task` call sends.
 pub const MAX_NUMBER: u64 = (1 << 40) - 1;
 
 /// A set of task numbers, which start at 1.
@@ -33,7 +33,7 @@ impl NumberSet {
         self.0.last().map_or(0, |range| *range.end())
     }
 
-    /// Returns the set difference, as ranges.
+    /// Returns the members that are not in `others`, as ranges.
     fn ranges_without<'a>(&'a self, others: &'a Self) -> impl Iterator<Item = RangeInclusive<u64>> {
         self.0.iter().flat_map(move |range| others.0.gaps(range))
     }
@@ -73,7 +73,7 @@ impl NumberSet {
         parts.join(",")
     }
 
-    /// Reads what [`NumberSet::text`] wrote.
+    /// Parses a set such as `1-20,22`, as [`NumberSet::text`] writes it.
     pub fn parse(text: &str) -> Option<Self> {
         let mut numbers = Self::default();
         for part in text.split(',').filter(|part| !part.is_empty()) {

@@ -10,31 +10,32 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::rc::{Rc, Weak};
 
-/// Maximum bytes of held output in memory. The excess goes to temporary files.
+/// The maximum number of bytes of output that `--keep-order` holds back in memory. The excess goes to temporary files.
 const MEMORY_LIMIT: usize = 8 << 20;
 
-/// The size at which a new temporary file is started. A file is deleted with its last result, so a
-/// long run does not fill the disk.
+/// The size at which a new temporary file is started for held-back output. Each file is deleted
+/// once all its results are printed, so a long run does not fill the disk.
 const FILE_SIZE: u64 = 64 << 20;
 
-/// Held results, in task order.
+/// The results that `--keep-order` holds back until the results of all earlier tasks are printed.
 #[derive(Default)]
 pub struct ReorderBuffer {
     held: BTreeMap<ResultKey, Held>,
-    /// Bytes of output in memory.
+    /// The total size in bytes of the buffered stdout that is in memory rather than in a file.
     in_memory: usize,
-    /// The current temporary file, while a result refers to it. `end` is its size.
+    /// The temporary file that is being filled, whose size is `end`. It exists only while a
+    /// buffered result refers to it.
     file: Weak<File>,
     end: u64,
 }
 
 struct Held {
     result: TaskResult,
-    /// The result's stdout, if it is not in memory.
+    /// Where the result's stdout is in a temporary file, if it was moved out of memory.
     output: Option<Spilled>,
 }
 
-/// The location of output in a temporary file.
+/// The location of one task's stdout in a temporary file.
 struct Spilled {
     file: Rc<File>,
     offset: u64,
@@ -86,7 +87,7 @@ impl ReorderBuffer {
         })
     }
 
-    /// Removes and returns the first result, unless it comes after `last`.
+    /// Removes and returns the buffered result with the lowest key, unless that key is greater than `last`.
     pub fn next_until(&mut self, last: ResultKey) -> Result<Option<TaskResult>, Fault> {
         let first = self.held.first_entry();
         let Some(first) = first.filter(|first| *first.key() <= last) else {
@@ -103,14 +104,15 @@ impl ReorderBuffer {
         Ok(Some(result))
     }
 
-    /// Gives a held result the token of its duplicate, and returns the old token to be
-    /// acknowledged. Returns `None` if the result is not held.
+    /// Replaces the ack token of the buffered result `key` with `token`, which came with a duplicate of that
+    /// result. Returns the old token for the caller to acknowledge, or `None` if the result is not buffered.
     pub fn replace_token(&mut self, key: ResultKey, token: AckToken) -> Option<AckToken> {
         let held = self.held.get_mut(&key)?;
         held.result.token.replace(token)
     }
 
-    /// Removes the results that were `collected` elsewhere, and returns their keys and tokens.
+    /// Removes the buffered results for which `collected(key, is_success)` is true, and returns
+    /// their keys and ack tokens.
     pub fn drop_collected(
         &mut self,
         collected: impl Fn(ResultKey, bool) -> bool,
@@ -122,7 +124,7 @@ impl ReorderBuffer {
         duplicates.map(|key| (key, self.remove(key))).collect()
     }
 
-    /// Removes a superseded result and returns its token.
+    /// Removes the buffered result `key`, if there is one, and returns its ack token.
     pub fn remove(&mut self, key: ResultKey) -> Option<AckToken> {
         let held = self.held.remove(&key)?;
         self.in_memory -= held.result.stdout.len();

@@ -22,17 +22,18 @@ pub struct PrinterConfig {
     pub log_mode: LogMode,
 }
 
-/// Handles each result from its arrival until it can be acknowledged.
+/// Prints and logs the results of tasks, in task order if requested, and gathers the tokens of the
+/// messages to acknowledge.
 pub struct Printer {
     format: ResultFormat,
     keep_order: bool,
     buffer: ReorderBuffer,
     log: Option<JobLog>,
-    /// The results printed since the last journal update.
+    /// The results that were printed but are not yet recorded as collected in the broker.
     printed: State,
     acks: Vec<AckToken>,
     has_seen_simulated: bool,
-    /// The first write error. Nothing is printed after it, because the output would look complete.
+    /// The first write error. No result is printed after it, because the output would have a gap but look complete.
     fault: Option<Fault>,
 }
 
@@ -55,7 +56,7 @@ impl Printer {
         })
     }
 
-    /// Takes the job log's tasks, if a run is being resumed.
+    /// Removes and returns the tasks that the job log already listed, if a run is being resumed.
     pub fn take_logged(&mut self) -> Option<LoggedTasks> {
         self.log.as_mut()?.take_logged()
     }
@@ -69,7 +70,7 @@ impl Printer {
         self.keep_order
     }
 
-    /// Returns the number of results that wait for an earlier one.
+    /// Returns the number of results that `--keep-order` holds back until an earlier result is printed.
     pub fn held(&self) -> usize {
         self.buffer.len()
     }
@@ -98,7 +99,7 @@ impl Printer {
         }
     }
 
-    /// Prints the held results up to and including `last`.
+    /// Prints the results that `--keep-order` has held back, up to and including the key `last`.
     pub fn print_until(
         &mut self,
         last: ResultKey,
@@ -132,20 +133,20 @@ impl Printer {
         self.acks.push(token);
     }
 
-    /// Handles a duplicate of the result `key`. If that result is held, keeps the new `token`, marks
-    /// the older message for acknowledgement, and returns `true`.
+    /// Handles a second message with the result `key`. If the first is still held back for `--keep-order`,
+    /// marks the first for acknowledgement, keeps `token` in its place, and returns `true`.
     pub fn merge_duplicate(&mut self, key: ResultKey, token: AckToken) -> bool {
         let older = self.buffer.replace_token(key, token);
         self.acks.extend(older);
         older.is_some()
     }
 
-    /// Discards the result `key`, if it is held.
+    /// If `--keep-order` holds back the result `key`, marks it for acknowledgement without printing it.
     pub fn discard_held(&mut self, key: ResultKey) {
         self.acks.extend(self.buffer.remove(key));
     }
 
-    /// Discards the held results that `state` lists as collected, and returns their keys.
+    /// Discards the held-back results (`--keep-order`) that `state` lists as already collected, and returns their keys.
     pub fn discard_collected(&mut self, state: &State) -> Vec<ResultKey> {
         let dropped = self
             .buffer
@@ -168,7 +169,7 @@ impl Printer {
         self.acks.len()
     }
 
-    /// Takes the tokens of all printed or discarded messages.
+    /// Removes and returns the ack tokens of all printed or discarded results, for the caller to acknowledge.
     pub fn take_acks(&mut self) -> Vec<AckToken> {
         std::mem::take(&mut self.acks)
     }

@@ -10,15 +10,16 @@ use std::fs;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-/// How many characters of a body identify its task in a warning.
+/// The maximum number of characters of a task's body that a warning quotes to identify the task.
 const NAME_MAX: usize = 60;
 
 /// How results are rendered.
 #[derive(Clone, Debug)]
 pub struct ResultFormat {
-    /// Whether each line starts with the task's body.
+    /// Whether each line of output is prefixed with the task's body (`--tag`).
     pub tag: bool,
-    /// Whether JSON events include the task's body, which a collector has no other way to know.
+    /// Whether JSON events include the task's body. `--collect` needs this, since its user has not
+    /// seen the tasks being sent.
     pub events_have_bodies: bool,
     pub output_dir: Option<PathBuf>,
 }
@@ -104,13 +105,13 @@ fn warn_if_failed(result: &TaskResult, report: &Report) {
     }
 }
 
-/// Writes stdout to `NUMBER`, and stderr to `NUMBER.err` if there was any.
+/// Writes a task's stdout to the file `NUMBER` in `directory`, and any stderr to `NUMBER.err`.
 fn write_files(directory: &Path, result: &TaskResult) -> Result<(), Fault> {
     let path = directory.join(result.number.to_string());
     fs::write(&path, &result.stdout).map_err(|error| write_error("--output-dir", &path, &error))?;
     let path = path.with_extension("err");
     let written = if result.stderr.is_empty() {
-        // Remove the file that an earlier run may have left.
+        // This task printed nothing on stderr, so remove any `.err` file that an earlier run has left.
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -121,8 +122,8 @@ fn write_files(directory: &Path, result: &TaskResult) -> Result<(), Fault> {
     written.map_err(|error| write_error("--output-dir", &path, &error))
 }
 
-/// Writes `text`, prefixing each line with `tag` and a tab if given. Tagged text always ends with a
-/// newline, because another tag follows.
+/// Writes `text`. If `tag` is given, each line is prefixed with it and a tab, and a missing final
+/// newline is added so that the next tag starts a line.
 fn write_tagged(mut out: impl Write, text: &[u8], tag: Option<&str>) -> io::Result<()> {
     let Some(tag) = tag else {
         out.write_all(text)?;

@@ -27,7 +27,7 @@ impl ResultKey {
         format!("{}/{}", self.run, self.number)
     }
 
-    /// Reads a `correlation_id`.
+    /// Parses a key from the `correlation_id` of a result message, which has the form `RUN/NUMBER`.
     pub fn parse(text: &str) -> Option<Self> {
         let (run, number) = text.split_once('/')?;
         let run = Uuid::try_parse(run).ok()?;
@@ -38,22 +38,22 @@ impl ResultKey {
     }
 }
 
-/// The tasks of one `new_task` run.
+/// Which tasks one `new_task` call has sent, and which of their results were collected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Run {
-    /// Whether the sender recorded this run in the journal. Otherwise the run is known only from a
-    /// result, which anyone may have published.
+    /// Whether a sender has recorded this run (one `new_task` call) in the journal. If not, the run
+    /// is known only from a result message, which anyone may have published.
     is_registered: bool,
     /// Whether the sender has finished, so that no tasks will be added.
     is_closed: bool,
-    /// The confirmed tasks, known once the run is closed.
+    /// The numbers of the tasks that the broker confirmed. Empty until the sender has finished.
     sent: NumberSet,
     /// The tasks with a collected result. `done` is the subset that succeeded.
     collected: NumberSet,
     done: NumberSet,
 }
 
-/// The state of a result set, or a partial update to it.
+/// Which tasks of a named result set were sent and which results were collected, or a partial update to that record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     runs: BTreeMap<Uuid, Run>,
@@ -65,9 +65,9 @@ pub struct Progress {
     pub sent: u64,
     pub done: u64,
     pub failed: u64,
-    /// Tasks whose result has not been collected.
+    /// The number of tasks whose result has not been collected.
     pub waiting: u64,
-    /// Runs that may still send tasks.
+    /// The number of `new_task` calls that may still add tasks to the result set.
     pub open: u64,
 }
 
@@ -80,8 +80,8 @@ impl Run {
         self.collected.merge(&other.collected);
     }
 
-    /// Returns the number of the first task whose result has not been collected. While the run is open,
-    /// its tasks are not known, so every number is assumed to be a task.
+    /// Returns the number of the first task whose result has not been collected. Until the sender
+    /// has finished, its tasks are not known, so every number is assumed to be a task.
     fn next(&self) -> Option<u64> {
         if self.is_closed {
             self.sent.first_without(&self.collected)
@@ -92,7 +92,8 @@ impl Run {
 }
 
 impl State {
-    /// Builds the update that registers `run`. If its `sent` tasks are given, the update also closes the run.
+    /// Returns a state update which records that the `new_task` call `run` has started. If `sent`
+    /// is given, the update also records that the call has finished and has sent those tasks.
     pub fn of(run: Uuid, sent: Option<NumberSet>) -> Self {
         let entry = Run {
             is_registered: true,
@@ -124,7 +125,8 @@ impl State {
         }
     }
 
-    /// Whether the result `key` was collected. For a success (`is_done`), an earlier collected failure does not count.
+    /// Whether the result `key` was already collected. If that result is a success (`is_done`), an
+    /// earlier collected failure of the same task does not count.
     pub fn has(&self, key: ResultKey, is_done: bool) -> bool {
         let run = self.runs.get(&key.run);
         let collected = run.map(|run| if is_done { &run.done } else { &run.collected });
@@ -147,14 +149,14 @@ impl State {
         })
     }
 
-    /// Returns the task's sequence number in the job log, counted across runs. While an earlier run is
-    /// open, its size is unknown and an arbitrary unique number is used.
+    /// Returns the task's sequence number for the job log, counted across all `new_task` calls of the result
+    /// set. If an earlier call is still sending, its size is unknown, so an arbitrary unique number is returned.
     pub fn number(&self, key: ResultKey) -> u64 {
         let before = self.runs.range(..key.run).map(|(_, run)| run);
         let sent = before
             .filter(|run| run.is_registered)
             .map(|run| run.is_closed.then(|| run.sent.last()));
-        // Random bits of the run's ID, shifted above every task number.
+        // The fallback offset: random bits of the run's ID, shifted above every task number to avoid collisions.
         let other = || key.run.as_u64_pair().1 << 40;
         let before = sent.sum::<Option<u64>>().unwrap_or_else(other);
         before.saturating_add(key.number)

@@ -9,7 +9,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaskResult {
     pub key: ResultKey,
-    /// The task's position in its list, from 1. Lists that share a result set are numbered as one.
+    /// The task's position in its list, counted from 1. Lists that were sent with the same
+    /// `--results` name are numbered consecutively.
     pub number: u64,
     pub id: String,
     /// The task's body, where it is known.
@@ -34,7 +35,7 @@ pub struct TaskResult {
     pub is_truncated: bool,
     /// Whether a worker without a command only simulated the task.
     pub is_simulated: bool,
-    /// The token to acknowledge once the output is written.
+    /// The token with which the result's message is acknowledged once the output is written.
     pub token: Option<AckToken>,
 }
 

@@ -9,23 +9,25 @@ use crate::queues::QueueName;
 use humantime::format_duration;
 use std::time::{Duration, Instant};
 
-/// How long no result must arrive before the first poll. The delay gives a worker time to start.
+/// How long results must be absent before the work queue is first polled for the cause. The delay
+/// gives a worker time to start.
 const FIRST_POLL_DELAY: Duration = Duration::from_secs(2);
 
-/// The interval between polls, each of which costs two round trips.
+/// The interval between polls of the work queue while no result arrives. Each poll costs two round trips.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long no result must arrive before an empty queue is reported even though it has workers. AMQP
-/// does not show whether the workers are busy.
+/// How long results must be absent before the user is told that the queue is empty although it has
+/// workers. The time is long because the workers may just be busy, which AMQP does not show.
 const LONG_SILENCE: Duration = Duration::from_secs(60);
 
-/// The timeout for checking whether the queue is paused. No results are handled during the check.
+/// The timeout for checking whether the queue is paused. It is short because no results are handled during the check.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The round trips that the check for a pause needs. Their time is added to `PAUSE_TIMEOUT`.
+/// The number of round trips needed to check whether the queue is paused. Their time is added to `PAUSE_TIMEOUT`.
 const PAUSE_ROUND_TRIPS: u32 = 12;
 
-/// Returns when `--wait-timeout` expires, counted from `last`. Fails if it has expired.
+/// Returns when `--wait-timeout` (`limit`) expires, counted from `last`, the time of the latest
+/// progress. Fails if it has already expired.
 pub fn wait_deadline(
     last: Instant,
     limit: Option<Duration>,
@@ -47,7 +49,7 @@ pub fn wait_deadline(
 pub enum Stall {
     /// Tasks are waiting, but the queue has no consumer.
     NoWorker,
-    /// The queue has no consumer, and the user may not read whether the queue is paused.
+    /// The queue has no consumer, and whether it is paused could not be checked, for example for lack of permission.
     NoWorkerOrPaused,
     /// `worker pause` is in force.
     Paused,
@@ -56,7 +58,8 @@ pub enum Stall {
 }
 
 impl Stall {
-    /// Checks whether a pause explains why the queue has no consumer, and returns the corrected stall.
+    /// If the queue has no consumer, checks whether `worker pause` is the reason. Returns the more
+    /// precise cause, or else `self`.
     pub fn check_for_pause(self, connector: &Connector, queue: &QueueName) -> Self {
         if self == (Self::QueueEmpty { has_workers: true }) {
             return self;
@@ -98,7 +101,8 @@ impl StallWatch {
         )
     }
 
-    /// Interprets a poll. Returns a stall that has not been reported yet.
+    /// Interprets the work queue's message and consumer counts in `reply`. Returns a likely reason
+    /// why no result arrives, unless that reason was returned before.
     pub fn on_poll(
         &mut self,
         reply: Result<Declared, Fault>,
@@ -111,8 +115,8 @@ impl StallWatch {
             // A deleted queue has lost its tasks, like a purged one.
             Err(fault) if fault.kind == Kind::Queue => Declared::default(),
             Err(fault) => {
-                // Polling is optional, so it stops after a refusal. At a channel limit, each poll would
-                // close the connection.
+                // Polling is optional, so it stops once the broker refuses a poll. If the refusal
+                // is due to a channel limit, each further poll would close the connection.
                 self.is_disabled = fault.reply().is_some_and(|reply| reply.code != 404);
                 return None;
             }

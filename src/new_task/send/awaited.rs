@@ -8,7 +8,7 @@ use crate::task::TaskBody;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// A task ID in compact form, since millions may be awaited.
+/// A task ID, stored compactly because a sender may wait for the results of millions of tasks.
 #[derive(Debug)]
 enum Id {
     Uuid(Uuid),
@@ -32,7 +32,8 @@ impl Id {
     }
 }
 
-/// A result that no task awaits: a duplicate, or a message that is not from this run. The latter has the default key.
+/// A result message that matches no awaited task. It is a duplicate or, if `key` is the default, it
+/// does not belong to this sender.
 pub struct Unexpected {
     pub key: ResultKey,
     pub token: AckToken,
@@ -44,7 +45,7 @@ struct AwaitedTask {
     id: Id,
     /// The task's body, if it is printed with the result.
     body: Option<Box<TaskBody>>,
-    /// Whether the channel or queue for the result has gone since the task was published.
+    /// Whether the channel or queue on which the result would arrive has been lost since the task was published.
     has_lost_route: bool,
     /// Whether the task is confirmed, and so will not be published again.
     is_confirmed: bool,
@@ -56,9 +57,10 @@ pub struct AwaitedResults {
     awaited: BTreeMap<u64, AwaitedTask>,
     /// The results queue. Without a results queue, a result can only reach the channel that published its task.
     queue: Option<ResultsQueue>,
-    /// Distinguishes this run from other senders to the same result set.
+    /// The ID of this `new_task` call, which distinguishes its results from those of other senders in the same queue.
     run: Uuid,
-    /// Sent tasks whose results have arrived or are left to `--collect`.
+    /// The numbers of the sent tasks that need no waiting, because their results have arrived or
+    /// are left for `--collect`.
     not_awaited: NumberSet,
 }
 
@@ -92,17 +94,18 @@ impl AwaitedResults {
         self.awaited.remove(&number);
     }
 
-    /// Returns the journal update that registers this run.
+    /// Returns the update for the result set's journal which records that this sender has started.
     pub fn opening_update(&self) -> State {
         State::of(self.run, None)
     }
 
-    /// Returns the journal update that closes this run.
+    /// Returns the update for the result set's journal which records that this sender has finished,
+    /// and which tasks it sent.
     pub fn closing_update(&self) -> State {
         State::of(self.run, Some(self.sent()))
     }
 
-    /// Returns the number of confirmed tasks that are still awaited.
+    /// Returns the number of confirmed tasks whose results have not arrived yet.
     pub fn unanswered(&self) -> u64 {
         self.sent().len_without(&self.not_awaited)
     }
@@ -122,7 +125,7 @@ impl AwaitedResults {
         ResultKey { run, number }
     }
 
-    /// Parses a `correlation_id`, if it belongs to this run.
+    /// Parses a result's `correlation_id`. Returns `None` if it is malformed or belongs to another sender.
     fn parse(&self, correlation_id: &str) -> Option<ResultKey> {
         if self.queue.is_none() {
             return correlation_id.parse().ok().map(|number| self.key(number));
@@ -130,7 +133,7 @@ impl AwaitedResults {
         ResultKey::parse(correlation_id).filter(|key| key.run == self.run)
     }
 
-    /// Starts waiting for a task that is about to be sent.
+    /// Starts waiting for the result of a task that is about to be sent.
     pub fn expect(&mut self, task: &PendingTask, body: Option<TaskBody>) {
         let awaited = AwaitedTask {
             id: Id::new(task.task.id()),
@@ -141,14 +144,15 @@ impl AwaitedResults {
         self.awaited.insert(task.number, awaited);
     }
 
-    /// Records that a task is published on the current channel.
+    /// Records that task `number` is being published on the current channel, so its result can
+    /// arrive even if an earlier channel was lost.
     pub fn published(&mut self, number: u64) {
         if let Some(awaited) = self.awaited.get_mut(&number) {
             awaited.has_lost_route = false;
         }
     }
 
-    /// Records a confirm. Returns the task's ID if its result can no longer arrive.
+    /// Records that the broker has confirmed task `number`. Returns the task's ID if its result can no longer arrive.
     pub fn confirmed(&mut self, number: u64) -> Option<String> {
         let Some(awaited) = self.awaited.get_mut(&number) else {
             if self.queue.is_some() {
@@ -165,13 +169,14 @@ impl AwaitedResults {
             .map(|awaited| awaited.id.into_string())
     }
 
-    /// Returns the key of the first awaited task. All earlier results have arrived or never will.
+    /// Returns the key of the first task whose result is still awaited. All earlier results have arrived or never will.
     pub fn first(&self) -> ResultKey {
         let first = self.awaited.keys().next();
         first.map_or(ResultKey::LAST, |number| self.key(*number))
     }
 
-    /// Returns the result of an awaited task, and stops waiting for that task.
+    /// Matches `delivery` to an awaited task, stops waiting for that task, and returns its result.
+    /// Fails if no task matches.
     pub fn receive(&mut self, delivery: Delivery) -> Result<TaskResult, Unexpected> {
         let key = delivery.properties.correlation_id();
         let key = key.and_then(|key| self.parse(key)).unwrap_or_default();
@@ -188,8 +193,8 @@ impl AwaitedResults {
         Ok(result)
     }
 
-    /// Gives up on all confirmed tasks and returns their IDs in order. Unconfirmed tasks stay
-    /// awaited, because they will be published again.
+    /// Stops waiting for the results of all confirmed tasks, and returns those tasks' IDs in order.
+    /// Unconfirmed tasks stay awaited, because they will be published again.
     pub fn abandon(&mut self) -> Vec<String> {
         let mut gone = Vec::new();
         for (number, mut awaited) in std::mem::take(&mut self.awaited) {

@@ -7,19 +7,19 @@ use humantime::format_duration;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-/// The minimum interval between polls, each of which costs the broker a request.
+/// The minimum interval between polls of the queue's length, each of which costs the broker a request.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Admits as many tasks as the queue had room for at the last poll.
+/// Enforces `--max-backlog`: polls the queue's length, then allows as many tasks to be sent as fit below the limit.
 #[derive(Debug)]
 pub struct Backlog {
     max: u32,
     /// How long to wait for the queue to become shorter.
     timeout: Duration,
-    /// How many tasks may be sent before the next poll.
+    /// How many more tasks may be sent before the queue's length must be polled again.
     room: u32,
     next_poll: Instant,
-    /// Since when the queue has been too long.
+    /// The time at which the queue was first found at or above the limit. `None` while the queue has room.
     full_since: Option<Instant>,
 }
 
@@ -38,7 +38,7 @@ impl Backlog {
         self.room > 0
     }
 
-    /// Counts one sent task against the room found by the last poll.
+    /// Records that a task is sent, which uses up one of the free places that the last poll found in the queue.
     pub fn admit(&mut self) {
         self.room -= 1;
     }
@@ -47,7 +47,7 @@ impl Backlog {
         self.next_poll
     }
 
-    /// Handles a poll. Returns the queue's length if it has just become full.
+    /// Handles the reply to a poll of the queue's length. Returns the length if the queue has just reached the limit.
     ///
     /// Fails if the backlog timeout expires or the queue cannot be inspected.
     pub fn on_poll(
@@ -61,7 +61,7 @@ impl Backlog {
         let ready = match found {
             Ok(found) => found.ready,
             Err(fault) if fault.is_transient() => return Ok(None),
-            // The queue will be declared with the next task.
+            // A missing queue counts as empty, because it will be declared when the next task is sent.
             Err(fault) if queue.declare == Declare::Yes && is_missing(&fault) => 0,
             Err(fault) => return Err(fault),
         };

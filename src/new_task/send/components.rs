@@ -1,4 +1,4 @@
-//! The parts of a run that outlive the publisher, because the summary and the exit code need them.
+//! The parts of `new_task` that outlive the publisher, because the summary and the exit code need them.
 
 use crate::new_task::history::BatchHistory;
 use crate::new_task::input::Pending;
@@ -9,7 +9,7 @@ use crate::new_task::results::Printer;
 pub struct Components<'r> {
     pub pending: Pending,
     pub recorder: Recorder,
-    /// The history's writer. It is present only with `--history`, and only while tasks are being sent.
+    /// Records this sender's progress in the history stream. Present only with `--history`, while tasks are being sent.
     pub history: Option<BatchHistory>,
     pub printer: Printer,
     pub reporter: Reporter<'r>,

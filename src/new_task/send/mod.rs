@@ -72,7 +72,8 @@ pub fn publish(
     let mut sender = Sender::new(config, results, connector, awaited, parts);
     let (mut core, mut outcome) = Driver::new(connector.clone(), core, &mut sender).run();
     let unfinished = core.take_unfinished();
-    // Tasks whose result arrived before their confirm get their outcome only now.
+    // If a task's result arrived before its confirm, the publisher has not reported the task as
+    // confirmed yet. Handle those outcomes here.
     while let Some(action) = core.next_output() {
         if let Action::PublishOutcome(late) = action {
             outcome = outcome.and(sender.on_outcome(late));
@@ -82,7 +83,7 @@ pub fn publish(
     let flushed = parts.recorder.flush();
     let connector = journal::for_cleanup(connector);
     let closed = match awaited.queue() {
-        // Without a results queue, the held results exist nowhere else, so they are printed now.
+        // Without a results queue, the results that `--keep-order` holds back exist nowhere else, so print them now.
         None => parts
             .printer
             .print_until(ResultKey::LAST, &mut parts.reporter),
@@ -111,7 +112,8 @@ pub fn publish(
     Err(fault)
 }
 
-/// Chooses the results queue. For `--results`, also declares it and registers this run.
+/// Chooses the queue, if any, to which workers send the results. For `--results`, also declares
+/// that queue and records this sender in its journal.
 fn prepare_results(
     config: &SendConfig,
     results: &ResultsConfig,
@@ -147,8 +149,8 @@ fn prepare_results(
     }
 }
 
-/// Records in the journal which results `--wait` has not printed, including held results, and prints
-/// the command that collects them. `connector` is `None` if the broker is unreachable.
+/// Leaves the results that `--wait` has not printed for a later `--collect`: records them in the journal,
+/// and prints the command that collects them. `connector` is `None` if the broker is unreachable.
 fn leave_for_collect(
     config: &SendConfig,
     awaited: &AwaitedResults,
@@ -179,7 +181,7 @@ fn leave_for_collect(
     }
 }
 
-/// Adds to `fault` whether the unconfirmed tasks may have reached the queue.
+/// Extends the message of `fault` to say whether the `unfinished` (unconfirmed) tasks may have reached the queue.
 fn explain_unfinished(
     fault: Fault,
     unfinished: &[(u64, PendingTask, Sent)],
@@ -208,11 +210,13 @@ fn explain_unfinished(
 fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connector) -> Config {
     let keep_channel = match (results.waits(), connector.endpoints.len()) {
         (false, _) => Duration::ZERO,
-        // A new channel only helps after a queue's leader has died, which requires a cluster.
+        // With a single broker, the channel is never replaced. A new channel only helps after a
+        // queue's leader has died, which requires a cluster.
         (true, 0..=1) => Duration::MAX,
         (true, _) => STALL_TIMEOUT,
     };
-    // Finding out whether the queue supports priorities costs one or two round trips.
+    // Only tasks with a priority need the thorough declaration, which spends one or two round trips
+    // on finding out whether the queue supports priorities.
     let care = if config.has_priority {
         Thoroughness::Thorough
     } else {
@@ -221,7 +225,7 @@ fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connect
     Config {
         work: config.queue.clone(),
         declared_by: DeclaredBy::Publisher(care),
-        // No dead letters are sent, so the type of their queue does not matter.
+        // This is the type of the dead-letter queue. Any value will do, because `new_task` sends no dead letters.
         queue_type: QueueType::Classic,
         window: Size {
             messages: usize::try_from(config.window.get()).unwrap_or(usize::MAX),

@@ -1,4 +1,5 @@
-//! Lets an idle sender outlast a broker outage: `--retry-for` only counts while a task is waiting.
+//! Lets an idle sender outlast a broker outage: the time limit of `--retry-for` runs only while
+//! there is a task to send.
 
 use crate::amqp::connector::RetryFor;
 use crate::base::Fault;
@@ -46,7 +47,8 @@ impl Outage {
         previous != self.last_reported
     }
 
-    /// Whether to keep retrying: the broker was reachable once, and no task has waited too long.
+    /// Whether to keep reconnecting after `fault`: the broker was reachable before, the fault is
+    /// transient, and no task has waited longer than `--retry-for`.
     pub fn tolerates(&self, fault: &Fault) -> bool {
         let RetryFor::AtMost(limit) = self.retry_for else {
             return false;

@@ -1,13 +1,14 @@
-//! One way to parse the sample of a CSV file: which row is the header, and how plausible that choice is.
+//! One interpretation of the first lines of a CSV file: which row is the header, and how plausible that choice is.
 
 use super::rows::malformed;
 use super::sample::{Cell, SampleRow};
 use std::io;
 
-/// The maximum number of rows that can be taken for a title if they are as wide as the table.
+/// The maximum number of rows below a supposed header that are searched for the real header, in
+/// case the file starts with a title as wide as the table.
 const MAX_WIDE_TITLE_ROWS: usize = 5;
 
-/// The sample as parsed with one separator.
+/// The first rows of a CSV file, as parsed with one of the possible separators.
 pub struct Candidate {
     pub separator: u8,
     /// The rows above the header.
@@ -51,13 +52,14 @@ impl Candidate {
             .is_some_and(|header| header.has_open_parenthesis)
     }
 
-    /// Returns the number of rows as wide as the header, or 0 if the separator does not split the header.
+    /// Rates this separator: returns the number of rows with as many fields as the header, or 0 if
+    /// the header has only one field.
     pub fn score(&self) -> usize {
         let fits = |row: &&SampleRow| row.cells.len() == self.width() && self.width() > 1;
         self.table.iter().filter(fits).count()
     }
 
-    /// Fails unless the header is the only plausible one.
+    /// Fails if another row could also be the header, or if the chosen header has only numbers.
     pub fn check_header(&self) -> io::Result<()> {
         let Some((header, below)) = self.table.split_first() else {
             return Ok(());
@@ -119,7 +121,8 @@ impl Candidate {
         }
     }
 
-    /// Returns the line number of the first data row, if that row has only words and all later rows have numbers.
+    /// Returns the line number of the first data row, if that row may be the real header: it has
+    /// only words, and all later rows have numbers.
     pub fn names_above_numbers(&self) -> Option<u64> {
         let [header, first, rest @ ..] = &self.table[..] else {
             return None;
@@ -160,8 +163,8 @@ impl Candidate {
         (0..self.width()).map(has_numbers).collect()
     }
 
-    /// Whether the rows above the header are clearly a title. The alternative is that they start a single-column table,
-    /// and the supposed header is a value that contains the separator or has a remark beside it.
+    /// Whether the rows above the chosen header are clearly a title. If not, they may be the start of a single-column
+    /// table, in which the supposed header is just a value that contains the separator or has a remark beside it.
     fn has_evident_title(&self) -> bool {
         let (Some(title), Some(above), [header, below @ ..]) =
             (self.title.first(), self.title.last(), &self.table[..])
@@ -175,8 +178,8 @@ impl Candidate {
             .all(|row| row.has_phrase || row.has_number());
         let is_sentence = title.has_phrase && is_prose && !header.is_spaced && !header.has_number();
         let is_table = 2 * self.score() > self.table.len() && (!below.is_empty() || is_padded);
-        // If the header starts with a path or a number, and so does its neighbour, the header is
-        // probably a value. Plain words allow no such conclusion.
+        // If the supposed header and the row next to it both start with a path, or both with a number,
+        // the header is probably a data row. Two rows that start with plain words prove nothing.
         let neighbour = below.first().unwrap_or(above);
         let is_value = matches!(header.cells[..], [Cell::Path | Cell::Number, ..])
             && header.cells.first() == neighbour.cells.first();
@@ -228,8 +231,8 @@ fn later_header<'a>(header: &SampleRow, below: &'a [SampleRow]) -> Option<&'a Sa
     (has_names && !next.follows_blank && (next.has_number() || is_below_title)).then_some(row)
 }
 
-/// Whether a name in `header` is a number, or resembles the values below it. Years in a series, and
-/// names such as `km/h` or `user.id`, are ordinary above values of another kind.
+/// Whether `header` seems to be a data row, because one of its names is a number or resembles the values below it.
+/// Several years, or path-like names such as `km/h` or `user.id`, count as names if their columns hold other values.
 fn looks_like_data(header: &SampleRow, below: &[SampleRow]) -> bool {
     let years = header.values().filter(|cell| *cell == Cell::Year).count();
     header.cells.iter().enumerate().any(|(column, name)| {

@@ -44,7 +44,7 @@ impl<R> Utf16<R> {
             .map(|pair| (self.code_unit)([pair[0], pair[1]]))
             .collect();
         if matches!(units.last(), Some(0xd800..=0xdbff)) {
-            // A high surrogate needs the next unit.
+            // The last unit is the first half of a surrogate pair, so it stays undecoded until the second half is read.
             units.pop();
         }
         self.undecoded.drain(..2 * units.len());

@@ -13,12 +13,13 @@ pub struct Header {
     names: StringRecord,
     /// The JSON key of each column. An unnamed column has a generated key, or `None` if the column must stay empty.
     keys: Vec<Option<String>>,
-    /// The header's line in the file, if it has one.
+    /// The header's line number, or `None` if the file has no header.
     line: Option<u64>,
 }
 
 impl Header {
-    /// Consumes the file's header, if it has one. Fails if a name occurs twice.
+    /// Reads the column names from the file's header, or takes them from `--csv-columns`. Fails if
+    /// the header has a name twice.
     pub fn read(rows: &mut Rows<impl Read>, options: &CsvOptions) -> io::Result<Self> {
         let mut row = Row::default();
         let has_header = options.columns.is_none() || options.header_line.is_some();
@@ -45,7 +46,8 @@ impl Header {
             );
             return Err(malformed(row.line, cause));
         }
-        // pandas and R leave the first column unnamed. Any other unnamed column suggests a misplaced header.
+        // An unnamed first column gets a generated key, because pandas and R write such headers. Any
+        // other unnamed column suggests the wrong header line, so it gets a key only with `--csv-header`.
         let key = |(index, name): (usize, &str)| match name {
             "" if index > 0 && options.header_line.is_none() => None,
             "" => Some(generated_key(index, &seen)),
@@ -76,7 +78,7 @@ impl Header {
         })
     }
 
-    /// Fails if `row` has a value without a key, or repeats the header.
+    /// Fails if `row` has a value in a column without a name, repeats the header, or starts another file.
     pub fn check(&self, row: &Row) -> io::Result<()> {
         let width = self.names.len();
         let mut columns = self.keys.iter().zip(&row.fields);
@@ -102,7 +104,7 @@ impl Header {
                 index + 1
             )
         } else if row.starts_file && self.line.is_some() {
-            // The other file's header may have other names, and would be sent as a task.
+            // Two files were joined. The second file's header may have other names, and would be sent as a task.
             "a byte order mark starts another file; send each table separately".to_owned()
         } else if width > 1 && self.is_repeated_by(row) {
             match self.line {
@@ -165,7 +167,7 @@ impl Header {
     /// Encodes `row` as one line of JSON. Missing fields become empty strings. A column without a
     /// name appears only where it has a value.
     pub fn encode(&self, row: &Row) -> io::Result<Vec<u8>> {
-        /// Four quotes, a colon and a comma.
+        /// The bytes of JSON punctuation per field: four quotes, a colon and a comma.
         const PUNCTUATION: usize = 6;
         let names = &self.names;
         let size = names.as_slice().len() + row.fields.as_slice().len() + PUNCTUATION * names.len();

@@ -9,35 +9,37 @@ use std::io::{self, Read};
 
 const SEPARATORS: &[u8] = b",;\t";
 
-/// The number of lines that detection examines.
+/// The number of lines at the start of a CSV file that are examined to detect its separator and header.
 const SAMPLE_LINES: u64 = 32;
 
-/// The parts of the layout that the user specified.
+/// What the user has specified about the format of a CSV file, with the `--csv-*` options.
 #[derive(Clone, Debug, Default)]
 pub struct CsvOptions {
     pub separator: Option<u8>,
     pub header_line: Option<u64>,
-    /// The column names. The file then has no header, unless `header_line` is given too.
+    /// The column names from `--csv-columns`. If they are given without `header_line`, the file has no header.
     pub columns: Option<Vec<String>>,
     pub quotes: Quotes,
 }
 
-/// How to read a file.
+/// The detected format of a CSV file, and any doubts about it.
 pub struct Layout {
     pub separator: u8,
-    /// The table starts with the first non-blank row from this line on.
+    /// The number of the first line to read. The table starts with the first non-blank row at or after this line.
     pub first_line: u64,
     /// Why the chosen header may be the wrong row. The text continues a warning that names the header.
     pub header_doubt: Option<String>,
-    /// Whether a file that should have no header starts with words above a column of numbers.
+    /// Whether the first row looks like a header (words above a column of numbers), although
+    /// `--csv-columns` implies that the file has none.
     pub starts_with_words: bool,
-    /// Which columns hold numbers, so that a word above them may be a unit. Empty if that is unknown,
-    /// or if the first row is suspected of being a header.
+    /// For each column, whether it holds numbers. This helps to recognise a row of units, such as
+    /// `kg`, below the header. Empty if unknown, or if the first data row may itself be a header.
     pub number_columns: Vec<bool>,
     pub warnings: Vec<String>,
 }
 
-/// Detects the layout, and appends the bytes it consumes to `consumed`.
+/// Detects the separator and header line of a CSV file. The bytes read from `input` are appended to
+/// `consumed`, so that the caller can parse them again.
 pub fn detect(
     input: &mut impl Read,
     options: &CsvOptions,
@@ -152,8 +154,8 @@ fn best_candidate(
         malformed(line, cause)
     };
     let splits_header = |other: &Candidate| other.score() > 0 && other.header_line() <= Some(line);
-    // Commas also occur in text and numbers, so a higher score does not outweigh another separator
-    // in or above the header.
+    // Another separator makes the choice ambiguous if it has the same score. Against a comma, it
+    // need only split the header or a row above it, because commas also occur in text and numbers.
     let is_rival = |other: &&Candidate| {
         other.score() == best.score() || best.separator == b',' && splits_header(other)
     };

@@ -33,7 +33,8 @@ pub fn validate(mut file: &File, options: &CsvOptions) -> io::Result<u64> {
     Ok(reader.rows.position())
 }
 
-/// An iterator over the chunks of a CSV file. The rows before an error are yielded first.
+/// An iterator that yields the rows of a CSV file as JSON task bodies, in chunks. If a row is
+/// malformed, the rows before it are yielded before the error.
 pub struct CsvReader {
     rows: Rows<Box<dyn Read + Send>>,
     header: Header,
@@ -41,13 +42,13 @@ pub struct CsvReader {
     empty: EmptyRecords,
     /// The current row, whose buffers are reused.
     row: Row,
-    /// The number of records so far.
+    /// The number of rows that have become tasks so far.
     count: u64,
-    /// The number of empty fields after the last column in the first row.
+    /// How many empty fields the first data row has beyond the header's last column. `None` until that row is read.
     first_surplus: Option<usize>,
-    /// See [`layout::Layout::starts_with_words`].
+    /// Whether the first row looks like a header, although `--csv-columns` implies that the file has none.
     starts_with_words: bool,
-    /// See [`layout::Layout::number_columns`].
+    /// For each column, whether it holds numbers, or empty if unknown. This helps to recognise a row of units.
     number_columns: Vec<bool>,
     warnings: Vec<String>,
     /// The kinds of suspicious rows that have been warned about.
@@ -57,7 +58,7 @@ pub struct CsvReader {
 }
 
 impl CsvReader {
-    /// Detects the layout and reads the header.
+    /// Detects the separator and header line of the CSV `input`, and reads the header.
     pub fn open(input: impl Read + Send + 'static, options: &CsvOptions) -> io::Result<Self> {
         let mut input = decode::to_utf8(input)?;
         let mut consumed = Vec::new();
@@ -101,7 +102,7 @@ impl CsvReader {
         Ok(has_row)
     }
 
-    /// Adds records until the chunk is full or reading would block.
+    /// Reads rows and adds them to `chunk` as JSON bodies, until the chunk is full or reading would block.
     fn fill(&mut self, chunk: &mut Chunk) -> io::Result<()> {
         let mut size = 0;
         while self.read_row()? {
@@ -131,15 +132,16 @@ impl CsvReader {
         Ok(())
     }
 
-    /// Whether a stray quote may have merged several rows, because a value spans lines and contains the
-    /// separator. Commas and semicolons are exempt, since they are ordinary in prose.
+    /// Whether a stray quote may have merged several rows into the current one: a value spans lines and contains
+    /// the separator. Always false if the separator is a comma or semicolon, since those are ordinary in prose.
     fn may_have_merged_rows(&self) -> bool {
         let is_merged =
             |value: &str| value.contains('\n') && value.contains(char::from(self.separator));
         !b",;".contains(&self.separator) && self.row.values().any(is_merged)
     }
 
-    /// Whether each value is a symbol, is in brackets, or is a word above a column of numbers.
+    /// Whether the current row looks like a row of units: each value is a symbol, is in brackets,
+    /// or is a word above a column of numbers.
     fn has_only_units(&self) -> bool {
         self.row.fields.iter().enumerate().all(|(column, value)| {
             let is_bracketed = value.starts_with(['(', '[']) && value.ends_with([')', ']']);
@@ -150,7 +152,7 @@ impl CsvReader {
         })
     }
 
-    /// Warns if the first row does not fit the names: it is wider, or is a header itself.
+    /// Warns if the first data row has more fields than there are column names, or looks like a header itself.
     fn check_first_row(&mut self) {
         let line = self.row.line;
         if self.header.surplus(&self.row) > 0 && !self.row.is_spaced {
@@ -169,7 +171,8 @@ impl CsvReader {
         }
     }
 
-    /// Warns, once per kind, about a well-formed row that may not be data.
+    /// Warns if the current row is well-formed but may not be data, such as a row of totals. Each
+    /// kind of warning is given only once.
     fn warn_if_suspicious(&mut self) {
         if self.first_surplus.is_none() {
             self.check_first_row();

@@ -13,7 +13,7 @@ use std::io::{self, BufRead as _, BufReader, Read};
 /// The longest row in bytes: RabbitMQ 4's default limit for a message.
 pub const MAX_ROW: usize = 16 << 20;
 
-/// The most fields in a row: the width of an Excel sheet.
+/// The maximum number of fields in a row, which is the number of columns in an Excel sheet.
 const MAX_FIELDS: usize = 16_384;
 
 /// The advice that ends a message about quoting.
@@ -64,7 +64,7 @@ impl Row {
 pub struct Rows<R>(csv::Reader<Filter<R>>);
 
 impl<R: Read> Rows<R> {
-    /// Reads from `first_line` on. Earlier lines are ignored, whatever they contain.
+    /// Creates a reader that starts at line `first_line`. Earlier lines are ignored, whatever they contain.
     pub fn new(input: R, separator: u8, quotes: Quotes, first_line: u64) -> Self {
         let filter = Filter {
             input: BufReader::with_capacity(READ_SIZE, input),
@@ -114,12 +114,12 @@ impl<R: Read> Rows<R> {
     }
 }
 
-/// Yields at most one checked row per read, so that its line number matches the parser's record.
-/// Converts CRLF and CR to LF.
+/// The reader between the input and the CSV parser, which checks each row and converts CRLF and CR to LF. It
+/// yields at most one row per read, so that `row_line` is always the line of the parser's current record.
 struct Filter<R> {
     input: BufReader<R>,
     row: RowScanner,
-    /// How many bytes of the row the parser has read.
+    /// How many bytes of the current row have been passed to the CSV parser.
     delivered: usize,
     first_line: u64,
     /// The line on which the current row starts.
@@ -164,7 +164,7 @@ impl<R: Read> Filter<R> {
         malformed(self.row_line, format!("{cause}; {QUOTES_ADVICE}"))
     }
 
-    /// Scans the next row. At the end of the input, the row stays empty.
+    /// Reads and checks the next row into `self.row`, which stays empty at the end of the input.
     fn scan_row(&mut self) -> io::Result<()> {
         while self.line < self.first_line && self.next_byte()?.is_some() {}
         self.row.clear();
@@ -263,7 +263,7 @@ impl RowScanner {
             (_, b'\n') => {
                 self.end_field();
                 if self.text.is_empty() {
-                    // The parser would skip an empty line, but reports a row of empty fields.
+                    // The CSV parser would skip an empty line. With a separator added, it reports a blank row instead.
                     self.text.push(self.separator);
                 }
                 State::Complete

@@ -1,10 +1,11 @@
-//! The first rows of a file, from which its layout is detected.
+//! The first rows of a CSV file, from which its separator and header line are detected.
 
 use super::rows::{MAX_ROW, Quotes, Row, Rows};
 use memchr::memchr2_iter;
 use std::io::{self, Read};
 
-/// Reads into `buffer` and returns its first `count` lines, however the input is split into reads.
+/// Reads `input` into `buffer`, and returns the first `count` lines. The result does not depend on
+/// how many bytes each read returns.
 pub fn read_lines<'a>(
     input: &mut impl Read,
     count: u64,
@@ -32,14 +33,14 @@ pub fn read_lines<'a>(
     Ok(buffer)
 }
 
-/// What a value looks like.
+/// What the value of a CSV field looks like.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Cell {
     Empty,
     /// A marker for a missing value, such as R's `NA`.
     Missing,
     Year,
-    /// Any other number, or a date.
+    /// A number that is not a year, or a date.
     Number,
     /// A path, a file name or a URL.
     Path,
@@ -80,11 +81,12 @@ pub struct SampleRow {
     pub line: u64,
     pub cells: Vec<Cell>,
     pub follows_blank: bool,
-    /// Whether a value has several words.
+    /// Whether any value in the row has several words.
     pub has_phrase: bool,
     /// Whether a space follows a separator, as it does in prose.
     pub is_spaced: bool,
-    /// Whether the row starts with `#` and text. A `#` alone is a common column name.
+    /// Whether the row starts with `#` followed by text. A `#` alone does not count, because it is
+    /// a common column name.
     pub is_comment: bool,
     /// Whether a value opens a parenthesis and does not close it.
     pub has_open_parenthesis: bool,
@@ -121,7 +123,8 @@ impl SampleRow {
     }
 }
 
-/// Parses the sample up to its first error, which the real read will report.
+/// Returns the non-blank rows of `sample`, the start of a CSV file. Stops silently at a malformed
+/// row, because that error is reported when the whole file is read.
 pub fn sample_rows(
     sample: &[u8],
     separator: u8,

@@ -13,10 +13,10 @@ const BLANK: &str =
     "has only spaces or tabs, but is sent; to skip such lines, use `grep '[^[:space:]]'`";
 const TRAILING_SPACE: &str = "ends with a space, which is sent as part of it";
 
-/// Text that was copied from a web page or a spreadsheet often ends with this character.
+/// The no-break space, which often ends text that was copied from a web page or a spreadsheet.
 const NO_BREAK_SPACE: &[u8] = "\u{a0}".as_bytes();
 
-/// Gives each kind of warning once per list.
+/// Checks input lines for likely mistakes, such as a trailing space, and gives each kind of warning once per list.
 #[derive(Debug, Default)]
 pub struct Doubts {
     reported: Vec<&'static str>,
@@ -39,7 +39,8 @@ impl Doubts {
     }
 }
 
-/// Returns a warning if `line` contains a sign that it was meant to be several tasks.
+/// Returns a warning if `line` contains a NUL, a CR or a byte order mark, which suggests that it
+/// was meant to be several tasks.
 fn hidden_line_end(line: &[u8]) -> Option<&'static str> {
     memchr3_iter(b'\0', b'\r', BOM[0], line).find_map(|at| match line[at] {
         b'\0' => Some(NUL),

@@ -55,7 +55,8 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                     Some(text) if self.config.destination == Destination::Work => {
                         reporter.warn(&text);
                     }
-                    // The task has a delay, which may fail on this broker, so the warning ignores `--quiet`.
+                    // The warning is that delays may fail on this broker. These tasks have a delay,
+                    // so it is printed even with `--quiet`.
                     Some(text) => reporter.warn_always(&text),
                     None => {}
                 }

@@ -1,4 +1,4 @@
-//! The publisher's client in `new_task`: routes the driver's calls to the components.
+//! Connects the event loop of the publisher to the input, counters and output of `new_task`.
 //!
 //! This file feeds tasks to the publisher. The client's other traits are implemented in `confirms`,
 //! `polls` and `results`.
@@ -24,12 +24,13 @@ use crate::task::TaskBody;
 use crossbeam_channel::Receiver;
 use std::time::Instant;
 
-/// The default for `--ahead` with `--halt`: enough for a few dozen slots.
+/// The maximum number of outstanding results if `--halt` is given without `--ahead`. It is enough
+/// to keep a few dozen worker slots busy.
 const HALT_AHEAD: usize = 100;
 
-/// The maximum number of unprinted tasks with `--keep-order`. A limit is needed because the broker
-/// scans all held results for each out-of-order ack. At a thousand short tasks a second, sending
-/// continues for ten seconds while a slow task holds up the output.
+/// With `--keep-order`, the maximum number of tasks that are sent but not yet printed. A limit is needed
+/// because the broker scans all unacknowledged results for each out-of-order ack. At a thousand short
+/// tasks a second, this value lets sending continue for ten seconds while a slow task holds up the output.
 const ORDERED_AHEAD: usize = 10_000;
 
 /// Feeds tasks to the publisher and handles their confirms and results.
@@ -43,9 +44,9 @@ pub struct Sender<'a, 'r> {
     has_noted_backlog: bool,
     stall_watch: StallWatch,
     outage: Outage,
-    /// The time of the publisher's latest progress, such as a confirm, as of the last tick.
+    /// When the publisher last made progress, such as receiving a confirm. `tick` updates this copy of the time.
     last_progress: Instant,
-    /// The work queue has yet to be checked for the tasks of an earlier list.
+    /// Whether the work queue has yet to be checked for tasks that an earlier `new_task` call left there.
     looks_for_leftovers: bool,
 }
 
@@ -84,7 +85,7 @@ impl<'a, 'r> Sender<'a, 'r> {
         }
     }
 
-    /// Whether `--max-backlog` holds back a task until the next poll.
+    /// Whether a task is ready, but `--max-backlog` holds it back until the queue's length is polled again.
     fn waits_for_backlog(&self) -> bool {
         let is_full = self
             .backlog
@@ -93,9 +94,8 @@ impl<'a, 'r> Sender<'a, 'r> {
         is_full && self.parts.pending.has_task()
     }
 
-    /// Whether too many results are outstanding to send another task. With `--halt`, the limit exists
-    /// because tasks that were sent still run after a halt. With `--keep-order`, it exists because held
-    /// results pile up in the broker.
+    /// Whether too many results are outstanding to send another task. `--halt` sets a limit because tasks that
+    /// were sent still run after a halt. `--keep-order` sets one because unprinted results pile up in the broker.
     fn is_too_far_ahead(&self) -> bool {
         let may_halt = self.results.halt.mode != HaltMode::Never;
         let limit = self.results.ahead.map(|limit| limit.get() as usize);
@@ -112,7 +112,7 @@ impl<'a, 'r> Sender<'a, 'r> {
         self.results.waits() && !may_send && core.is_idle()
     }
 
-    /// Registers a task that is about to be published.
+    /// Counts a task that is about to be published and, if results are requested, prepares for the task's result.
     fn register(&mut self, pending: &mut PendingTask) {
         if self.config.is_list && self.parts.recorder.counts().sent == 0 {
             if let Some(batch) = self.parts.pending.batch() {
@@ -226,7 +226,7 @@ impl MessageSource for Sender<'_, '_> {
         Ok(redraw.into_iter().chain(deadline).min())
     }
 
-    /// Whether the run is over. Even `--halt now` waits for outstanding confirms, because those tasks will run.
+    /// Whether the sender can exit. Even `--halt now` waits for outstanding confirms, because those tasks will run.
     fn is_done(&self, core: &mut Core<PendingTask>) -> bool {
         let pending = &self.parts.pending;
         let skips_results = pending.is_halted() && self.results.halt.mode == HaltMode::Now;

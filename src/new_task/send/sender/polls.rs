@@ -13,7 +13,8 @@ use std::time::Instant;
 impl QueuePoller<PendingTask> for Sender<'_, '_> {
     fn next_poll(&self, core: &mut Core<PendingTask>) -> Option<Instant> {
         if core.is_blocked() {
-            // A blocked broker would not reply to a poll. The connection would be lost, and any direct replies with it.
+            // Do not poll a broker that blocks this connection: it would not reply. The connection
+            // would then be lost, together with any results that are sent directly to it.
             return None;
         }
         if self.waits_for_backlog() {

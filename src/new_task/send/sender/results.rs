@@ -43,7 +43,8 @@ impl ResultSink for Sender<'_, '_> {
                 self.abandon_results()?;
             }
             ResultEvent::QueueRefused(fault) => {
-                // The queue is declared before the first publish, so no task refers to it yet.
+                // Switching to direct replies is safe: the results queue is declared before the
+                // first publish, so no task names it yet.
                 self.awaited.use_direct_reply();
                 self.parts.reporter.note(&format!(
                     "{fault}; without a results queue, results are lost if the connection breaks"
@@ -87,7 +88,7 @@ impl Sender<'_, '_> {
         Ok(())
     }
 
-    /// Prints the held results that no longer wait for an earlier one.
+    /// Prints the results that `--keep-order` has held back and whose turn has come.
     pub(super) fn print_due(&mut self) -> Result<(), Fault> {
         self.parts
             .printer
