@@ -7,21 +7,21 @@ use super::queue_type::QueueType;
 use crate::amqp::QueueArguments;
 use std::time::Duration;
 
-/// The number of tokens in [`Auxiliary::Rate`]. With spare tokens, the next holder of the lock need not
-/// wait until the previous holder has requeued its token.
+/// The number of token messages in the queue [`Auxiliary::Rate`]. A worker holds the lock of `--rate` when it
+/// receives a token. Spare tokens save the next holder from waiting until the previous one has requeued its token.
 pub const RATE_TOKENS: u32 = 3;
 
-/// The maximum number of entries in an index; the next constant limits its bytes. A full index drops
-/// its oldest entries.
+/// The maximum number of entries in an index (a queue that lists other auxiliary queues);
+/// `MAX_INDEX_BYTES` limits its size. A full index drops its oldest entries.
 const MAX_INDEX_ENTRIES: i64 = 10_000;
 const MAX_INDEX_BYTES: i64 = 1 << 20;
 
-/// A broker object whose name is that of its parent with a suffix. The parent is the work queue,
-/// unless the variant names another.
+/// A queue, stream or exchange that belongs to a work queue. Its name is the name of its parent
+/// plus a suffix. The parent is the work queue, unless the variant's comment names another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Auxiliary<'a> {
-    /// Returns tasks to the work queue after this delay. Each delay has its own queue, because only
-    /// the message at the head of a queue expires.
+    /// The queue that holds tasks for this delay, then returns them to the work queue. Each delay
+    /// has its own queue, because only the message at the head of a queue expires.
     ///
     /// A delay queue is always a quorum queue (RabbitMQ 3.10 or later), the only type that
     /// dead-letters at least once. A classic queue drops a task before the work queue has it on
@@ -32,20 +32,21 @@ pub enum Auxiliary<'a> {
     Delay(Duration),
     /// The default dead-letter queue.
     DeadLetters,
-    /// The results with this name.
+    /// The queue that stores the tasks' results under this name.
     Results(&'a str),
-    /// Records how many results are expected and which were collected. Its parent is
-    /// [`Self::Results`].
+    /// The queue that records how many results are expected and which were collected. Its name
+    /// extends that of [`Self::Results`].
     ResultsState,
-    /// The lock for reading its parent, [`Self::ResultsState`].
+    /// A queue that serves as the lock for reading [`Self::ResultsState`], whose name it extends.
     ResultsLock,
-    /// Stores cancellations and pauses.
+    /// The stream that stores the work queue's cancellations and pauses.
     Stream,
-    /// Carries pauses to [`Self::Stream`]. The type of the exchange shows whether the stream exists.
+    /// The exchange that carries pauses to [`Self::Stream`]. Its exchange type tells workers
+    /// whether that stream exists.
     StreamExchange,
-    /// The lock for replacing [`Self::StreamExchange`].
+    /// A queue that serves as a lock, so that one command at a time replaces [`Self::StreamExchange`].
     StreamLock,
-    /// Stores the records of `--history`.
+    /// The stream that stores the records of `--history`.
     History,
     /// The fanout exchange that carries requests to all workers.
     ///
@@ -55,38 +56,39 @@ pub enum Auxiliary<'a> {
     ControlExchange,
     /// The queue in which one worker receives requests. The number is random, and makes the queue's name unique.
     Requests(u64),
-    /// An empty queue with one consumer per worker that listens for requests. Its consumer count is
-    /// the number of replies to expect, including those of paused and draining workers.
+    /// An empty queue with one consumer per worker that listens for requests. Its consumer count tells the
+    /// sender of a request how many replies to expect, including those of paused and draining workers.
     Roster,
     /// An empty queue with one consumer per paused worker.
     Paused,
-    /// An empty queue with one consumer per worker that no other count includes. Such a worker is not permitted to join
-    /// the roster, and is either paused or holds tasks without consuming. The queue has the name of a delay queue that
-    /// no task uses, because every worker with a command has permission for delay queues.
+    /// An empty queue whose consumers are the workers that would otherwise not be counted: they lack
+    /// permission for the `Roster` queue, and are paused or hold tasks without consuming. The queue is named
+    /// like a delay queue (of 0 ms), because every worker with a command has permission for delay queues.
     Unlisted,
-    /// The lock of `--rate`, which its single active consumer holds.
+    /// The queue that serves as the lock for `--rate`. The queue's single active consumer holds the lock.
     Rate,
-    /// Lists the delay queues.
+    /// The queue whose messages list the work queue's delay queues.
     DelayIndex,
-    /// Lists the named results. An index that release 0.2.0 created has an expiry, until a sender replaces the index.
+    /// The queue whose messages list the names of stored results. If release 0.2.0 created this
+    /// queue, it has an expiry time until a sender replaces it.
     ResultsIndex,
     /// An exchange that is declared and deleted to flush the declaration of a new queue to disk. Its
     /// parent is the new queue.
     SyncExchange,
 }
 
-/// What kind of object the broker holds.
+/// The kind of broker object: a queue, a stream or an exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ObjectType {
-    /// A queue that always has this type.
+    /// A queue that has the given type, whatever the type of the work queue.
     Queue(QueueType),
-    /// A queue whose type follows the work queue's.
+    /// A queue that has the same type as the work queue.
     LikeWorkQueue,
     Stream,
     Exchange,
 }
 
-/// What removes an object.
+/// How an auxiliary queue or exchange is removed from the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifetime {
     /// Only `worker delete` removes the object.
@@ -108,8 +110,8 @@ pub enum Permission {
 }
 
 impl Auxiliary<'_> {
-    /// The objects that every work queue has at most once, in the order of deletion. The indexes
-    /// come last, so that an interrupted deletion can be repeated.
+    /// The auxiliary objects of which a work queue has at most one, in the order of deletion. The indexes
+    /// (the queues that list other queues) come last, so that an interrupted deletion can be repeated.
     pub const SINGLETONS: [Self; 12] = [
         Self::StreamExchange,
         Self::ControlExchange,
@@ -206,12 +208,12 @@ impl Auxiliary<'_> {
                 .with_text("x-queue-type", "stream")
                 .with_text("x-max-age", "90D")
                 .with_number("x-stream-max-segment-size-bytes", 1_000_000),
-            // A stream drops only whole segments.
+            // The segments are small compared with the size limit, because a stream drops only whole segments.
             Self::History => none
                 .with_text("x-queue-type", "stream")
                 .with_number("x-max-length-bytes", 64_000_000)
                 .with_number("x-stream-max-segment-size-bytes", 2_000_000),
-            // A frozen worker must not accumulate requests.
+            // The limits keep requests from piling up for a worker that is frozen.
             Self::Requests(_) => classic
                 .with_number("x-max-length", 100)
                 .with_milliseconds("x-message-ttl", Duration::from_secs(10)),
@@ -262,7 +264,7 @@ impl Auxiliary<'_> {
         use Permission::{Configure, Read, Write};
         match self {
             Self::ResultsLock | Self::StreamLock | Self::SyncExchange => &[Configure],
-            // A binding takes `write` on the queue and `read` on the exchange.
+            // These objects are part of a binding, which needs `write` on the queue and `read` on the exchange.
             Self::Stream | Self::StreamExchange | Self::ControlExchange | Self::Requests(_) => {
                 &[Configure, Write, Read]
             }

@@ -15,6 +15,6 @@ pub enum Cancelled {
     Ids(Vec<String>),
     /// All tasks of the batch with this ID.
     Batch(String),
-    /// Tasks with exactly one of these bodies.
+    /// Tasks whose body equals one of these byte strings.
     Bodies(Vec<Vec<u8>>),
 }

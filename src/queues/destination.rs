@@ -7,8 +7,8 @@ use super::work_queue::{Declare, WorkQueue};
 use crate::amqp::QueueArguments;
 use std::time::Duration;
 
-/// The target of a publish. This program adds its own arguments only to auxiliary queues, so that other
-/// clients can still declare the work queue without arguments.
+/// The queue to which a message is published. Of these queues, only the auxiliary ones get arguments that
+/// the user has not asked for, so that other clients can still declare the work queue without arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// The tail of the work queue.
@@ -17,15 +17,15 @@ pub enum Destination {
     Delay(Duration),
     /// The dead-letter queue with this name.
     Dead(QueueName),
-    /// A waiting client's direct reply-to address or exclusive queue. An unroutable result counts
-    /// as delivered.
+    /// The direct reply-to address or exclusive queue of a client that waits for a result. If that
+    /// client is gone, the result counts as delivered.
     Reply(String),
     /// The results queue with this name. If the queue is gone, its results are no longer wanted.
     Results(String),
 }
 
 impl Destination {
-    /// Returns the destination's queue name for the work queue `work`; empty for a reply.
+    /// Returns the name of the destination's queue, given the name of the `work` queue. The name is empty for `Reply`.
     pub fn queue(&self, work: &QueueName) -> String {
         match self {
             Self::Work => work.as_str().to_owned(),
@@ -55,7 +55,7 @@ impl Destination {
     pub fn arguments(&self, work: &WorkQueue, queue_type: QueueType) -> QueueArguments {
         match self {
             Self::Work => work.arguments(),
-            // The receiving client declares these queues.
+            // These queues are declared by the client that receives the results, so no arguments are needed here.
             Self::Reply(_) | Self::Results(_) => QueueArguments::default(),
             Self::Dead(_) => queue_type.arguments(),
             Self::Delay(delay) => Auxiliary::Delay(*delay).arguments(&work.name),

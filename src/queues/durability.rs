@@ -7,16 +7,17 @@ use crate::task::SHORT_STRING_MAX;
 use std::thread;
 use std::time::Duration;
 
-/// How long to wait until a new quorum queue or stream is safely on disk. A killed broker may lose a
-/// queue that was declared less than a second ago, and this value adds a margin. The first retry with
-/// each delay has to wait this long.
+/// How long to wait until a new quorum queue or stream is safely on disk. A killed broker may lose
+/// a queue that was declared less than a second ago, and this value adds a margin. The first retry
+/// that uses a new delay queue is held up by this wait.
 pub const NEW_QUEUE_SYNC_TIME: Duration = Duration::from_millis(1500);
 
-/// The first RabbitMQ version without Mnesia. An earlier broker that already uses Khepri is treated
-/// like a broker with Mnesia, which costs one needless round trip.
+/// The first RabbitMQ version that cannot store its metadata in Mnesia, which may lose a new queue in a crash. An
+/// earlier broker that already uses Khepri is treated as if it used Mnesia, at the cost of one needless round trip.
 const FIRST_WITHOUT_MNESIA: BrokerVersion = (4, 3);
 
-/// How long to wait for Mnesia to flush its log by itself: at most two seconds, plus a margin.
+/// How long to wait for Mnesia (RabbitMQ's metadata store before 4.3) to flush its log by itself:
+/// at most two seconds, plus a margin.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(2500);
 
 /// Whether a killed broker of this `version` may lose a newly declared queue.

@@ -8,8 +8,8 @@ use super::request::{
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 
 impl Destination {
-    /// Ensures that the destination's queue exists. A new dead-letter queue gets `queue_type`; an
-    /// existing one is accepted if it is durable.
+    /// Ensures that the destination's queue exists. A missing dead-letter queue is created with
+    /// `queue_type`, and an existing dead-letter queue is accepted if it is durable.
     pub fn ensure(
         &self,
         work: &WorkQueue,

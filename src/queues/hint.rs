@@ -1,19 +1,22 @@
-//! Command lines that messages suggest. Each names its queue, so that it works when pasted.
+//! Builds the command lines that messages suggest to the user. Each names its queue, so that it works when pasted.
 
 use super::name::{DEFAULT_QUEUE, QueueName};
 use crate::base::quoted;
 use std::sync::OnceLock;
 
-/// The queue of the job that this process works on. Like `TASK_QUEUE`, the setting applies to the whole process.
+/// The queue of the `worker run` job that this process works on, if any. It is global because, like
+/// `TASK_QUEUE`, it affects every command line that a message suggests.
 static JOB: OnceLock<QueueName> = OnceLock::new();
 
 impl QueueName {
-    /// Makes later hints name this queue with `--job`, because `-q` would not find its broker.
+    /// Makes the `worker` command lines that messages suggest name this queue with `--job`, because
+    /// `-q` would not find the job's broker.
     pub fn hint_as_job(&self) {
         JOB.get_or_init(|| self.clone());
     }
 
-    /// Returns the command line that runs `program` on this queue with `arguments`, which are already quoted.
+    /// Returns a command line, to suggest to the user, that runs `program` on this queue with
+    /// `arguments`. The `arguments` must already be quoted for a shell.
     pub fn hint(&self, program: &str, arguments: &str) -> String {
         if program == "worker" && JOB.get() == Some(self) {
             return format!("{program} {arguments} {}", self.as_option("--job"));
@@ -25,7 +28,8 @@ impl QueueName {
         format!("{program} {} {arguments}", self.as_option("-q"))
     }
 
-    /// Builds a command line like [`Self::hint`], for a `subcommand` of `worker` that reads the queue `dead_letters`.
+    /// Returns a command line, to suggest to the user, that runs `worker SUBCOMMAND` on this queue.
+    /// It includes `--dead-letter-queue` unless `dead_letters` has the default name.
     pub fn dead_letter_hint(&self, dead_letters: &Self, subcommand: &str) -> String {
         let hint = self.hint("worker", subcommand);
         if *dead_letters == self.dead_letters() {
@@ -37,7 +41,7 @@ impl QueueName {
     /// Formats `option` with this queue name as its value, quoted for a shell.
     pub fn as_option(&self, option: &str) -> String {
         let name = self.as_str();
-        // A separate word that starts with a dash would be taken for another option.
+        // A name that starts with a dash is joined with `=`, because as a separate word it would look like an option.
         let separator = if name.starts_with('-') { '=' } else { ' ' };
         format!("{option}{separator}{}", quoted(name.as_bytes()))
     }

@@ -23,13 +23,15 @@ use crossbeam_channel::never;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// How long a writer of an index waits for its confirm, and how long a reader waits for other readers to finish.
+/// How long a writer of an index (a queue that lists auxiliary queues) waits for its confirm, and
+/// how long a reader waits for other readers to finish.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of round trips whose time is added to `TIMEOUT`, to allow for a distant broker.
 const ROUND_TRIPS: u32 = 12;
 
-/// The delays whose queues are found without an index: common delays, and the delays of retries with default options.
+/// The delays whose queues are always looked for, even if the index of delay queues does not list
+/// them: common delays, and the delays of retries with default options.
 pub const GUESSED_DELAYS: [Duration; 9] = [
     Duration::from_secs(1),
     Duration::from_secs(2),
@@ -42,13 +44,14 @@ pub const GUESSED_DELAYS: [Duration; 9] = [
     Duration::from_secs(3600),
 ];
 
-/// An index of a work queue. The names of results, which accumulate, are kept apart so that they
-/// never displace a delay.
+/// A queue whose messages list auxiliary queues of a work queue, since AMQP cannot list queues. Results have
+/// an index of their own, because their names accumulate and could push the delays out of a full index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Index {
-    /// Each entry is a delay in milliseconds, or a notice that is not a number.
+    /// The index of delay queues. Each entry is a delay in milliseconds. Entries that are not
+    /// numbers are notices, such as that a sender was interrupted.
     Delays,
-    /// Each entry is the NAME of `new_task --results NAME`.
+    /// The index of results queues. Each entry is the NAME of `new_task --results NAME`.
     Results,
 }
 
@@ -76,20 +79,21 @@ impl Index {
         let Some(fault) = conflict(&arguments)? else {
             return Ok(true);
         };
-        // Release 0.2.0 gave the index of results an expiry.
+        // An index of results that differs only by `x-expires` is ours too, because release 0.2.0 set that argument.
         let expiry =
             mismatch(&fault).filter(|found| self == Self::Results && found.argument == "x-expires");
         match expiry.map(|found| found.current.parse()) {
             Some(Ok(expiry)) => {
                 Ok(conflict(&arguments.with_number("x-expires", expiry))?.is_none())
             }
-            // With a long name, the reply is truncated before the value.
+            // With a long queue name, the broker's error text is cut off before the expiry's value, so assume a match.
             Some(Err(_)) => Ok(true),
             None => Ok(false),
         }
     }
 
-    /// Returns the entries, or `None` if the index does not exist. Any sender can write entries, so they are untrusted.
+    /// Returns the entries of this index, or `None` if its queue does not exist. Any sender can
+    /// write entries, so they are untrusted.
     pub fn read(
         self,
         connection: &mut Connection,
@@ -112,7 +116,8 @@ impl Index {
         self.hold(&channel, connection, work)
     }
 
-    /// Receives all entries on `channel`, and leaves them unacknowledged.
+    /// Consumes all entries of this index on `channel` and returns them, or `None` if its queue is
+    /// deleted meanwhile. The messages stay unacknowledged until the channel closes.
     fn hold(
         self,
         channel: &Channel,

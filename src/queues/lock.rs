@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Declares the exclusive queue `name`, waiting while another connection has it, and returns the
-/// channel. Deleting the queue or closing the connection releases the lock.
+/// Takes a lock by declaring the exclusive queue `name`, and waits while another connection has
+/// that queue. Returns the channel. Deleting the queue or closing the connection releases the lock.
 pub fn lock(connection: &mut Connection, name: &str) -> Result<Channel, Fault> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -18,7 +18,7 @@ pub fn lock(connection: &mut Connection, name: &str) -> Result<Channel, Fault> {
             return Ok(channel);
         };
         drop(channel);
-        // RabbitMQ 3.10 replies 404 while the previous holder is deleting the queue.
+        // 405 means that the lock is taken. RabbitMQ 3.10 replies 404 while the previous holder is deleting the queue.
         let is_taken = fault
             .reply()
             .is_some_and(|reply| matches!(reply.code, 404 | 405));

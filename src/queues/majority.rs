@@ -1,4 +1,4 @@
-//! Recognizes the zeros that a cluster reports for a quorum queue without a leader or a majority.
+//! Recognizes the false counts of zero that a cluster reports for a quorum queue without a leader or a majority.
 
 use super::auxiliary::Auxiliary;
 use super::name::QueueName;
@@ -8,13 +8,15 @@ use crate::base::{Endpoint, Fault, Kind, run_with_timeout};
 use crossbeam_channel::never;
 use std::time::Duration;
 
-/// The timeout for connecting to a node. A slower node is treated as down, which only costs one more request.
+/// The timeout for connecting to a cluster node to see whether it is up. A slower node is treated
+/// as down, which only costs one more request.
 const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The timeout for checking one node, including name resolution, which has no timeout of its own.
+/// The timeout for checking whether one cluster node is up, including name resolution, which has no timeout of its own.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Counts the work queue with [`inspect_briefly`], and checks the counts with [`verify_zeros`].
+/// Returns the message and consumer counts of the work queue, or `None` if it does not exist.
+/// Counts of zero, which a failing cluster may report falsely, are checked with [`verify_zeros`].
 pub fn inspect_work_queue(
     connection: &Connection,
     work: &QueueName,
@@ -25,8 +27,8 @@ pub fn inspect_work_queue(
         .transpose()
 }
 
-/// Returns the `counts` of the work queue. If both are zero, checks that the cluster really knows them,
-/// and corrects the number of ready tasks where it can.
+/// Returns the work queue's message and consumer `counts`, verified. If both are zero, which a cluster also
+/// reports for a queue without a leader, checks the cluster and corrects the number of ready tasks where it can.
 ///
 /// # Errors
 /// Fails with [`Kind::Unavailable`] if the zeros may be false, or with a transient fault if the
@@ -48,11 +50,13 @@ pub fn verify_zeros(
     if down == 0 {
         return Ok(counts);
     }
-    // Mnesia accepts changes even in a minority, and the queue may have fewer nodes than the cluster.
+    // A node is down, so ask the queue's leader. The earlier check is not enough: Mnesia accepts
+    // changes even in a minority, and the queue may have fewer nodes than the cluster.
     let name = work.clone();
     let request = move |shared: &mut Connection| shared.channel()?.count_by_leader(name.as_str());
     let no_leader = "it has no leader, or has lost a majority of its nodes";
-    // One node that is down proves no minority, because two URLs usually name only a part of a larger cluster.
+    // A single node that is down does not show that the majority is lost, because two URLs usually
+    // name only a part of a larger cluster.
     let is_in_minority = down > 1 && 2 * down > connection.other_nodes.len();
     match connection.request_briefly(work.as_str(), request) {
         Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
@@ -61,14 +65,15 @@ pub fn verify_zeros(
             Kind::Unavailable,
             "too many nodes are down, and asking its leader needs the read permission",
         )),
-        // The user lacks the read permission, or the queue has a single active consumer.
+        // The leader cannot be asked, because the user lacks the read permission or the queue has a
+        // single active consumer. Trust the counts.
         Some(Err(_)) => Ok(counts),
         None => Err(unknown(Kind::Unavailable, no_leader)),
     }
 }
 
-/// Whether the cluster replies to a request for a change; a refusal counts as a reply. Without a
-/// majority, Khepri still counts queues, but leaves every change unanswered.
+/// Whether the cluster replies, even with a refusal, to a request that would change its metadata. This detects a
+/// lost majority, in which Khepri (the metadata store) still counts queues but leaves every change unanswered.
 fn accepts_changes(connection: &Connection, work: &QueueName) -> bool {
     let writable = Auxiliary::ControlExchange.name(work);
     let readable = Auxiliary::StreamExchange.name(work);

@@ -6,16 +6,16 @@ use crate::task::ShortString;
 use std::fmt;
 use std::str::FromStr;
 
-/// The work queue of RabbitMQ's tutorial.
+/// The default name of the work queue, which is the name that RabbitMQ's tutorial uses.
 pub const DEFAULT_QUEUE: &str = "task_queue";
 
-/// A queue name of 1 to 255 bytes that the broker does not reserve. Names derived from it may be
-/// too long; they are checked when they are used.
+/// A queue name of 1 to 255 bytes that the broker does not reserve. The names of its auxiliary
+/// queues add a suffix and may be too long, so they are checked when they are used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueName(String);
 
 impl QueueName {
-    /// Returns the name on the wire, not escaped.
+    /// Returns the name as it is sent to the broker, not escaped for display.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -32,8 +32,8 @@ impl AsRef<str> for QueueName {
     }
 }
 
-/// Refuses line breaks: RabbitMQ strips them when it declares a queue, and then cannot find the
-/// queue.
+/// Fails if a queue `name` contains a line break. RabbitMQ strips line breaks when it declares a
+/// queue, and then cannot find the queue.
 pub(super) fn reject_line_breaks(name: &str) -> Result<&str, String> {
     if name.contains(['\r', '\n']) {
         return Err("a queue name cannot contain a line break".to_owned());

@@ -2,9 +2,8 @@
 
 use crate::amqp::QueueArguments;
 
-/// The delivery limit of auxiliary quorum queues, high enough never to be reached. Listing dead
-/// letters or interrupting a collector counts as a delivery, and from RabbitMQ 4.0 a quorum queue
-/// discards a message after 20 deliveries by default.
+/// The `x-delivery-limit` of auxiliary quorum queues, high enough never to be reached. From RabbitMQ 4.0 the default
+/// discards a message after 20 deliveries, and each listing of dead letters or interrupted `--collect` counts as one.
 const DELIVERY_LIMIT: i64 = 1_000_000_000;
 
 /// The types that a work queue can have.

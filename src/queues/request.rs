@@ -10,7 +10,7 @@ use crate::base::refusal::{Mismatch, is_missing};
 use crate::base::{Fault, Kind, escape};
 use crate::task::SHORT_STRING_MAX;
 
-/// One declare request. A refusal closes the channel.
+/// A request to declare one queue. If the broker refuses it, the broker also closes the channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclareRequest {
     pub queue: String,
@@ -28,22 +28,23 @@ pub enum DeclareMode {
     Create(QueueArguments),
 }
 
-/// Why a declaration procedure did not complete.
+/// Why a function that declares a queue through a `Requester` did not complete.
 #[derive(Clone, Debug)]
 pub enum Stop {
-    /// The queue cannot be used.
+    /// The queue cannot be used, for the reason in the fault.
     Refused(Fault),
-    /// The procedure needs the reply to this request.
+    /// The reply to this request is not available yet. The caller sends the request, then runs the
+    /// declaring function again.
     Unanswered(DeclareRequest),
 }
 
-/// Sends a request to the broker, or looks up its reply.
+/// A callback that performs one declare request: it sends the request to the broker, or looks up an earlier reply.
 pub type Requester<'a> = dyn FnMut(DeclareRequest) -> Result<(), Stop> + 'a;
 
 /// How thoroughly a queue is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Thoroughness {
-    /// Check only that the queue exists. Declaring it may still fail.
+    /// Check only that the queue exists. A later declare with arguments may still be refused.
     Quick,
     /// Check that the queue can be declared, and find out its type.
     Thorough,
@@ -67,8 +68,8 @@ impl DeclareRequest {
         Self { queue, what }
     }
 
-    /// Sends the request. Returns the queue's counts, and the channel unless the broker closed it. The
-    /// counts may be false zeros, as from a quorum queue without a leader.
+    /// Sends this declare request. Returns the queue's message and consumer counts, and the channel unless
+    /// the broker closed it. The counts may falsely be zero, as for a quorum queue without a leader.
     pub fn put(
         &self,
         channel: Channel,
@@ -93,7 +94,7 @@ impl DeclareRequest {
     }
 }
 
-/// Sends a request and returns the broker's refusal, if any.
+/// Sends a declare request for `queue`. Returns the broker's refusal, or `None` if the request succeeded.
 pub(super) fn refusal(
     request: &mut Requester<'_>,
     queue: &str,
@@ -119,8 +120,8 @@ fn reports_missing(fault: &Fault, queue: &str) -> bool {
     fault.reply().is_some_and(|reply| is_missing(reply, queue))
 }
 
-/// Passively declares a queue. Returns `None` if it does not exist. The counts may be false zeros, as
-/// from a quorum queue without a leader.
+/// Returns the message and consumer counts of a queue by a passive declare, or `None` if it does
+/// not exist. The counts may falsely be zero, as for a quorum queue without a leader.
 pub fn inspect(connection: &mut Connection, queue: &str) -> Result<Option<Declared>, Fault> {
     if_exists(connection, queue, Channel::inspect)
 }
@@ -135,7 +136,7 @@ pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<De
         if_exists(shared, &name, Channel::count)
     });
     match counted {
-        // RabbitMQ 3.10 replies 404 at once for a classic queue whose node is down.
+        // This 404 does not mean a missing queue: RabbitMQ 3.10 also sends it for a classic queue whose node is down.
         Some(Err(mut fault)) if fault.reply().is_some_and(|reply| reply.code == 404) => {
             fault.kind = Kind::Unavailable;
             Err(fault)
@@ -172,7 +173,7 @@ fn if_exists(
     }
 }
 
-/// Returns the conflicting argument, if `fault` is a refused redeclaration.
+/// If `fault` says that the queue already exists with different arguments, returns the argument that differs.
 pub(super) fn mismatch(fault: &Fault) -> Option<Mismatch> {
     Mismatch::parse(&fault.reply()?.text)
 }

@@ -11,7 +11,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// The name of a set of results: given by the user, or a UUID.
+/// The name under which results are stored in the broker: the value of `--results`, or a generated UUID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultsName(String);
 
@@ -21,7 +21,7 @@ impl ResultsName {
         Self(uuid::Uuid::now_v7().to_string())
     }
 
-    /// Returns the name on the wire, not escaped.
+    /// Returns the name as it is sent to the broker, not escaped for display.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -29,7 +29,7 @@ impl ResultsName {
     /// Returns the name of the results queue for `work`; `None` if it would be too long.
     pub fn queue(&self, work: &QueueName) -> Option<String> {
         let name = Auxiliary::Results(&self.0).name(work);
-        // The collector's lock queue has the longest derived name.
+        // Check the length of the lock queue's name, which is the longest of the names derived from `name`.
         let longest = Auxiliary::ResultsLock.name(Auxiliary::ResultsState.name(&name));
         (longest.len() <= SHORT_STRING_MAX).then_some(name)
     }
@@ -63,11 +63,11 @@ impl fmt::Display for ResultsName {
 /// A queue that keeps results until they are collected.
 #[derive(Clone, Debug)]
 pub struct ResultsQueue {
-    /// The name of the results.
+    /// The name of the result set, as in `--collect NAME`.
     pub results: ResultsName,
     pub name: String,
     pub queue_type: QueueType,
-    /// The broker deletes the queue after this long without a collector.
+    /// How long the queue may be unused before the broker deletes it (`x-expires`).
     pub expires: Duration,
 }
 
@@ -100,9 +100,9 @@ pub fn consumer_timeout(queue_type: QueueType, version: BrokerVersion) -> Option
 pub struct ReplyPolicy {
     /// The name prefix of the work queue's results queues.
     results: String,
-    /// The name suffix of their state queues.
+    /// The name suffix of the queues that record which results were collected. Workers must not write to those queues.
     state: String,
-    /// Queues allowed by `--reply-to`.
+    /// Further queues to which results may be sent, as given with `--reply-to`.
     named: Vec<QueueName>,
 }
 
@@ -118,8 +118,8 @@ impl ReplyPolicy {
 
     /// Returns the destination for the result of a task with this `reply_to`; `None` if it is not allowed.
     pub fn destination(&self, reply_to: &str) -> Option<Destination> {
-        // Other clients, such as RabbitMQ's RPC tutorial, use exclusive queues with
-        // server-generated names.
+        // Direct reply-to is always allowed. So are server-named queues (`amq.gen-`), in which
+        // other clients, such as RabbitMQ's RPC tutorial, receive their replies.
         let transient = ["amq.rabbitmq.reply-to.", "amq.gen-"];
         if transient.iter().any(|prefix| reply_to.starts_with(prefix)) {
             return Some(Destination::Reply(reply_to.to_owned()));
@@ -129,8 +129,8 @@ impl ReplyPolicy {
         is_allowed.then(|| Destination::Results(reply_to.to_owned()))
     }
 
-    /// Whether a sender is blocked until a result arrives at `reply_to`. Results that the user has
-    /// named can be collected at any time.
+    /// Whether a sender is blocked until a result arrives at `reply_to`. False for the queue of
+    /// `--results NAME`, whose results can be collected at any time.
     pub fn is_awaited(&self, reply_to: &str) -> bool {
         let results = reply_to.strip_prefix(&self.results);
         let is_named = results.is_some_and(|name| uuid::Uuid::try_parse(name).is_err());

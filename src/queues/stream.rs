@@ -6,7 +6,8 @@ use super::request::inspect;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind, escape};
 
-/// Declares one of the work queue's streams. Every stream is created here.
+/// Declares one of the work queue's streams, unless that would create a stream on Amazon MQ, where
+/// it loses data. Every stream is created here.
 ///
 /// # Errors
 /// [`Kind::Config`] if the stream is missing on Amazon MQ, which does not refuse it by itself.

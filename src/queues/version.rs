@@ -1,12 +1,12 @@
-//! The broker versions on which the work cannot run as intended.
+//! Warns about RabbitMQ versions that are too old or have a bug that affects this program.
 
 use super::name::QueueName;
 use crate::amqp::BrokerVersion;
 
-/// The first version whose quorum queues have a message TTL, which delay queues need.
+/// The first RabbitMQ version whose quorum queues have a message TTL, which delay queues need.
 const OLDEST_SUPPORTED: BrokerVersion = (3, 10);
 
-/// The version that fails to encode its reply when a queue is missing and the name is not ASCII.
+/// The RabbitMQ version that fails to encode its "not found" reply if the missing queue's name is not ASCII.
 const ASCII_ONLY: BrokerVersion = (3, 13);
 
 /// Returns a warning if RabbitMQ is too old, or cannot handle the name of `queue`. A version below 3

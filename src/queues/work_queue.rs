@@ -1,4 +1,4 @@
-//! The work queue's settings, and how both commands declare it.
+//! The work queue's settings, and how `new_task` and `worker` declare it.
 
 use super::name::QueueName;
 use super::queue_type::QueueType;
@@ -22,9 +22,9 @@ pub enum Declare {
 #[derive(Clone, Debug)]
 pub struct WorkQueue {
     pub name: QueueName,
-    /// The required type; `None` accepts any.
+    /// The queue type that the user requires. With `None`, an existing queue may be classic or quorum.
     pub queue_type: Option<QueueType>,
-    /// The highest priority of a classic queue.
+    /// The highest task priority that the queue supports (`x-max-priority`), for a classic queue.
     pub max_priority: Option<u8>,
     /// Whether this queue and its auxiliary queues are declared.
     pub declare: Declare,
@@ -43,7 +43,8 @@ impl WorkQueue {
         arguments
     }
 
-    /// Returns the existing queue's type, if `fault` reports a different type and the user did not require a type.
+    /// If `fault` says that the queue already exists with another type, returns that type. Returns
+    /// `None` if the user has required a type.
     fn other_type(&self, fault: &Fault) -> Option<String> {
         let mismatch = mismatch(fault)?;
         let adoptable = self.queue_type.is_none() && mismatch.argument == "x-queue-type";
@@ -70,7 +71,7 @@ impl WorkQueue {
         let known = match refusal(request, name, what)? {
             None => self.detect_type(request)?,
             Some(fault) => match self.other_type(&fault).as_deref() {
-                // With a long queue name, the reply is truncated before the type.
+                // With a long queue name, the broker's error text is cut off before the type, so try both types.
                 Some("") => match self.adopt(QueueType::Quorum.name(), request) {
                     Err(Stop::Refused(_)) => self.adopt(QueueType::Classic.name(), request)?,
                     adopted => adopted?,
@@ -100,12 +101,14 @@ impl WorkQueue {
         else {
             return Ok(KnownQueue::of(classic));
         };
-        // LavinMQ compares the arguments literally, and has no quorum queues.
+        // LavinMQ refuses without naming an argument, because it compares the arguments literally.
+        // It has no quorum queues, so the queue is classic.
         if fault.reply().is_some_and(is_unexplained_mismatch) {
             return Ok(KnownQueue::of(classic));
         }
         let queue_type = mismatch(&fault).and_then(|found| match found.current.as_str() {
-            // With a long queue name, the reply is truncated before the type.
+            // With a long queue name, the broker's error text is cut off before the type. The queue
+            // is not classic, so assume quorum.
             "" => Some(QueueType::Quorum),
             current => QueueType::named(current),
         });
@@ -169,7 +172,7 @@ impl WorkQueue {
     }
 }
 
-/// Explains why `--priority` has no effect on this queue and broker; `None` if it works.
+/// Returns a message that explains why `--priority` has no effect on this queue and broker, or `None` if it works.
 pub fn priority_note(
     queue: &WorkQueue,
     queue_type: QueueType,
@@ -178,7 +181,7 @@ pub fn priority_note(
     const FIRST_WITH_QUORUM_PRIORITIES: BrokerVersion = (4, 0);
     let name = &queue.name;
     match (queue_type, queue.max_priority) {
-        // A priority queue would have refused a declaration without `x-max-priority`.
+        // The queue has no priorities, or it would have refused our declaration without `x-max-priority`.
         (QueueType::Classic, None) => Some(format!(
             "--priority has no effect: queue `{name}` was created without priorities; use another \
              name with --queue, and --max-priority 5 in every command that uses it"
@@ -197,13 +200,13 @@ pub fn priority_note(
 pub struct KnownQueue {
     /// The work queue's actual type, if known.
     pub queue_type: Option<QueueType>,
-    /// The queue may have arguments that this process did not declare.
+    /// Whether the queue may have arguments that this process did not declare.
     pub has_unknown_arguments: bool,
-    /// The work queue did not exist before this declaration.
+    /// Whether this declaration created the work queue.
     pub was_created: bool,
-    /// The queue is newly declared, and a broker kill may still lose it.
+    /// Whether the queue is so new that it may not be on disk yet, and could be lost if the broker is killed.
     pub is_newly_declared: bool,
-    /// The queue needs no further declaration.
+    /// Whether the queue has been checked fully, so that it need not be declared again.
     pub is_declared: bool,
 }
 

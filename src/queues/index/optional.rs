@@ -7,17 +7,19 @@ use crate::queues::auxiliary::Auxiliary;
 use crate::queues::name::QueueName;
 use std::time::Duration;
 
-/// A queue that tasks do not need. It only helps the subcommands of `worker` to find other queues and workers.
+/// A queue that may be deleted to stay within the broker's `max-queues`, because tasks do not need
+/// it. It only helps the subcommands of `worker` to find other queues and workers.
 #[derive(Clone, Copy, Debug)]
 pub enum OptionalQueue {
     Index(Index),
-    /// [`Auxiliary::Unlisted`]. Its workers receive no requests, so they cannot be asked to release it.
+    /// The queue [`Auxiliary::Unlisted`], which counts the workers that receive no requests. Since
+    /// those workers cannot be asked to give the queue up, it has to be deleted.
     Unlisted,
 }
 
 impl OptionalQueue {
-    /// The order in which the queues are deleted, from the least important to the most. Results that
-    /// are not listed still expire, and the usual delays are found without an index.
+    /// The order in which optional queues are deleted, from the least important to the most. The indexes matter
+    /// least, because unlisted results still expire and the usual delay queues are found without an index.
     pub const DELETION_ORDER: [Self; 3] = [
         Self::Index(Index::Results),
         Self::Index(Index::Delays),

@@ -1,4 +1,5 @@
-//! Appends to the indexes, prunes them, and deletes optional queues to make room.
+//! Appends to the indexes (the queues that list delay queues and results queues), prunes them, and
+//! deletes optional queues when the broker's `max-queues` is reached.
 
 use super::{GUESSED_DELAYS, Index, OptionalQueue, ROUND_TRIPS, TIMEOUT};
 use crate::amqp::connector::Connector;
@@ -19,8 +20,9 @@ use std::time::Duration;
 
 const NOTICE_LIFETIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Changes the indexes of a work queue. Each change uses a short-lived connection, so that a
-/// refusal, an alarm or a node that is down cannot disturb the connection that carries tasks.
+/// Changes the indexes of a work queue, which are the queues that list its delay queues and results
+/// queues. Each change uses a short-lived connection, so that a refusal, an alarm or a node that is
+/// down cannot disturb the connection that carries tasks.
 #[derive(Clone)]
 pub struct IndexWriter {
     connector: Connector,
@@ -37,20 +39,21 @@ impl IndexWriter {
         }
     }
 
-    /// Adds `name` to the index of results, if the broker allows it. Results that are not listed still expire.
+    /// Adds `name` to the index that lists the results queues. Errors are ignored, because unlisted
+    /// results still expire.
     pub fn record_results(&self, name: &ResultsName) {
         let name = name.as_str().to_owned();
         let appended = self
             .try_briefly(move |connection, work| append(connection, work, Index::Results, &name));
         if matches!(appended, Ok(Some(Lifetime::Expiring))) {
-            // No overall timeout applies here, because a replacement that is abandoned halfway loses
-            // entries. The index has just responded, so its node is up.
+            // The index has an expiry, so replace it with a permanent one. This has no overall timeout, because
+            // stopping halfway would lose entries. That is safe, as the index's node has just responded.
             let _ = self.with_connection(|connection| remove_expiry(connection, &self.work.name));
         }
     }
 
-    /// Appends the notice `entry` for `worker wait` to the index of delays, if the broker allows it. A
-    /// signal does not interrupt the write. Notices expire, so that they do not displace the delays.
+    /// Stores `entry`, a notice for `worker wait`, in the index of delay queues. Errors are ignored, and a signal
+    /// does not interrupt the write. The notice expires, so that notices do not push the delays out of a full index.
     pub fn record_notice(&self, entry: String) {
         let mut writer = self.clone();
         writer.connector.options.when_interrupted = never();
@@ -60,8 +63,8 @@ impl IndexWriter {
         });
     }
 
-    /// Adds `delay` to the index of delays. Returns a warning if that fails and the queue cannot be
-    /// found without the index.
+    /// Adds `delay` to the index that lists the delay queues. Returns a warning if that fails,
+    /// unless the delay is so common that its queue is found without the index.
     fn record_delay(&self, delay: Duration) -> Option<String> {
         let work = &self.work.name;
         let entry = delay.as_millis().to_string();
@@ -82,13 +85,13 @@ impl IndexWriter {
         ))
     }
 
-    /// Removes the oldest entries of the index of results, as long as their queues no longer exist.
-    /// Deletes the index if no entry remains.
+    /// Removes the oldest entries from the index of results queues, up to the first entry whose
+    /// queue still exists. Deletes the index if no entry remains.
     pub fn prune_results(&self) {
         let _ = self.try_briefly(prune);
     }
 
-    /// Sends `request` like [`DeclareRequest::put`], and maintains the indexes.
+    /// Sends the declare `request` like [`DeclareRequest::put`], and keeps the index of delay queues up to date.
     ///
     /// A delay queue is recorded when it is found missing, before it is created, so that no crash
     /// leaves it unlisted. If `max-queues` refuses the request, the optional queues are deleted one at
@@ -111,8 +114,8 @@ impl IndexWriter {
                 .as_ref()
                 .is_err_and(|fault| fault.limit() == Some(Limit::Queues))
             {
-                // The request follows the deletion directly. Otherwise a worker could create a queue in
-                // the freed place.
+                // The declare is repeated directly after the deletion, on the same channel.
+                // Otherwise a worker could create another queue first, and reach `max-queues` again.
                 self.delete_with(optional, &mut warn, |channel, queue| {
                     channel.delete_nowait(queue)?;
                     (result, _) = request.put(channel, version);
@@ -123,14 +126,16 @@ impl IndexWriter {
         (result, channel)
     }
 
-    /// Returns the delay in the queue's name, if `request` has found a delay queue missing.
+    /// If `request` is a passive declare of a delay queue and `fault` says that the queue is
+    /// missing, returns its delay.
     fn missing_delay(&self, request: &DeclareRequest, fault: &Fault) -> Option<Duration> {
         let is_missing =
             request.what == DeclareMode::Passive && is_missing(fault.reply()?, &request.queue);
         Auxiliary::delay_of(&request.queue, &self.work.name).filter(|_| is_missing)
     }
 
-    /// Deletes `optional` to make room for a queue that the work needs. Returns whether it existed.
+    /// Deletes the queue `optional`, so that the broker's `max-queues` allows a more important one.
+    /// Returns whether the queue was deleted.
     pub fn make_room(&self, optional: OptionalQueue, warn: impl FnOnce(String)) -> bool {
         self.delete_with(optional, warn, |channel, queue| {
             channel.delete(queue).map(drop)
@@ -194,8 +199,8 @@ impl IndexWriter {
     }
 }
 
-/// Appends `entry`, and creates the index if it is missing. Returns the index's lifetime, which shows
-/// whether the index expires.
+/// Appends `entry` to the queue of `index`, which is created if it is missing. Returns whether that
+/// queue is permanent or expiring.
 fn append(
     connection: &mut Connection,
     work: &QueueName,
@@ -215,12 +220,12 @@ fn append_with(
     let queue = index.object().name(work);
     let arguments = index.object().arguments(work);
     let mut failure = Fault::new(Kind::Queue, "it was deleted");
-    // A collector may delete the index between its declaration and the entry.
+    // Try twice, because `new_task --collect` may delete the index between the declare and the publish.
     for _ in 0..2 {
         let mut lifetime = Lifetime::Permanent;
         match connection.channel()?.declare(&queue, &arguments) {
             Ok(_) => {}
-            // Appending to an existing index needs no permission on it.
+            // The declare was refused, but publish anyway: appending to an existing index needs no permission on it.
             Err(fault) if fault.kind == Kind::Refused => failure = fault,
             Err(fault) if mismatch(&fault).is_some() && index.is_own(connection, work)? => {
                 lifetime = Lifetime::Expiring;
@@ -234,8 +239,8 @@ fn append_with(
     Err(failure)
 }
 
-/// Replaces the expiring index of release 0.2.0 by a permanent one with the same entries, since a
-/// queue's arguments cannot be changed.
+/// Replaces an index of results that has an expiry, as release 0.2.0 created it, by a permanent one
+/// with the same entries. The queue must be recreated because its arguments cannot be changed.
 fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
     let object = Auxiliary::ResultsIndex;
     let queue = object.name(work);
@@ -243,7 +248,8 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     let Some(mut entries) = Index::Results.hold(&channel, connection, work)? else {
         return Ok(());
     };
-    // While the entries are held, a newly appended entry stays ready and prevents the deletion.
+    // No entry can be lost here. The old entries are unacknowledged, so the queue counts as empty,
+    // but an entry that was appended meanwhile is ready and makes the deletion fail.
     channel.delete_empty(&queue)?;
     channel.declare(&queue, &object.arguments(work))?;
     let last = entries.pop_last();
@@ -271,7 +277,7 @@ fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
         if results_exist(connection, work, &entry.body)? {
             break;
         }
-        // While this entry is held, a newly appended entry stays ready and prevents the deletion.
+        // If this unacknowledged entry is the last, delete the index. An entry appended meanwhile makes that fail.
         if channel.inspect(&queue)?.ready == 0 {
             return channel.delete_empty(&queue);
         }
@@ -280,7 +286,7 @@ fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whether a queue of the results that `entry` names still exists.
+/// Whether the results queue that the index `entry` names, or its state queue, still exists.
 fn results_exist(
     connection: &mut Connection,
     work: &QueueName,
