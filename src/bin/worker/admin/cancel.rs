@@ -29,7 +29,8 @@ pub enum CancelTarget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CancelSyntax {
     Subcommand,
-    /// Scripts rely on the flags' stdout, so terminated tasks are listed on stderr.
+    /// The flag `--cancel` or `--cancel-batch`. Terminated tasks are then listed on stderr, because
+    /// scripts rely on what these flags print to stdout.
     Flag,
 }
 
@@ -38,7 +39,7 @@ pub fn is_batch_id(text: &str) -> bool {
     text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Records the cancellation, and reports the running tasks that it has terminated.
+/// Stores a cancellation of `target` in the broker, and reports the running tasks that workers terminated as a result.
 pub(super) fn run(
     config: &Config,
     target: CancelTarget,
@@ -117,15 +118,15 @@ pub(super) fn run(
     Ok(())
 }
 
-/// Sleeps until the clock's next full second. An interrupted cancellation may have been stored, and timestamps count
-/// whole seconds, so the cancellation would also match a task that is sent later in the same second.
+/// Sleeps until the clock's next full second, after an interrupted cancellation that may have been stored.
+/// Timestamps count whole seconds, so that cancellation would also match a task sent later in the same second.
 fn sleep_until_next_second() {
     let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
     thread::sleep(Duration::from_secs(1).saturating_sub(Duration::from_nanos(elapsed.into())));
 }
 
-/// Warns about running tasks whose body contains one of `bodies` without being equal to it, such as a CSV row that
-/// contains a given file name.
+/// Warns about running tasks that `--body` did not cancel because one of `bodies` is only a part of
+/// their body, such as a file name in a CSV row.
 fn suggest_partial_matches(survey: &Survey, bodies: &[Vec<u8>], report: &Report) {
     const MAX_SUGGESTIONS: usize = 3;
     let running = survey.workers().flat_map(|worker| &worker.tasks);
@@ -167,7 +168,7 @@ fn warn_of_batch_id(ids: &IdList, syntax: CancelSyntax, report: &Report) {
     }
 }
 
-/// Lists the terminated tasks, and returns their number.
+/// Prints the tasks that the workers, in their replies, report as terminated. Returns the number of those tasks.
 fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) -> usize {
     let mut count = 0;
     for reply in &survey.replies {

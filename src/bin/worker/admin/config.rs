@@ -14,21 +14,21 @@ use work_queue::base::{
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly};
 
-/// The default of `--retry-for` in administrative commands, for which a person is usually waiting.
+/// The default of `--retry-for` in administrative commands. It is short because a person is usually waiting.
 pub const RETRY_FOR: RetryFor = RetryFor::AtMost(Duration::from_secs(10));
 
 /// The queue to administer, and how to reach its broker.
 pub struct Config {
     pub queue: WorkQueue,
     pub dead_letters: QueueName,
-    /// The delays that follow from `--retries`, `--backoff` and `--backoff-max`.
+    /// The delays before retries, as computed from `--retries`, `--backoff` and `--backoff-max`.
     pub retry_delays: Vec<Duration>,
     pub connector: Connector,
     pub management: Option<Management>,
     /// For a job of `worker run`: the advice that `worker logs` prints when a task has no log file.
     pub instead_of_log: Option<String>,
-    /// A function that deletes an unresponsive stream, which AMQP cannot do. It is available only for the private
-    /// broker.
+    /// A function that deletes an unresponsive stream, which AMQP cannot do. It is available only
+    /// for the private broker that `worker run` starts itself.
     pub delete_stream: Option<fn(&str, &Report) -> anyhow::Result<()>>,
 }
 
@@ -63,7 +63,8 @@ impl Config {
         }
     }
 
-    /// Connects and calls `first_step`. Transient errors of both are retried for `--retry-for`.
+    /// Connects to the broker and passes the connection to `first_step`. If either fails with a
+    /// transient error, both are retried for as long as `--retry-for` allows.
     pub fn connect<T>(
         &self,
         report: &Report,
@@ -132,8 +133,8 @@ pub enum Consent {
 }
 
 impl Consent {
-    /// Fails if consent is missing and `count` is not 0. `what` describes the messages that would be discarded from
-    /// `queue`.
+    /// Fails if `count` messages would be discarded from `queue` without `--yes`. `what` describes
+    /// those messages in the error. A `count` of 0 needs no consent.
     pub(super) fn require(self, count: u32, what: &str, queue: &QueueName) -> Result<(), Fault> {
         if self == Self::Given || count == 0 {
             return Ok(());
@@ -151,7 +152,7 @@ pub enum Refresh {
 }
 
 impl Refresh {
-    /// Calls `show` once, or every second. After the first call, a signal ends the loop without error.
+    /// Calls `show` once or, for `Watch`, every second. After the first call, a signal ends the loop without error.
     pub(super) fn repeat(
         self,
         config: &Config,

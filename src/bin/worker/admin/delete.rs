@@ -12,7 +12,7 @@ use work_queue::base::{Fault, Kind, counted, escape};
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, ObjectType, QueueName};
 
-/// Deletes the queues and exchanges. Without consent, only lists them.
+/// Deletes the work queue with its auxiliary queues and exchanges. Without `--yes`, only lists them.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let history = Auxiliary::History.name(&config.queue.name);
     // If the history stream can be deleted by force, the command does not wait for that stream to respond.
@@ -65,8 +65,9 @@ fn delete_with_lost_history(
     Ok(())
 }
 
-/// Deletes the queues and exchanges, unless a queue holds a task, a dead letter or a result. Returns whether they were
-/// deleted. Fails while the history stream does not respond, as in the first moments after a broker restart.
+/// Deletes the work queue with its auxiliary queues and exchanges, unless a queue holds a task, a
+/// dead letter or a result. Returns whether they were deleted. Fails while the history stream does
+/// not respond, as just after a broker restart.
 pub fn delete_if_empty(config: &Config, report: &mut Report) -> Result<bool, Fault> {
     let (queues, connection) = find(config, None, report)?;
     let is_empty =

@@ -34,7 +34,7 @@ use work_queue::output::Report;
 pub enum Action {
     Status(Refresh),
     Wait(OnUnknown),
-    /// The one line of `--status`.
+    /// Print the queue's counts on one line (`worker --status`).
     StatusLine(Refresh),
     Steer(Steering),
     Cancel(CancelTarget, CancelSyntax),
@@ -46,14 +46,14 @@ pub enum Action {
     SummarizeHistory(Period),
     ListHistory(Filter),
     ListHistoryAsCsv(Filter),
-    /// The log of the task with this ID, body or part of a body.
+    /// Print the log of the task with this ID, body or part of a body (`worker logs`).
     PrintLog(Vec<u8>),
     Purge(Consent),
     Delete(Consent),
 }
 
 impl Action {
-    /// Whether this action only displays information. A wait does not count, because scripts act when the wait ends.
+    /// Whether this action only displays information. `Wait` does not count, because scripts act when it ends.
     pub fn only_shows(&self) -> bool {
         matches!(
             self,
@@ -69,7 +69,6 @@ impl Action {
     }
 }
 
-/// Carries out `action`.
 pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
     if report.is_json()
         && matches!(

@@ -2,7 +2,7 @@
 
 use crate::requests::WorkerStatus;
 
-/// How many workers are named; the rest are counted.
+/// The maximum number of workers that the warning names. Further workers are only counted.
 const MAX_NAMES: usize = 3;
 
 /// Returns one warning about all `workers` that cannot read pauses and cancellations, with the reason of the first such

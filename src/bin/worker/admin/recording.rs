@@ -10,10 +10,11 @@ use work_queue::control::stream::{Appended, Change, append};
 use work_queue::output::Report;
 use work_queue::queues::{IndexWriter, OptionalQueue};
 
-/// How long a command waits for the next reply while some are missing.
+/// How long a command waits for the next reply to its request while some workers have not replied.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Stores `change` durably. Returns the workers' replies, or `None` if they could not be asked.
+/// Stores `change` (a cancellation, pause or resume) durably in the broker, and asks the workers to
+/// apply it. Returns their replies, or `None` if they could not be asked.
 pub(super) fn record(
     config: &Config,
     change: &Change,
@@ -52,7 +53,8 @@ pub(super) fn record(
     }
 }
 
-/// Appends `change`. If `max-queues` leaves no room for the stream, optional queues are released first.
+/// Appends `change` to the stream of cancellations and pauses. If the broker's `max-queues` prevents
+/// creating that stream, deletes optional queues, asks the workers to give up theirs, and tries again.
 fn append_making_room(
     config: &Config,
     connection: &mut Connection,
@@ -71,12 +73,13 @@ fn append_making_room(
     let request = Request::FreeResources {
         resource: Limit::Queues,
     };
-    // If this fails, the second attempt reports the limit.
+    // An error is ignored: if no queue was freed, the `append` below reports the limit.
     let _ = Client::new(config.connector.clone(), queue.clone()).broadcast(&request, REPLY_TIMEOUT);
     append(connection, queue, change.clone())
 }
 
-/// Returns how many consumers did not reply, could not read the record, or ignore the record.
+/// Returns how many consumers have not confirmed a cancellation, pause or resume: they did not
+/// reply, or replied that they had not applied it.
 pub(super) fn unconfirmed(survey: &Survey) -> u64 {
     survey.unreached() + survey.replies.iter().filter(|reply| !reply.applied).count() as u64
 }

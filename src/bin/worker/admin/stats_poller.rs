@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 use work_queue::output::Report;
 
-/// How long to send no requests after a failure. Each request to a failing API may block until its timeout.
+/// How long the management API is left alone after a failed request, because each further request
+/// may block until its timeout.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]

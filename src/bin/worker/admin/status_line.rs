@@ -10,7 +10,7 @@ use work_queue::base::{Fault, Kind};
 use work_queue::output::{Fields, Report};
 use work_queue::queues::{QueueName, inspect_briefly};
 
-/// Prints the line once, or every second until a signal arrives.
+/// Prints the queue's counts on one line, either once or every second until a signal arrives.
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
     let name = &config.queue.name;
     let mut poller = Poller::new(&config.connector);
@@ -60,8 +60,8 @@ fn count_delayed(
     queues.count_fault.map_or(Ok(tasks), Err)
 }
 
-/// Counts the dead letters. If the count may be too low, prints a warning, because the line's format cannot express a
-/// lower bound.
+/// Counts the dead letters. Warns if another client is reading them, because the count may then be
+/// too low and the output of `--status` cannot express a lower bound.
 fn count_dead(connection: &Connection, queue: &QueueName, report: &Report) -> Result<u32, Fault> {
     let counts = inspect_briefly(connection, queue.as_str())?.unwrap_or_default();
     if readers(connection, queue.as_str(), counts) > 0 {

@@ -24,7 +24,7 @@ pub enum Steering {
     },
 }
 
-/// Sends the request and reports the replies.
+/// Runs `worker pause`, `resume`, `concurrency` or `stop`, and prints the workers' replies.
 pub(super) fn run(config: &Config, steering: &Steering, report: &mut Report) -> Result<(), Fault> {
     match steering {
         Steering::Pause => pause(config, report),
@@ -49,8 +49,8 @@ fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
 }
 
 fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
-    // A resume is recorded only if the stream exists. Otherwise the record would create the stream, which every worker
-    // would then have to read.
+    // A resume is stored only if the stream of pauses and cancellations exists. Without that stream
+    // nothing is paused, and creating it would make every worker read it.
     let has_stream = config.connect(report, |mut connection| {
         config.existing_queue(&connection)?;
         let stream = inspect(&mut connection, &Auxiliary::Stream.name(&config.queue.name))?;
@@ -67,7 +67,8 @@ fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Reports the queue's new `state`. Without a `survey`, the numbers of workers and running tasks are unknown.
+/// Prints the queue's new `state`, such as "paused". `survey` holds the workers' replies; without
+/// it, the numbers of workers and running tasks are unknown.
 fn summarize(
     config: &Config,
     event: &str,
@@ -180,8 +181,8 @@ fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Surv
     Ok(survey)
 }
 
-/// Fails unless every worker that `targets` addresses has replied. A consumer that did not reply may be on any host, so
-/// it also causes a failure, unless each target names a single worker.
+/// Fails unless every worker that `targets` addresses has replied. Unless each target names a single
+/// worker, any consumer that did not reply is a failure too, because it may be on an addressed host.
 fn check_reached(
     config: &Config,
     survey: &Survey,

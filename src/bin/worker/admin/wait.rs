@@ -12,7 +12,7 @@ use work_queue::base::{Fault, Kind, counted};
 use work_queue::history::feeds;
 use work_queue::output::Report;
 
-/// Waits for the queue to become idle.
+/// Waits until no task of the queue is waiting, running or delayed.
 ///
 /// # Errors
 /// [`Kind::Other`] if there are dead letters.

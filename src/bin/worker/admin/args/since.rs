@@ -10,7 +10,7 @@ const SYNTAX_HINT: &str = "write a duration of at most a year, such as `2h`, or 
 
 #[derive(Clone, Debug)]
 pub struct Since {
-    /// In milliseconds since 1970.
+    /// The time that `--since` names, in milliseconds since 1970.
     pub time_ms: u64,
     /// A note that tells the user that the time was read as UTC. It is set only if the time has no zone and the local
     /// zone is not UTC.
@@ -48,7 +48,7 @@ fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Option<Since> {
 /// Parses a date with an optional time, or a time of day alone. A time of day means its latest occurrence in UTC that
 /// is not after `now`.
 fn without_zone(text: &str, now: Timestamp) -> Option<DateTime> {
-    // `jiff` would accept a zone or an offset here, and silently ignore it.
+    // Reject a time zone or an offset, which `jiff` would accept here and silently ignore.
     if text.contains(['[', '+']) {
         return None;
     }

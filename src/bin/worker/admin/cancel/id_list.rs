@@ -4,12 +4,12 @@ use std::io::{BufRead, Read as _};
 use uuid::Uuid;
 use work_queue::base::{Fault, Kind, strip_bom};
 
-/// The limit on input lines. Every worker keeps all cancelled IDs in memory, and a whole batch can be cancelled by its
-/// batch ID instead.
+/// The maximum number of task IDs that are read from stdin. It is limited because every worker
+/// keeps all cancelled IDs in memory. A larger batch can be cancelled by its batch ID instead.
 const MAX_LINES: usize = 2_000_000;
 const MAX_TOTAL_BYTES: usize = 128 << 20;
 
-/// The limit on a line's length. An ID of 255 bytes fits even if JSON escapes every byte.
+/// The maximum length of an input line. A task ID of 255 bytes fits even if JSON escapes every byte.
 const MAX_LINE_BYTES: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -93,7 +93,7 @@ impl IdList {
         let cleaned = serde_json::from_str(trimmed).unwrap_or_else(|_| trimmed.to_owned());
         self.count += 1;
         self.spellings.push(line.to_owned());
-        // An empty ID would match every task that has no ID.
+        // The cleaned ID is not added if it is empty, because it would then match every task that has no ID.
         if cleaned != line && !cleaned.is_empty() {
             self.spellings.push(cleaned);
         }

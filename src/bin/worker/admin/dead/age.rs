@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use work_queue::base::Fault;
 use work_queue::output::Report;
 
-/// After this time, no further batch of letters is read.
+/// The time limit for reading dead letters to find their ages. After it, no further batch is fetched.
 const READ_TIME: Duration = Duration::from_secs(1);
 
 /// Describes the ages of the dead letters, such as `5m02s to 7d00h old`. Returns `None` unless the queue holds exactly

@@ -9,7 +9,7 @@ use work_queue::base::{BOM, Fault, Kind, counted, escape};
 use work_queue::output::{Report, stdout_fault};
 use work_queue::task::{TRACE_CONTEXT, Task, headers};
 
-/// The byte that ends each body in a list.
+/// The byte that ends each task body in the output of `worker dead list --bodies`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Terminator {
     Newline,

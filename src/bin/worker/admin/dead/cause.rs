@@ -3,13 +3,15 @@
 use crate::stderr::error_line;
 use work_queue::task::{Task, headers};
 
-/// Stands for text that varies from task to task.
+/// The text that replaces the task-specific parts of an error message, such as a file name, so that
+/// equal failures can be grouped.
 const PLACEHOLDER: &str = "{}";
 
-/// Only this many bytes of a body or a message are compared, which bounds the work per letter.
+/// The maximum number of bytes of a task's body or error message that are compared, which bounds
+/// the work per dead letter.
 const MAX_TEXT: usize = 2048;
 
-/// Only this many columns or words of a body are searched for in a message.
+/// The maximum number of columns or words of a task's body that are searched for in its error message.
 const MAX_FIELDS: usize = 32;
 
 /// Errors that start like this describe an exit status, and never quote the task.
@@ -18,7 +20,7 @@ const STATUS_PREFIXES: [&str; 3] = ["exit code ", "ended by signal ", "took long
 /// The cause of one task's failure.
 #[derive(Clone)]
 pub(super) struct Cause {
-    /// The exit status; empty if the task failed in another way.
+    /// The exit status as text, such as `exit code 1`. Empty if the task failed in another way.
     status: Box<str>,
     /// The error message, which may quote the task.
     message: Box<str>,
@@ -47,7 +49,7 @@ impl Cause {
         {
             status = std::mem::take(&mut message);
         }
-        // A command that was killed has printed progress, not an error message.
+        // If the command was killed, its stderr is ignored, because it holds progress output, not an error message.
         let was_killed = !status.is_empty() && !status.starts_with(STATUS_PREFIXES[0]);
         let line = error_line(stderr.as_bytes());
         let line = line.as_deref().map(String::from_utf8_lossy);
@@ -66,18 +68,19 @@ impl Cause {
         &self.id
     }
 
-    /// Returns the status and the message as they were recorded, without placeholders.
+    /// Returns the exit status and the error message as they were recorded, without placeholders.
     pub(super) fn text(&self) -> String {
         format!("{}{}", self.status, self.message)
     }
 
-    /// Returns the cause with `{}` in place of quoted parts of the task, memory addresses and timestamps.
+    /// Returns the error text with `{}` in place of whatever varies between tasks: parts of the
+    /// task's body or ID, memory addresses and timestamps.
     pub(super) fn pattern(&self) -> String {
         self.replace_variables(|_| PLACEHOLDER)
     }
 
-    /// Returns one entry for each `{}` of the pattern. The entry is the replaced text if that text could also be an
-    /// ordinary word of the message, such as the folder name `in`. Otherwise the entry is `None`.
+    /// Returns one entry for each `{}` in the result of `pattern`. The entry is the text that the `{}` replaced if that
+    /// text could also be an ordinary word of the error message, such as the folder name `in`. Otherwise it is `None`.
     pub(super) fn words(&self) -> Vec<Option<Box<str>>> {
         let mut words = Vec::new();
         self.replace_variables(|text| {
@@ -88,8 +91,8 @@ impl Cause {
         words
     }
 
-    /// Returns the pattern with `words` put back in place of their `{}`. `words` has the form that [`Self::words`]
-    /// returns.
+    /// Returns the error text with `{}` placeholders, like `pattern`, but fills in each placeholder
+    /// whose entry in `words` is `Some`. `words` has the form that [`Self::words`] returns.
     pub(super) fn pattern_with(&self, words: &[Option<Box<str>>]) -> String {
         let mut words = words.iter().map(Option::as_deref);
         self.replace_variables(|_| words.next().flatten().unwrap_or(PLACEHOLDER))
@@ -118,8 +121,9 @@ impl Cause {
         pattern
     }
 
-    /// Returns the index of the first of `patterns`, which come from other tasks, that also describes this cause. Equal
-    /// causes can have different patterns by coincidence: the task with the body `2` also gets a `{}` in `[Errno 2]`.
+    /// Returns the index of the first of `patterns` (other tasks' errors, with `{}` for the
+    /// variable parts) that matches this error. Comparing patterns for equality is not enough: the
+    /// task with the body `2` also gets a `{}` in `[Errno 2]`.
     pub(super) fn first_fit<'a>(
         &self,
         mut patterns: impl Iterator<Item = &'a str>,
@@ -185,15 +189,15 @@ fn stem(path: &str) -> &str {
     path.rsplit_once('.').map_or(path, |(stem, _)| stem)
 }
 
-/// Skips a pointer such as ffmpeg's `0x55d0c3a1b2c0`. A number of up to eight digits is not skipped, because it may be
-/// an error code.
+/// If `text` starts with a memory address, such as ffmpeg's `0x55d0c3a1b2c0`, returns the text
+/// after it. A number of up to eight digits does not count, because it may be an error code.
 fn skip_address(text: &str) -> Option<&str> {
     let digits = text.strip_prefix("0x")?;
     let rest = digits.trim_start_matches(|c: char| c.is_ascii_hexdigit());
     (digits.len() - rest.len() > 8).then_some(rest)
 }
 
-/// Skips a time such as `10:21:40,123` or `2026-01-31T10:21:40Z`.
+/// If `text` starts with a time such as `10:21:40,123` or `2026-01-31T10:21:40Z`, returns the text after it.
 fn skip_timestamp(text: &str) -> Option<&str> {
     const LONGEST: usize = "2026-01-31T10:21:40.123456789+01:00".len();
     let is_part = |byte: &u8| byte.is_ascii_digit() || b"-+:.,TZ".contains(byte);

@@ -2,7 +2,7 @@
 //!
 //! The broker requeues one consumer's deliveries in one step, whose cost grows with the length of
 //! the queue. So each batch has one consumer, and is as large as memory allows. That consumer is
-//! cancelled before anything is settled, or it would receive further messages.
+//! cancelled before any message is acknowledged or requeued, or it would receive further messages.
 //!
 //! The first message after the batch is held by a [`Marker`], whose consumer is not cancelled. That consumer shows
 //! other commands that messages are being held.
@@ -17,12 +17,13 @@ use work_queue::amqp::{
 use work_queue::base::{Fault, Kind};
 use work_queue::queues::QueueName;
 
-/// The memory budget of one batch, and the memory that each message takes in addition to its body and headers.
+/// The memory budget for one batch of fetched dead letters. Each letter counts as its body and
+/// headers plus `MESSAGE_OVERHEAD`.
 const BATCH_BYTES: usize = 16 << 20;
 const MESSAGE_OVERHEAD: usize = 2 << 10;
 
-/// The size of a batch is estimated from its first message, but later messages may be far larger. A batch therefore
-/// fetches at most this factor times the number of messages fetched so far.
+/// A batch fetches at most this many times the number of messages fetched so far. Batches grow gradually
+/// because their memory use is estimated from their first message, and later messages may be far larger.
 const BATCH_GROWTH: usize = 10;
 
 /// How long to wait for a delivery before checking that the queue still has messages.
@@ -31,14 +32,15 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for a delivery from a queue that is not empty, before failing.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long to wait for the broker's counts to show that messages were settled.
+/// How long to wait for the queue's counts to show that messages were acknowledged or requeued.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A consumer with a prefetch of one, which receives nothing more while its message is unsettled.
+/// A consumer that holds one message unacknowledged, to show other commands that the queue is being
+/// read. Its prefetch is one, so it receives nothing more.
 struct Marker<'a> {
     consumer: Consuming<'a>,
     token: AckToken,
-    /// The message, until it becomes part of a batch.
+    /// The message that this consumer holds. `None` once it has been returned as part of a batch.
     delivery: Option<Delivery>,
     is_acknowledged: bool,
 }
@@ -69,7 +71,7 @@ impl<'a> Marker<'a> {
                 }
                 return Ok(None);
             }
-            // The reply with the counts arrives after any delivery that is still being transmitted.
+            // Even if the queue is empty, loop once more: a delivery that was in transit arrives before this reply.
             is_empty = count(channel, queue)?.ready == 0;
         }
         let text = format!("queue `{queue}` does not deliver its dead letters");
@@ -105,30 +107,30 @@ fn receive(consumer: &mut Consuming, queue: &QueueName) -> Result<Option<Deliver
     }
 }
 
-/// The deliveries of one cancelled consumer.
+/// The messages that one consumer received before it was cancelled. They are requeued together.
 struct Group {
     last: AckToken,
     unsettled: u32,
 }
 
-/// A position among the messages that the queue held at the start. Unacknowledged messages are
-/// requeued on drop at the latest.
+/// Reads, in batches, the messages that a queue held when the cursor was opened. Messages that the
+/// caller does not acknowledge are requeued by `close`, or on drop.
 pub(super) struct Cursor<'a> {
     connection: &'a Connection,
     channel: &'a Channel,
     queue: &'a QueueName,
-    /// `None` once closed.
+    /// The consumer that holds one message to show other commands that the queue is being read. `None` once closed.
     marker: Option<Marker<'a>>,
     groups: Vec<Group>,
     total: u32,
-    /// The messages of `total` that the broker has not delivered yet.
+    /// How many of the `total` messages the broker has not delivered yet.
     unfetched: u32,
     /// The number of consumers that other clients had on the queue when the cursor was opened.
     other_consumers: u32,
 }
 
 impl<'a> Cursor<'a> {
-    /// Takes the first message of `queue` and counts the remaining messages. Returns `None` if the queue is empty.
+    /// Opens a cursor on `queue`: receives its first message and counts the rest. Returns `None` if the queue is empty.
     pub(super) fn open(
         connection: &'a Connection,
         channel: &'a Channel,
@@ -185,7 +187,8 @@ impl<'a> Cursor<'a> {
             unsettled: 1,
         });
         let batch = self.fetch_after(first, on_progress)?;
-        // If there is no message for a new marker, the old marker stays until the cursor is closed.
+        // Start a new marker (the consumer that shows that the queue is being read) on the next
+        // message. If there is none, the old marker stays until the cursor is closed.
         if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
             self.unfetched -= 1;
             if let Some(mut old) = self.marker.replace(next) {
@@ -195,7 +198,8 @@ impl<'a> Cursor<'a> {
         Ok(batch)
     }
 
-    /// Returns `first` and the messages that follow it, but leaves one message in the queue for the next marker.
+    /// Fetches a batch that starts with `first`. At least one message is left in the queue for the
+    /// next `Marker`, the consumer that shows that the queue is being read.
     fn fetch_after(
         &mut self,
         first: Delivery,
@@ -231,7 +235,7 @@ impl<'a> Cursor<'a> {
         batch.extend(consumer.cancel()?);
         if let [_, rest @ ..] = batch.as_slice() {
             let unsettled = u32::try_from(rest.len()).unwrap_or(u32::MAX);
-            // A broker that exceeds the prefetch must not make this overflow.
+            // The subtraction saturates in case the broker delivers more messages than the prefetch allows.
             self.unfetched = self.unfetched.saturating_sub(unsettled).max(1);
             self.groups.extend(rest.last().map(|last| Group {
                 last: last.token,
@@ -241,10 +245,10 @@ impl<'a> Cursor<'a> {
         Ok(batch)
     }
 
-    /// Frees the memory that tracks the messages with these `tokens`, which will be requeued. All tokens must be from
-    /// one batch.
+    /// Frees the client's memory for the deliveries with these `tokens`, whose messages stay in the
+    /// queue and will be requeued. All tokens must be from one batch.
     pub(super) fn keep(&self, tokens: &[AckToken]) {
-        // The first token may belong to a marker, whose message is requeued separately.
+        // The first token is skipped because it may belong to a `Marker`, whose message is requeued separately.
         self.channel
             .forget_between(tokens.get(1..).unwrap_or_default());
     }
@@ -264,14 +268,14 @@ impl<'a> Cursor<'a> {
         self.channel.ack_all(tokens)
     }
 
-    /// Requeues the remaining messages with `basic.nack`. From RabbitMQ 4.3 on, a nack does not
-    /// count towards the delivery limit, whereas closing the channel does.
+    /// Requeues all unacknowledged messages with `basic.nack`. From RabbitMQ 4.3 on, a nack does
+    /// not count towards the delivery limit, whereas closing the channel does.
     pub(super) fn close(&mut self) -> Result<(), Fault> {
         let Some(mut marker) = self.marker.take() else {
             return Ok(());
         };
-        // If the marker's message precedes other held messages, the marker is cancelled first. Otherwise its consumer
-        // would receive the requeued messages again.
+        // The marker is the one consumer that is still active. If its message comes before other unacknowledged
+        // messages, it is cancelled before those are requeued, because it would otherwise receive them again.
         let is_last = self
             .groups
             .last()
@@ -286,13 +290,14 @@ impl<'a> Cursor<'a> {
             self.channel.requeue(marker.token)?;
         }
         self.requeue_groups()?;
-        // A quorum queue counts a cancelled consumer until its messages are settled.
+        // Wait until our consumers are gone from the count. A quorum queue counts a cancelled
+        // consumer until its messages are acknowledged or requeued.
         self.wait_for(|counts| counts.consumers <= self.other_consumers)
             .map(drop)
     }
 
-    /// Requeues the groups one at a time, and waits until the messages of each group are ready again. The wait is
-    /// needed because a quorum queue keeps the order of only 32 pending frames.
+    /// Requeues the unacknowledged messages, one consumer's group at a time, and waits until each group is ready again.
+    /// The wait keeps the messages in order, because a quorum queue preserves the order of only 32 pending frames.
     fn requeue_groups(&mut self) -> Result<(), Fault> {
         let mut groups = std::mem::take(&mut self.groups);
         groups.retain(|group| group.unsettled > 0);
@@ -304,13 +309,13 @@ impl<'a> Cursor<'a> {
         for group in groups {
             self.channel.requeue_up_to(group.last)?;
             expected = expected.saturating_add(group.unsettled);
-            // If a worker consumes the messages, the count is never reached.
+            // Stop waiting after the first timeout: if a worker consumes the messages, the count is never reached.
             is_counting = is_counting && self.wait_for(|counts| counts.ready >= expected)?;
         }
         Ok(())
     }
 
-    /// Returns whether the queue's counts met the condition in time.
+    /// Polls the queue's counts until they meet `condition`. Returns `false` if `SETTLE_TIMEOUT` passes first.
     fn wait_for(&self, condition: impl Fn(Declared) -> bool) -> Result<bool, Fault> {
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         while !condition(self.channel.inspect(self.queue.as_str())?) {

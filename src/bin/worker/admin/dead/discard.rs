@@ -8,11 +8,11 @@ use serde_json::json;
 use work_queue::base::{Fault, counted};
 use work_queue::output::Report;
 
-/// How many events are written at a time. If stdout fails, at most this many letters are reported as discarded although
-/// they stay in the queue.
+/// The number of dead letters that are reported and then discarded in one step. If stdout fails, at
+/// most this many are reported as discarded although they stay in the queue.
 const LETTERS_PER_WRITE: usize = 100;
 
-/// Discards the selected dead letters. Without consent, only counts them.
+/// Discards the selected dead letters. Without `--yes`, only counts them and reports the count as an error.
 pub fn discard(
     config: &Config,
     selection: &Selection,
@@ -31,7 +31,7 @@ pub fn discard(
             continue;
         }
         for group in batch.chunks(LETTERS_PER_WRITE) {
-            // The events come first, so that no letter is discarded without a record.
+            // Print before acknowledging, so that no dead letter is discarded without a line of output.
             for letter in group {
                 emit(
                     report,

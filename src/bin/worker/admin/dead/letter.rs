@@ -1,4 +1,4 @@
-//! A single dead letter: whether it is selected, whether it is a copy of another, and its event.
+//! Functions on a single dead letter: matching it against a selection, detecting duplicates, and printing it.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -7,7 +7,7 @@ use work_queue::amqp::{AckToken, Delivery};
 use work_queue::output::{Fields, Report, insert_body};
 use work_queue::task::{Task, headers};
 
-/// How far a worker's clock may be ahead for [`failed_since`] to recognize its failures.
+/// How far a worker's clock may be ahead of ours for [`failed_since`] to still trust the failure times that it records.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 
 pub(super) struct Letter {
@@ -30,7 +30,7 @@ pub struct Selection {
     pub ids: Vec<String>,
     pub hosts: Vec<String>,
     pub exit_codes: Vec<u8>,
-    /// Only `worker run` selects by batch.
+    /// The batch IDs to select. Only `worker run` sets this.
     pub batches: Vec<String>,
 }
 
@@ -63,7 +63,8 @@ fn allows<T: PartialEq>(wanted: &[T], value: Option<T>) -> bool {
     wanted.is_empty() || value.is_some_and(|value| wanted.contains(&value))
 }
 
-/// Returns the exit code of the task's last attempt. All releases record the code in the text of the error header.
+/// Returns the exit code of the task's last attempt. It is parsed from the text of the error
+/// header, where all releases record it.
 pub(super) fn exit_code(task: &Task) -> Option<u8> {
     let error = task.properties.header(headers::ERROR)?;
     let (_, rest) = error.split_once("exit code ")?;
@@ -78,22 +79,23 @@ pub(super) fn failed_at(task: &Task) -> Option<SystemTime> {
     humantime::parse_rfc3339(&task.properties.header(headers::FAILED_AT)?).ok()
 }
 
-/// Whether the failure time of `task` lies between `began` and now. A time in the future does not count: it shows only
-/// that the worker's clock is wrong, and must not make the letter impossible to remove.
+/// Whether the failure time of `task` lies between `began` and now. A time in the future does not count, because
+/// it only shows a wrong clock on the worker, and would keep the dead letter from being replayed or dropped.
 pub(super) fn failed_since(task: &Task, began: SystemTime) -> bool {
     failed_at(task).is_some_and(|at| began < at && at <= SystemTime::now() + CLOCK_TOLERANCE)
 }
 
-/// Counts the copies of each letter. A copy arises when a worker resends a letter that the broker had not confirmed.
+/// Counts the duplicates of each dead letter. A duplicate arises when a worker resends a dead
+/// letter that the broker had not confirmed.
 ///
 /// Copies are equal in body, properties and headers, which include the time of the failure and an
 /// ID for it. Letters that differ in anything, or do not record a failure, may be different tasks.
 #[derive(Default)]
 pub(super) struct Copies(HashMap<u64, u32>);
 
-/// The result of [`Copies::record`].
+/// What [`Copies::record`] has found out about one dead letter: whether it duplicates an earlier one.
 pub(super) struct Recorded {
-    /// A hash that the letter shares with its copies, or `None` if the letter has no failure time.
+    /// A hash that the dead letter shares with its duplicates, or `None` if it has no failure time.
     pub key: Option<u64>,
     pub is_repeat: bool,
 }
@@ -119,13 +121,13 @@ impl Copies {
         }
     }
 
-    /// Returns how many recorded letters have `key`, or 1 for a letter without a key.
+    /// Returns how many identical dead letters with the hash `key` were recorded, or 1 if there is no key.
     pub(super) fn count(&self, key: Option<u64>) -> u32 {
         key.and_then(|key| self.0.get(&key)).copied().unwrap_or(1)
     }
 }
 
-/// Buffers ` [x] VERB BODY`, or a JSON event whose name is `verb` in lower case.
+/// Adds the line ` [x] VERB BODY` for `task` to the buffered output or, with JSON output, an event named after `verb`.
 pub(super) fn emit(report: &mut Report, verb: &str, task: &Task, mut fields: Fields) {
     insert_body(&mut fields, &task.body);
     let line = || Some(format!(" [x] {verb} {}", task.line()));

@@ -10,36 +10,36 @@ use work_queue::output::progress::SendBar;
 use work_queue::queues::QueueName;
 use work_queue::task::headers;
 
-/// What a command does with the letters that it selects.
+/// Whether a command only reads the dead letters that it selects, or removes them from their queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Look,
     Remove,
 }
 
-/// Which letters a command applies to.
+/// Which dead letters a command applies to, and what it does with them.
 pub(super) struct Scope<'a> {
     pub queue: &'a QueueName,
     pub work: &'a QueueName,
     pub selection: &'a Selection,
     pub purpose: Purpose,
-    /// The time at which the command began. It is set only if the command removes letters and had to wait for another
-    /// reader. Letters that failed after this time are not selected.
+    /// If set, dead letters that failed after this time are not selected. It is the command's start
+    /// time, and is set only if the command removes letters and had to wait for another reader.
     pub failed_before: Option<SystemTime>,
 }
 
-/// The letters that were in the queue when the command got its turn, that is, when no other client was reading them.
+/// Reads and filters the dead letters that were in the queue when this command began to read it.
 pub(super) struct Letters<'a> {
     scope: Scope<'a>,
-    /// `None` if the queue is empty.
+    /// The reader of the dead-letter queue. `None` if that queue is empty.
     cursor: Option<Cursor<'a>>,
     interrupt: &'a WhenInterrupted,
     bar: SendBar,
     read: u32,
     selected: u32,
-    /// The number of letters that match the selection but failed after `failed_before`.
+    /// The number of dead letters that match the selection, but are kept because they failed after the command began.
     too_new: u32,
-    /// The number of selected letters that failed in another work queue.
+    /// The number of selected dead letters that came from a different work queue, which shares this dead-letter queue.
     foreign: u32,
 }
 
@@ -77,7 +77,8 @@ impl<'a> Letters<'a> {
         self.cursor.as_ref()?.peek()
     }
 
-    /// Returns the selected letters of the next batch, which may be an empty list. Returns `None` after the last batch.
+    /// Fetches the next batch of dead letters and returns those that are selected, possibly none.
+    /// Returns `None` after the last batch.
     pub(super) fn next_batch(&mut self) -> Result<Option<Vec<Letter>>, Fault> {
         if is_interrupted(self.interrupt) {
             return Err(Fault::interrupted());
@@ -115,7 +116,7 @@ impl<'a> Letters<'a> {
         Ok(Some(selected))
     }
 
-    /// Removes letters from the queue.
+    /// Acknowledges the dead letters with these `tokens`, which removes them from their queue.
     pub(super) fn acknowledge(&mut self, tokens: Vec<AckToken>) -> Result<(), Fault> {
         self.cursor
             .as_mut()
@@ -127,14 +128,14 @@ impl<'a> Letters<'a> {
         self.bar.suspend(print)
     }
 
-    /// Requeues the remaining letters, which lets other commands read the queue.
+    /// Requeues all dead letters that were not acknowledged, which lets other commands read the queue.
     pub(super) fn requeue(&mut self) -> Result<(), Fault> {
         let closed = self.cursor.as_mut().map_or(Ok(()), Cursor::close);
         self.bar.clear();
         closed
     }
 
-    /// Requeues the remaining letters, after the last batch.
+    /// Requeues all dead letters that were not acknowledged, and prints any warnings. Call this after the last batch.
     ///
     /// # Errors
     /// [`Kind::NotAccepted`] if some letters could not be read, and [`Kind::Other`] if the selection

@@ -14,7 +14,7 @@ use work_queue::base::{Fault, counted, escape};
 use work_queue::output::Report;
 use work_queue::task::{Task, headers};
 
-/// How many lines of stderr a terminal shows for each of several letters.
+/// The number of lines of stderr that are shown per dead letter when several are listed on a terminal.
 const LAST_LINES: usize = 3;
 
 /// Lists the selected dead letters and leaves them in their queue.
@@ -22,7 +22,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
     let session = Session::open(config, &config.dead_letters, report)?;
     let mut letters = session.letters(selection, Purpose::Look, report)?;
     let mut copies = Copies::default();
-    // Only the printed text is kept, because the bodies may not fit in memory.
+    // Only the text to print is kept for each dead letter, because all their bodies may not fit in memory.
     let mut entries = Vec::new();
     while let Some(batch) = letters.next_batch()? {
         for Letter { task, .. } in batch {
@@ -61,10 +61,10 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
     letters.finish(report)
 }
 
-/// How a letter's stderr is shown.
+/// How much of a dead letter's stderr is shown, and in what form.
 #[derive(Clone, Copy)]
 enum Detail {
-    /// All of stderr on one line, as scripts expect.
+    /// For output to a pipe or a file: all of stderr on one line, as scripts expect.
     Pipe,
     Whole,
     LastLines {
@@ -74,7 +74,8 @@ enum Detail {
 
 /// The printable parts of a dead letter. All fields except `stderr` are escaped.
 struct Entry {
-    /// The failure time and the task ID. The number of copies is printed between `heading` and `details`.
+    /// The failure time and the task ID. They are separate from `details` because the number of
+    /// duplicates, which is known only later, is printed in between.
     heading: String,
     details: String,
     stderr: String,
@@ -97,7 +98,7 @@ impl Entry {
         }
     }
 
-    /// Whether [`Detail::LastLines`] leaves anything out.
+    /// Whether this dead letter has a log file, or more lines of stderr than [`Detail::LastLines`] shows.
     fn has_more(&self) -> bool {
         self.log.is_some() || visible_lines(&self.stderr).nth(LAST_LINES).is_some()
     }

@@ -1,7 +1,7 @@
 //! `worker dead`: summarizes, lists, replays and drops dead letters.
 //!
-//! A command opens a `session` and waits until no other command is among the queue's `readers`. It then gets the
-//! `letters`, which a `cursor` fetches from the broker.
+//! `session` connects and waits until no other client is reading the dead-letter queue. `cursor` then fetches the
+//! messages from the broker, and `letters` selects those that the command applies to.
 
 mod age;
 mod bodies;

@@ -10,7 +10,7 @@ use work_queue::output::Report;
 use work_queue::queues::QueueName;
 use work_queue::task::headers;
 
-/// A connection to `Q.dead`, the dead-letter queue of the work queue `Q`.
+/// Checks, over its own connection, that a dead-letter queue holds only tasks that failed in the queue `work`.
 pub struct OwnerCheck<'a> {
     work: &'a QueueName,
     session: Session<'a>,
@@ -37,7 +37,8 @@ impl<'a> OwnerCheck<'a> {
         }
         let all = Selection::default();
         let mut letters = self.session.letters(&all, Purpose::Look, report)?;
-        // If this is somebody's work queue, reading a batch would count as a delivery of its tasks.
+        // Check the first message alone. If this is really somebody's work queue, reading a whole
+        // batch would raise the delivery count of its tasks.
         if !letters.peek().is_none_or(is_own) {
             return Ok(false);
         }

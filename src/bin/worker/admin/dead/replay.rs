@@ -23,11 +23,12 @@ use work_queue::task::{Task, headers};
 /// How long the replay waits while the broker confirms no task or is unreachable.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The most tasks that may be unconfirmed at once. After a crash, this many tasks may be in both the work queue and the
-/// dead-letter queue.
+/// The maximum number of replayed tasks that may be unconfirmed at once. After a crash, this many
+/// tasks may be in both the work queue and the dead-letter queue.
 const WINDOW: usize = 1000;
 
-/// Replays the selected dead letters with their attempts reset. Copies of a letter are sent once.
+/// Sends the selected dead letters to the work queue again, with their attempt counts reset.
+/// Duplicates of a dead letter are sent only once.
 ///
 /// A letter is acknowledged only after the work queue has confirmed its task.
 pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
@@ -59,7 +60,7 @@ fn publisher_config(work: WorkQueue) -> publishing::Config {
     publishing::Config {
         work,
         declared_by: DeclaredBy::Publisher(Thoroughness::Quick),
-        // No dead letters are sent, so the type of their queue does not matter.
+        // This is the type of the dead-letter queue. Any value will do, because a replay sends no dead letters.
         queue_type: QueueType::Classic,
         window: Size {
             messages: WINDOW,
@@ -71,11 +72,11 @@ fn publisher_config(work: WorkQueue) -> publishing::Config {
     }
 }
 
-/// The task that replaces a dead letter.
+/// A task that is being sent to the work queue again, with the token of the dead letter that it came from.
 struct Replayed {
     task: Task,
     letter: AckToken,
-    /// The attempts that the letter recorded.
+    /// The number of attempts that the task had made before it became a dead letter.
     attempts: u64,
 }
 
@@ -92,18 +93,19 @@ struct Counts {
     copies: u64,
 }
 
-/// The state of a replay. It supplies the publisher with tasks, and acknowledges the letters of confirmed tasks.
+/// The state of `worker dead replay`. It passes dead letters to the publisher as tasks, and
+/// acknowledges each dead letter once its task is confirmed.
 struct Replay<'a> {
     config: &'a Config,
     report: &'a mut Report,
     letters: Letters<'a>,
-    /// The rest of the current batch; `None` once no further letter is to be sent.
+    /// The dead letters that are fetched but not yet sent. `None` once no more are to be sent.
     unsent: Option<std::vec::IntoIter<Letter>>,
     copies: Copies,
-    /// The letters to acknowledge.
+    /// The dead letters that can be acknowledged, because their task was confirmed or they are duplicates.
     finished: Vec<AckToken>,
     counts: Counts,
-    /// The first reason why a letter was not replayed.
+    /// The first error that kept a dead letter from being replayed.
     fault: Option<Fault>,
 }
 
@@ -128,7 +130,8 @@ impl Replay<'_> {
         self.letters.print(|| self.report.warn(text));
     }
 
-    /// Settles the letters and reports the totals. `undecided` is the number of tasks that were sent but not confirmed.
+    /// Acknowledges the replayed dead letters, requeues the others, and prints the totals.
+    /// `undecided` is the number of tasks that were sent but not confirmed.
     fn finish(mut self, ended: Result<(), Fault>, undecided: u64) -> Result<(), Fault> {
         let settled = self
             .acknowledge_finished()
@@ -179,7 +182,8 @@ impl MessageSource for Replay<'_> {
             return;
         }
         for Letter { task, token } in unsent {
-            // The first copy stays in the dead-letter queue until its task is confirmed.
+            // A duplicate can be removed at once, because the first copy stays a dead letter until
+            // its task is confirmed.
             if self.copies.record(&task).is_repeat {
                 self.counts.copies += 1;
                 self.finished.push(token);
@@ -199,8 +203,8 @@ impl MessageSource for Replay<'_> {
         }
     }
 
-    /// Acknowledges finished letters and fetches the next batch. This happens here because `feed` must not wait for the
-    /// dead-letter queue.
+    /// Acknowledges the replayed dead letters and fetches the next batch. This is not done in
+    /// `feed`, which must not block on the dead-letter queue.
     fn tick(&mut self, _: &mut Core<Replayed>, now: Instant) -> Result<Option<Instant>, Fault> {
         self.acknowledge_finished()?;
         match &self.unsent {

@@ -13,24 +13,25 @@ use work_queue::base::{Fault, Kind, jittered};
 use work_queue::output::Report;
 use work_queue::queues::{Declare, Destination, QueueName, QueueType, WorkQueue, inspect};
 
-/// After a signal, the broker has this long to confirm replayed tasks and to settle the letters.
+/// How long the connection stays open after a signal, so that the broker can confirm replayed tasks
+/// and the dead letters can be acknowledged or requeued.
 const SIGNAL_GRACE: Duration = Duration::from_secs(3);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// An empty queue is counted again after this time. The queue may only seem empty, because another reader cancels its
-/// consumer one round trip before it requeues its last letter.
+/// How long to wait before counting an empty dead-letter queue a second time. The queue may only seem
+/// empty, because another reader cancels its consumer one round trip before it requeues its last letter.
 const RECOUNT_DELAY: Duration = Duration::from_millis(200);
 
-/// From this version on, a nack does not count towards a quorum queue's delivery limit.
+/// The first RabbitMQ version in which a nack does not count towards a quorum queue's delivery limit.
 const FIRST_WITH_FREE_REQUEUES: BrokerVersion = (4, 3);
 
-/// The result of waiting until no other client reads the letters.
+/// The result of waiting until no other client reads the dead-letter queue.
 #[derive(Default)]
 struct Turn<'a> {
-    /// `None` if the queue is empty.
+    /// The reader of the dead-letter queue. `None` if that queue is empty.
     cursor: Option<Cursor<'a>>,
-    /// Whether another client was reading the letters first.
+    /// Whether this command had to wait for another client that was reading the dead letters.
     has_waited: bool,
 }
 
@@ -38,10 +39,10 @@ struct Turn<'a> {
 pub(super) struct Session<'a> {
     config: &'a Config,
     queue: &'a QueueName,
-    /// Opens connections that outlast a signal by [`SIGNAL_GRACE`].
+    /// The connector, whose connections stay usable for [`SIGNAL_GRACE`] after a signal.
     connector: Connector,
     connection: Connection,
-    /// `None` if the dead-letter queue does not exist.
+    /// The channel for reading the dead-letter queue. `None` if that queue does not exist.
     channel: Option<Channel>,
     began: SystemTime,
 }
@@ -84,7 +85,8 @@ impl<'a> Session<'a> {
         &self.connector
     }
 
-    /// Waits until no other command holds letters, and returns the letters that are in the queue at that moment.
+    /// Waits until no other client is reading the dead-letter queue, and returns a reader of the
+    /// letters that are in it at that moment.
     ///
     /// # Errors
     /// [`Kind::NotAccepted`] if that takes longer than `--retry-for`.
@@ -103,8 +105,8 @@ impl<'a> Session<'a> {
             work: &self.config.queue.name,
             selection,
             purpose,
-            // If the command did not wait, later failures are beyond the counted end of the queue, so the workers'
-            // clocks are not needed to exclude them.
+            // A cut-off time is needed only after a wait. Otherwise tasks that fail later are queued
+            // behind the counted letters and are never read, so the workers' clocks need not be trusted.
             failed_before: (purpose == Purpose::Remove && has_waited).then_some(self.began),
         };
         Ok(Letters::new(scope, cursor, self.config.interrupt(), report))
@@ -123,8 +125,8 @@ impl<'a> Session<'a> {
             .and_then(|cursor| cursor.peek().cloned()))
     }
 
-    /// Whether the letters can be read without the risk of losing them. Before RabbitMQ 4.3, a quorum queue counts each
-    /// read towards a `delivery-limit` policy, and clients cannot see whether such a policy is set.
+    /// Whether the dead letters can be read without the risk of losing them. Before RabbitMQ 4.3, a quorum queue
+    /// counts each read towards a `delivery-limit` policy, and clients cannot see whether such a policy is set.
     pub(super) fn can_look_harmlessly(&self) -> bool {
         let is_classic = |channel: Channel| {
             let arguments = Destination::Dead(self.queue.clone())
@@ -144,7 +146,7 @@ impl<'a> Session<'a> {
         if work.declare == Declare::No || work.max_priority.is_some() {
             return work;
         }
-        // Any other fault recurs when the publisher declares the queue, and is handled there.
+        // Only a mismatch of arguments matters here. Any other fault recurs when the publisher declares the queue.
         let mut connection = self.connection.share();
         let exists = matches!(inspect(&mut connection, work.name.as_str()), Ok(Some(_)));
         let fault = exists.then(|| work.open(&mut connection).err()).flatten();
@@ -182,8 +184,8 @@ impl<'a> Session<'a> {
                 continue;
             }
             was_empty = false;
-            // Another command may have started to consume at the same moment. Dropping the cursor
-            // requeues its letter.
+            // Another command may have started to consume at the same moment. In that case the
+            // cursor is dropped below, which requeues the letter that it holds.
             let cursor = if is_free { self.cursor(channel)? } else { None };
             if let Some(cursor) =
                 cursor.filter(|cursor| cursor.other_consumers() <= counts.consumers)
@@ -220,7 +222,7 @@ impl<'a> Session<'a> {
 
 impl Drop for Session<'_> {
     fn drop(&mut self) {
-        // The broker has replied to every request that matters.
+        // An error on closing is ignored, because the broker has already replied to every request that matters.
         let _ = self.connection.close();
     }
 }

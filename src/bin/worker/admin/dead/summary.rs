@@ -15,10 +15,10 @@ use work_queue::base::{Fault, counted, escape};
 use work_queue::output::{Fields, Report};
 use work_queue::task::{Task, headers, line};
 
-/// The text shows this many causes; JSON has all of them.
+/// The maximum number of causes of failure that the text output shows. JSON output has all of them.
 const MAX_CAUSES: usize = 20;
 
-/// The text shows this many hosts per cause; JSON has all of them.
+/// The maximum number of hosts that the text output shows for one cause of failure. JSON output has all of them.
 const MAX_HOSTS: usize = 4;
 
 const MAX_EXAMPLES: usize = 3;
@@ -47,7 +47,7 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
     Ok(())
 }
 
-/// The dead letters with one cause. The texts are escaped.
+/// A summary of the dead letters that failed for the same cause. The texts are escaped for display.
 pub struct CauseSummary {
     pub count: u64,
     pub title: String,
@@ -123,11 +123,12 @@ fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
     Ok(groups)
 }
 
-/// Sorts `groups` by size. A group is merged into a larger group if its example fits the pattern of the larger group.
+/// Sorts `groups`, largest first. A group is merged into a larger one if its first task's error
+/// matches the larger group's error pattern.
 fn merged(mut groups: Vec<Group>) -> Vec<Group> {
     groups.sort_unstable_by(|one, other| one.rank().cmp(&other.rank()));
     let mut frequent: Vec<Group> = Vec::new();
-    // Merging in place matters when every letter has its own cause.
+    // The groups are merged in place to save memory, since every dead letter may have a group of its own.
     groups.retain_mut(|group| {
         let patterns = frequent.iter().map(|larger| &*larger.pattern);
         match group.cause.first_fit(patterns) {
@@ -142,12 +143,12 @@ fn merged(mut groups: Vec<Group>) -> Vec<Group> {
     groups
 }
 
-/// Tasks with one cause. The first of them serves as the example.
+/// The dead letters that failed for the same cause. The first of them serves as the example.
 #[derive(Clone)]
 struct Group {
     pattern: Rc<str>,
     cause: Cause,
-    /// The [`Cause::words`] that all tasks share.
+    /// For each `{}` in `pattern`, the word that it stands for, if that is the same in all tasks. See [`Cause::words`].
     words: Vec<Option<Box<str>>>,
     exit_code: Option<u8>,
     count: u64,

@@ -13,13 +13,14 @@ use work_queue::queues::{
 
 /// The evidence that a queue belongs to the work queue, and does not merely have a matching name.
 enum Evidence {
-    /// The name suffices. A dead-letter queue must also hold nothing but the work queue's letters.
+    /// The queue's name is proof enough. A dead-letter queue must also hold only tasks that failed in this work queue.
     Named,
-    /// The broker accepts a redeclaration with these arguments.
+    /// The queue belongs to the work queue if the broker accepts a redeclaration with these arguments.
     Arguments(QueueArguments),
-    /// The queue expires, which a work queue does not.
+    /// The queue must have an `x-expires`, which results queues have and an unrelated work queue does not.
     Expires,
-    /// The queue has the arguments of a results index. Those arguments vary, so they have a check of their own.
+    /// The queue must have the arguments of the index that lists results queues. They differ
+    /// between releases, so they have a check of their own.
     ResultsIndex,
 }
 
@@ -137,7 +138,7 @@ fn existing_candidates(
     without: Option<&str>,
 ) -> Result<Vec<(Candidate, Declared)>, Fault> {
     let (trusted, candidates) = connection.overlap(
-        // This inspection fails if the broker's counts cannot be trusted at present.
+        // Called only for its error: it fails if the broker's counts cannot be trusted, as without a majority.
         |connection| inspect_work_queue(connection, &config.queue.name),
         |connection| candidates(config, connection),
     );
@@ -151,9 +152,9 @@ fn existing_candidates(
     Ok(existing)
 }
 
-/// Returns the candidates in the order of deletion. Each queue is deleted before the queues through which it was found,
-/// so that an interrupted deletion can be repeated. Cancellations and a pause are deleted after the work queue, so that
-/// they still apply if the deletion of the work queue is refused.
+/// Returns the queues that may belong to the work queue, in the order of deletion. Each comes before the
+/// index that lists it, so that an interrupted deletion can be repeated. The stream of cancellations and
+/// pauses comes after the work queue, so that they still apply if deleting the work queue is refused.
 fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>, Fault> {
     let work = &config.queue.name;
     let mut all = Vec::new();

@@ -13,7 +13,7 @@ use work_queue::queues::{Auxiliary, QueueName, inspect_all, inspect_briefly};
 pub(super) struct Guard<'a> {
     work: &'a QueueName,
     delays: DelayFinder,
-    /// The auxiliary queues whose consumers are workers, even paused ones.
+    /// The names of the auxiliary queues whose consumer counts reveal connected workers, even paused ones.
     worker_lists: Vec<String>,
     /// The number of waiting and delayed tasks that were found and are not deleted yet. Both kinds are counted
     /// together, because tasks move from the delay queues to the work queue.
@@ -70,7 +70,8 @@ impl<'a> Guard<'a> {
         if let Some(counts) = counts {
             let counts = counts?.unwrap_or_default();
             self.check_consumers(queue, counts.consumers)?;
-            // Nothing moves into a delay queue unless a sender or a worker puts it there.
+            // A queue that has grown is in use. Even a delay queue grows only when a sender or a
+            // worker publishes to it.
             if counts.ready > queue.counts.ready {
                 return Err(self.is_growing(&queue.name));
             }
@@ -94,8 +95,8 @@ impl<'a> Guard<'a> {
             .map(Auxiliary::Delay)
         {
             let name = delay.name(self.work);
-            // A queue that merely has the name of a delay queue was kept on purpose. Its redeclaration fails, so it is
-            // ignored here.
+            // Only a real delay queue accepts this redeclaration. An unrelated queue with such a
+            // name was kept on purpose, and is ignored here.
             if connection
                 .channel()?
                 .declare(&name, &delay.arguments(self.work))
@@ -111,7 +112,7 @@ impl<'a> Guard<'a> {
     fn check_work_queue(&self, connection: &Connection) -> Result<u32, Fault> {
         let names = self.worker_lists.iter().map(String::as_str);
         let (mut workers, mut counts) = (0, Declared::default());
-        // The last counts are those of the work queue.
+        // The work queue is inspected last, so after the loop `counts` holds its counts.
         for counted in inspect_all(connection, names.chain([self.work.as_str()])) {
             counts = counted?.unwrap_or_default();
             workers = workers.max(counts.consumers);

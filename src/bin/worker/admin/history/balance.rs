@@ -6,17 +6,19 @@ use crate::observe::{Count, Snapshot};
 pub struct Balance {
     pub totals: Totals,
     pub gaps: Vec<Gap>,
-    /// The tasks that are waiting, running or delayed.
+    /// The number of tasks that are waiting, running or delayed.
     pub left: Count,
-    /// The tasks that were sent, have no final outcome, and are not in the queue either.
+    /// The number of tasks that were sent, have no final outcome in the history, and are not in the queue either.
     pub unaccounted: Count,
-    /// The dead letters that exist now. The history does not see a replay or a drop.
+    /// The number of messages in the dead-letter queue, if known. It can differ from the history's
+    /// count, because replays and drops are not recorded.
     pub dead_letters: Option<u64>,
 }
 
 impl Balance {
-    /// Compares `accounts` with `snapshot`. The accounts must have been read after the snapshot was taken. `sent_before` is
-    /// their count of sent tasks from before the snapshot, so it includes no task that was sent later.
+    /// Compares the task counts from the history (`accounts`) with the queue's state (`snapshot`).
+    /// `accounts` must have been read after the snapshot was taken. `sent_before` is the history's
+    /// number of sent tasks from before the snapshot.
     pub fn new(accounts: &Accounts, snapshot: Option<&Snapshot>, sent_before: u64) -> Self {
         let workers = snapshot.map_or(&[][..], |snapshot| &snapshot.workers);
         let (totals, gaps) = accounts.account(workers);
@@ -27,7 +29,8 @@ impl Balance {
             Some(snapshot) => Count::AtLeast(snapshot.remaining()),
             None => Count::AtLeast(0),
         };
-        // The outcome of a task may be among the trimmed records.
+        // Missing tasks can be counted only if nothing is moving and the history is whole. If the
+        // broker has dropped the oldest records, a task's outcome may have been among them.
         let is_countable = left.exact().is_some()
             && !gaps.contains(&Gap::Trimmed)
             && snapshot.is_some_and(is_at_rest)
@@ -41,8 +44,8 @@ impl Balance {
         } else if totals.knows_all_sent && left.minimum() == 0 {
             Count::Exactly(missing)
         } else {
-            // The tasks in the queue may not be the unfinished tasks of the history. They may have been replayed, or
-            // sent without `--history`.
+            // Only a lower bound, because the tasks in the queue may be others than the history's
+            // unfinished tasks. They may have been replayed, or sent without `--history`.
             Count::AtLeast(missing)
         };
         Self {
@@ -58,8 +61,8 @@ impl Balance {
         self.gaps.contains(&Gap::Trimmed)
     }
 
-    /// Converts a `number` that was counted in the records to a `Count`. The count is a lower bound if the oldest
-    /// records have been trimmed.
+    /// Converts a `number` that was counted in the history to a `Count`, which is only a lower
+    /// bound if the broker has dropped the oldest records.
     pub fn counted(&self, number: u64) -> Count {
         if self.is_trimmed() {
             Count::AtLeast(number)

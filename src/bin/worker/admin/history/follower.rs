@@ -8,16 +8,17 @@ use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::queues::QueueName;
 
-/// How often to check whether a missing history has been created. Each check leaves a line in the broker's log.
+/// How often to check whether a missing history stream has been created. This is rare because each
+/// failed check leaves a line in the broker's log.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What all workers have done so far, according to the history.
 pub struct Recorded {
     pub done: Count,
-    /// Failed attempts.
+    /// The number of failed attempts.
     pub failed: Count,
     pub failures: LatestFailures,
-    /// The tasks whose retry has no outcome yet.
+    /// The number of tasks that have failed and whose retry has no outcome yet.
     pub retrying: u64,
 }
 
@@ -37,8 +38,8 @@ impl Follower {
         }
     }
 
-    /// Whether the history is worth reading. It is not if the history was recently found missing and no worker records
-    /// a history.
+    /// Whether it is worth trying to read the history stream. False only if the stream was recently
+    /// found missing and no worker is recording a history.
     pub fn may_have_history(&self, snapshot: &Snapshot) -> bool {
         let mut workers = snapshot.workers.iter();
         workers.any(|it| it.history_records.is_some())
@@ -74,13 +75,14 @@ impl Follower {
         );
         let late = accounts.late_successes(workers);
         let done = balance.totals.done.saturating_add(late);
-        // Records that a worker has lost do not matter if every task has an outcome.
+        // History records that a worker has lost do not affect the number of done tasks if every task has an outcome.
         let is_harmless = |gap: &Gap| match gap {
             Gap::WorkerGone(_) | Gap::Lost(..) => balance.unaccounted == Count::Exactly(0),
             Gap::Late(..) => true,
             _ => !gap.hides_outcomes(),
         };
-        // A task without an outcome may have been done by a worker without `--history`.
+        // The number of done tasks is not exact if a task has no recorded outcome, because a worker
+        // without `--history` may have done it.
         let is_exact = balance.unaccounted.minimum() == 0
             && balance.gaps.iter().all(is_harmless)
             && snapshot.is_complete();
@@ -91,7 +93,7 @@ impl Follower {
                 Count::AtLeast(number)
             }
         };
-        // A lost record may describe a failed attempt, even if its task has an outcome.
+        // The number of failed attempts is exact only if no record is missing, even when every task has an outcome.
         let has_all_records = balance
             .gaps
             .iter()

@@ -34,8 +34,8 @@ pub(super) struct Selector<'a> {
     filter: &'a Filter,
     bodies: Vec<RecordedBody<'a>>,
     selected: u64,
-    /// The number of attempts that were selected by body although their records hold only the start of the body, and no
-    /// digest.
+    /// The number of attempts that may have matched `--body` wrongly, because their records hold
+    /// only the start of the body and no hash of it.
     uncertain: u64,
 }
 

@@ -19,11 +19,11 @@ use work_queue::history::{Attempt, Header, Outcome, RecordedBody, now_ms};
 use work_queue::output::{Report, stdout_fault};
 use work_queue::task::line;
 
-/// If several tasks match, a terminal lists at most this many of the latest matches.
+/// The maximum number of tasks that are listed on a terminal if several match the search. The latest are shown.
 const MAX_LISTED: usize = 15;
 
-/// How well a task matches the search text, from worst to best. Only the best matches count, because otherwise `1.mov`
-/// would also select `11.mov`.
+/// How a task matches the search text of `worker logs`, from worst to best. Only the best matches
+/// are used, because otherwise `1.mov` would also select `11.mov`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Match {
     Part,
@@ -31,18 +31,18 @@ enum Match {
     Id,
 }
 
-/// The last attempt of a task that matches.
+/// The last attempt of a task that matches the search text of `worker logs`.
 struct Found {
     quality: Match,
     id: String,
     body: String,
     attempt: u64,
-    /// `None` while the attempt is running.
+    /// How the attempt ended. `None` while it is running.
     outcome: Option<Outcome>,
     start_ms: u64,
     host: String,
     log: Option<String>,
-    /// The end of stderr that the history holds.
+    /// The last part of the attempt's stderr, as stored in the history.
     stderr: Option<String>,
 }
 
@@ -55,8 +55,8 @@ impl Found {
 struct Search<'a> {
     text: String,
     wholes: Vec<RecordedBody<'a>>,
-    /// The last recorded attempt of each matching task, with the attempt's [`Attempt::sequence`]. The key is the task's
-    /// number.
+    /// The last recorded attempt of each matching task, keyed by `Attempt::task_number`. It is
+    /// stored with its [`Attempt::sequence`], which tells which of two attempts is later.
     recorded: HashMap<u128, ((u64, u64, u64), Found)>,
     has_cut_bodies: bool,
 }
@@ -97,8 +97,8 @@ impl Search<'_> {
         self.recorded.insert(task, (sequence, found));
     }
 
-    /// Returns the best matches, oldest first. The running attempts of `workers` have no record yet, so they are added
-    /// here and replace the earlier attempts of their tasks.
+    /// Returns the last attempts of the tasks that match best, oldest first. Attempts that are running on `workers`
+    /// are not in the history yet, so they are added here and replace the earlier attempts of their tasks.
     fn finish(mut self, workers: &[WorkerStatus]) -> Vec<Found> {
         let mut all: Vec<_> = self.recorded.drain().map(|(_, it)| it.1).collect();
         for (worker, task) in workers
@@ -135,7 +135,7 @@ impl Search<'_> {
     }
 }
 
-/// Prints the log of the one task that `text` names.
+/// Prints the log file of the one task whose ID, body or part of a body is `text`.
 ///
 /// # Errors
 /// [`Kind::Other`] unless exactly one task matches and has a log file. [`Kind::InputOutput`] if the log file cannot be
@@ -261,8 +261,8 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
     })
 }
 
-/// Prints the end of stderr that the history holds, if any. Always returns an error, because a script takes exit code 0
-/// to mean that it has received the whole log.
+/// For an attempt without a log file, prints the end of its stderr from the history, if any. Always
+/// returns an error, because a script takes exit code 0 to mean that it has received the whole log.
 fn print_stored_stderr(
     found: &Found,
     name: &str,
@@ -284,8 +284,8 @@ fn print_stored_stderr(
     Err(Fault::new(Kind::Other, text))
 }
 
-/// Opens `path` only if it is a regular file that is named like a worker's log. The check is needed because anyone who
-/// may send tasks can forge a record with any path.
+/// Opens `path` only if it is a regular file that is named like a worker's log. The path comes from
+/// a history record, which anyone who may send tasks can forge.
 fn open(path: &str) -> io::Result<File> {
     let mut parts = path
         .rsplit('/')

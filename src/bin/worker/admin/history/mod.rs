@@ -37,7 +37,8 @@ use work_queue::base::{Fault, Kind};
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
 
-/// How long to wait for the records that running workers have not written yet, and how often to look.
+/// How long to wait for history records that running workers have not written yet. The history is
+/// read again every `CATCH_UP_INTERVAL`.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -45,15 +46,16 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug, Default)]
 pub struct Period {
     pub scope: Scope,
-    /// A note on how `--since` was understood, if the user may not expect that reading.
+    /// A note for the user that the time of `--since` was read as UTC, if that may be unexpected.
     pub note: Option<String>,
-    /// The input lists of a job. If this is set, the records of lists that a later list has replaced may be skipped.
+    /// For a job of `worker run`: the batch IDs of the input lists that it was given over time. If
+    /// set, the records of all lists but the latest may be skipped.
     pub lists: Option<Batches>,
 }
 
 struct Reading {
     balance: Balance,
-    /// The workers that replied.
+    /// The status of each worker that replied to a status request.
     workers: Vec<WorkerStatus>,
 }
 
@@ -106,10 +108,11 @@ fn read(
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
                 return Err(fault);
             }
-            // A user may be allowed to read the history and nothing else.
+            // The queue's state is optional, because a user may be allowed to read the history and nothing else.
             Err(_) => None,
         };
-        // Only the whole history shows whether all records of a running worker have arrived.
+        // Records of earlier input lists may have been skipped. Read from the start, because only
+        // the whole history shows whether all records of a running worker have arrived.
         if period.lists.is_some() && snapshot.iter().any(|it| !it.workers.is_empty()) {
             reader.rewind();
         }
@@ -132,7 +135,7 @@ fn read(
     };
     let reading = |mut connection: Connection| {
         let mut reading = compare(&mut connection)?;
-        // A worker that is just starting or exiting has records but does not reply.
+        // A worker that has records but did not reply may just be starting or exiting, so compare once more.
         if reading
             .balance
             .gaps

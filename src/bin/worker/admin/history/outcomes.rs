@@ -9,9 +9,9 @@ use work_queue::base::Fault;
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
 
-/// Passes every attempt to `on_attempt`, and waits briefly for the records that running workers have not written yet.
-/// If a job's input `lists` are given, the attempts before the latest list may be left out, and other attempts may be
-/// passed twice.
+/// Passes every attempt in the history to `on_attempt`, and waits briefly for records that running
+/// workers have not written yet. `lists` holds the batch IDs of a job's successive input lists. If it is
+/// given, attempts from before the latest list may be left out, and other attempts may be passed twice.
 pub fn attempts(
     config: &Config,
     lists: Option<Batches>,
@@ -28,8 +28,8 @@ pub fn attempts(
     .map(drop)
 }
 
-/// Returns how many tasks have failed and still have a retry to come. If a job's input `lists` are given, only the
-/// latest list counts. Returns 0 if the history cannot be read.
+/// Returns how many tasks have failed and still have a retry to come, or 0 if the history cannot be read. If
+/// `lists` (the batch IDs of a job's successive input lists) is given, only the tasks of the latest list count.
 pub fn awaiting_retry(config: &Config, lists: Option<Batches>) -> u64 {
     let scope = Scope {
         batches: Vec::from_iter(lists.as_ref().map(|it| it.latest().to_owned())),

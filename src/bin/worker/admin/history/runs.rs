@@ -1,4 +1,5 @@
-//! Divides a history into runs. A run ends when all tasks that were sent so far have finished their attempts.
+//! Divides a history into runs, which are periods of continuous work. A run ends when all tasks
+//! that were sent so far have finished their attempts.
 
 use super::span::Span;
 use std::collections::HashMap;
@@ -15,7 +16,8 @@ pub struct Run {
 
 impl Runs {
     pub fn add(&mut self, attempt: &Attempt<'_>) {
-        // Replayed tasks are ignored. A late replay would stretch its batch's span, and so merge all runs in between.
+        // Replayed tasks are ignored, because a late replay would stretch its batch's time span
+        // over all batches that ran in between, and they would count as one run.
         let Some((batch, start_ms)) = attempt.origin().filter(|_| attempt.replays == 0) else {
             return;
         };
@@ -26,7 +28,7 @@ impl Runs {
         self.0.entry(batch).or_insert(span).include(span);
     }
 
-    /// Returns the runs, oldest first. Batches whose spans overlap form one run.
+    /// Returns the runs (periods of continuous work), oldest first. Batches whose time spans overlap form one run.
     pub fn list(&self) -> Vec<Run> {
         let mut batches: Vec<_> = self.0.iter().collect();
         batches.sort_by_key(|(_, span)| span.start_ms);

@@ -30,7 +30,8 @@ const COLUMNS: [&str; 15] = [
     "replays",
 ];
 
-/// The index of the column `last`, whose values are known only after all attempts have been read.
+/// The index of the CSV column `last`, which says whether an attempt is its task's last. That is
+/// known only after all attempts have been read.
 const LAST: usize = 3;
 
 /// The first characters that make a spreadsheet evaluate a cell as a formula. Some spreadsheets also accept the
@@ -49,7 +50,7 @@ struct Row {
 pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result<(), Fault> {
     let mut selector = Selector::new(filter);
     let mut rows = Vec::new();
-    // The last attempt of a task need not be among the selected ones.
+    // The last attempt of each task. All attempts are tracked here, because the filter may exclude the last one.
     let mut last = HashMap::new();
     let mut position = 0;
     let reading = read(config, &filter.period, report, |_, header, attempt| {
@@ -80,7 +81,7 @@ fn write(rows: &[Row], is_last: impl Fn(&Row) -> bool) -> io::Result<()> {
         csv::ErrorKind::Io(error) => error,
         other => io::Error::other(format!("{other:?}")),
     };
-    // Scripts compare the header literally, and it needs no quotes.
+    // The header bypasses the CSV writer, which would quote the names, because scripts compare it literally.
     io::Write::write_all(&mut io::stdout(), (COLUMNS.join(",") + "\n").as_bytes())?;
     for row in rows {
         let mut cells: Vec<_> = row.cells.iter().collect();
@@ -97,7 +98,7 @@ fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     let seconds = attempt
         .duration_us
         .map(|us| format!("{:.3}", us as f64 / 1e6));
-    // Spreadsheets read a time only without the `T` and the `Z`.
+    // The `T` and the `Z` of this timestamp are removed below, because spreadsheets would not recognize it as a time.
     let started = format_rfc3339_millis(time(attempt.start_ms)).to_string();
     let stderr = attempt.stderr.as_deref().unwrap_or_default();
     StringRecord::from(vec![

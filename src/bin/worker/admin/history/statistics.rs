@@ -104,8 +104,8 @@ impl Host {
         self.runs.iter().map(|run| run.duration_us)
     }
 
-    /// Returns the number of tasks done in each of `count` equal parts of `span`. A task is spread over the parts in
-    /// which it ran, so that a few long tasks give an even chart instead of spikes.
+    /// Divides `span` into `count` equal intervals, and returns the number of tasks that this host did in each. A task
+    /// is spread over the intervals in which it ran, so that a few long tasks give an even chart instead of spikes.
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,

@@ -24,7 +24,7 @@ const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '
 /// The width of the throughput chart. It leaves room for the other columns in a line of 80 characters.
 const CHART_WIDTH: usize = 28;
 
-/// A host is marked if its median time is this many times that of the typical host.
+/// A host is marked as slow if its median task duration is at least this many times that of the typical (median) host.
 const SLOW_FACTOR: f64 = 1.5;
 
 pub fn summarize(config: &Config, period: &Period, report: &mut Report) -> Result<(), Fault> {
@@ -126,7 +126,7 @@ fn host_table(
         .values()
         .map(|host| host.throughput(span, CHART_WIDTH))
         .collect();
-    // All hosts share one scale, so that half the speed is drawn at half the height.
+    // The charts of all hosts share one scale, so that a host with half the speed gets bars of half the height.
     let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
     let typical = statistics.typical_host_us();
     let is_job_sound = hosts.values().any(|host| !host.mostly_fails());
@@ -169,8 +169,8 @@ fn host_table(
     lines
 }
 
-/// Returns a remark if `host` mostly fails or is slow. Failures are remarked on only if `is_job_sound`, which means
-/// that at least one host does not mostly fail.
+/// Returns a remark if `host` mostly fails, or is much slower than `typical_us`. Failing is mentioned only
+/// if `is_job_sound` (some host mostly succeeds), because otherwise the job is at fault, not the host.
 fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<String> {
     if is_job_sound && host.mostly_fails() {
         return Some("mostly fails".to_owned());

@@ -16,8 +16,8 @@ pub struct Address {
 }
 
 impl Address {
-    /// Parses `option`, which is the value of `--management`, or else `AMQP_MANAGEMENT_URL`. Returns `None` if no URL
-    /// is given.
+    /// Parses the URL in `option` (the value of `--management`) or, without that, in
+    /// `AMQP_MANAGEMENT_URL`. Returns `None` if no URL is given.
     pub fn given(option: Option<String>) -> Result<Option<Self>, Fault> {
         let url = option.or_else(|| std::env::var("AMQP_MANAGEMENT_URL").ok());
         let url = url.filter(|url| !url.is_empty());

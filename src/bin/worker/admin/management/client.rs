@@ -37,7 +37,7 @@ pub(super) struct Client {
 impl Client {
     pub(super) fn new(address: &Address, user: String, password: &Password, tls: &Tls) -> Self {
         let config = Agent::config_builder()
-            // A proxy or the target of a redirect must not receive the password.
+            // Proxies and redirects are disabled, so that no other server receives the password.
             .proxy(None)
             .max_redirects(0)
             .http_status_as_error(false)

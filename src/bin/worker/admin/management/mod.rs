@@ -20,10 +20,11 @@ use work_queue::base::{
 };
 use work_queue::queues::QueueName;
 
-/// The timeout for all requests about one queue together.
+/// The total time allowed for all HTTP requests that fetch the counts of one queue.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Requests the queue's own totals instead of the sampled statistics, which are seconds old.
+/// The query parameters that request a queue's own message totals instead of the sampled
+/// statistics, which are seconds old.
 const TOTALS: &str = "disable_stats=true&enable_queue_totals=true";
 
 /// The management API of a broker.
@@ -76,7 +77,7 @@ impl Management {
                 delayed: api.delayed(&queue, deadline)?,
             })
         });
-        // The outer timeout also covers blocking steps such as name resolution.
+        // `None` means that `run_with_timeout` gave up. Unlike the HTTP timeout, it also covers name resolution.
         stats.unwrap_or_else(|| Err(self.client.fault(TIMED_OUT)))
     }
 
@@ -101,7 +102,7 @@ impl Management {
                 return Ok(count);
             }
         }
-        // Before RabbitMQ 3.13.1 only a list of queues has the totals.
+        // Fall back to listing the queues, because before RabbitMQ 3.13.1 only a list includes the message totals.
         let pattern = name_filter(&escape_regex(name));
         let list = format!("?{TOTALS}&page=1&page_size=1&use_regex=true&name={pattern}");
         let response = self.queues(&list, deadline)?;

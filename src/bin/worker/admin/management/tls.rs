@@ -82,7 +82,8 @@ impl Transport for TlsTransport {
         self.stream.sock.set_timeout(timeout);
         let count = match self.stream.read(self.buffers.input_append_buf()) {
             Ok(count) => count,
-            // Some servers omit `close_notify`. A truncated body still fails to parse.
+            // An end without TLS `close_notify` is accepted, because some servers omit it. A
+            // truncated body is still noticed, since it fails to parse.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => 0,
             Err(error) => return Err(explain(&self.peer, error)),
         };

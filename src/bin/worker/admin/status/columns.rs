@@ -20,7 +20,7 @@ pub enum Column {
     /// Left-aligned, and cut in the middle if necessary, but not below this width. The end is kept because hosts and
     /// paths tend to differ there.
     Name(usize),
-    /// Not shown.
+    /// The column is not shown.
     Hidden,
 }
 
@@ -88,7 +88,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Shortens `text`, which may contain styles, to `width` columns.
+/// Shortens `text`, which may contain ANSI styles, to `width` columns by replacing its end with `…`.
 pub fn without_end(text: &str, width: usize) -> String {
     if measure_text_width(text) <= width {
         return text.to_owned();

@@ -27,11 +27,12 @@ pub fn failure_lines(view: &View, max_errors: usize, width: usize) -> Vec<String
     lines
 }
 
-/// Produces the lines about failures when `--watch` writes to a pipe or a file. A snapshot may have an inexact count or
-/// show the wrong failure as the latest, so every change produces a line, even if no new attempt has failed.
+/// Produces the lines about failed attempts when `worker status --watch` writes to a pipe or a
+/// file. Any change of the count or of the latest failure gives a line, even without a new failure,
+/// since the previous line may have been inexact.
 #[derive(Default)]
 pub struct FailureLog {
-    /// The values in the previous line: the count, and the task ID and attempt number of the latest failure.
+    /// What the previous line showed: the number of failed attempts, and the task ID and attempt number of the latest.
     logged: Option<(Count, Option<(String, u64)>)>,
 }
 

@@ -1,13 +1,14 @@
-//! The kinds of output that a status is fitted to.
+//! The kinds of output that the text of `worker status` is fitted to.
 
-/// The space that the text may take.
+/// How much space the text of `worker status` may take.
 #[derive(Clone, Copy)]
 pub enum Layout {
     /// A pipe or a file: nothing is shortened.
     Unlimited,
-    /// A terminal that may scroll. All workers are listed, but only the oldest tasks.
+    /// A terminal in which the status is printed once and may scroll. All workers are listed, but
+    /// only the oldest tasks.
     Scrolling { width: usize },
-    /// One screen, with a progress bar.
+    /// A terminal with `--watch`: the status must fit on one screen, and has a progress bar.
     Live { width: usize, height: usize },
 }
 

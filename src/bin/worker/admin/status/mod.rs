@@ -37,7 +37,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     let alert = report.highlight_style();
     refresh.repeat(config, || {
         let snapshot = tracker.poll(report)?;
-        // A signal cuts the reading of the history short, which makes the figures inexact.
+        // After a signal, skip this update: the history may have been read only in part, so its figures are inexact.
         if !is_first && is_interrupted(config.interrupt()) {
             return Ok(());
         }
@@ -58,8 +58,8 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
                 None => screen::log_line(&view),
             },
             (Refresh::Watch, Some((height, width))) => {
-                // Scrolling preserves the terminal's earlier contents. No terminal mode is changed,
-                // so the last frame stays visible and nothing needs restoring after a kill.
+                // Before the first draw, scroll the terminal's earlier contents out of the way. No terminal
+                // mode is changed, so the last status stays visible and nothing needs restoring after a kill.
                 let scroll = "\n".repeat(if is_on_screen { 0 } else { height });
                 let lines = screen::render(&view, Layout::Live { width, height }, alert);
                 let frame = lines.join(&format!("{ERASE_LINE_END}\n"));

@@ -19,7 +19,8 @@ use work_queue::output::progress::JobBar;
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::line;
 
-/// The delay before the first draw. Earlier figures would be meaningless, because no worker has joined yet.
+/// The delay before the progress bar is first drawn. Earlier figures would be meaningless, because
+/// no worker has connected yet.
 const FIRST_DELAY: Duration = Duration::from_millis(500);
 
 /// After this time without a finished attempt, the display names the oldest running task, so that the user sees what
@@ -30,7 +31,7 @@ const BAR_WIDTH: usize = 20;
 const NOTE_WIDTH: usize = 200;
 const GAP: &str = "  ";
 
-/// Shows the progress until it is dropped.
+/// The progress bar of a job, which a background thread redraws until this value is dropped.
 pub struct ProgressDisplay {
     bar: JobBar,
     _interrupt: InterruptHandle,
@@ -49,14 +50,14 @@ impl ProgressDisplay {
         let (interrupt, when_interrupted) = interrupt_handle();
         config.connector.options.when_interrupted = when_interrupted;
         config.connector.retry_for = RetryFor::Forever;
-        // The workers report an outage themselves.
+        // This thread prints no warnings, because the workers already report an outage of the broker.
         let report = report.for_thread(Verbosity::Quiet);
         let _ = spawn("progress", move || {
             let mut clock = Clock::start();
             thread::sleep(FIRST_DELAY);
             let mut tracker = Tracker::new(&config);
             let _ = Refresh::Watch.repeat(&config, || {
-                // The first worker may have yet to create the queue.
+                // Errors are ignored, because the first worker may not have created the queue yet.
                 if let Ok(snapshot) = tracker.poll(&report) {
                     let view = tracker.view(&snapshot);
                     clock.update(&view);
@@ -103,8 +104,8 @@ impl Clock {
         }
     }
 
-    /// Whether a note is due, which is the case after each [`QUIET_TIME`] in which no attempt ends. If so, records that
-    /// the note is printed now.
+    /// Returns whether a note about the lack of progress is due, which is the case after each
+    /// [`QUIET_TIME`] in which no attempt ends. If so, restarts that interval.
     fn take_note(&mut self) -> bool {
         let is_due = self.last_end.max(self.last_note).elapsed() >= QUIET_TIME;
         if is_due {
@@ -154,8 +155,8 @@ fn standstill(view: &View, clock: &Clock) -> String {
     parts.join("; ")
 }
 
-/// Returns the line with the bar, the figures and the queue's name. The figures matter most, so if `width` is too
-/// small, the name is omitted first and then the bar shrinks.
+/// Returns the line with the progress bar, the counts and times, and the queue's name. If `width`
+/// is too small, the name is omitted first, and then the bar shrinks.
 fn summary(view: &View, elapsed: Duration, width: usize) -> String {
     let figures = figures(view, elapsed);
     let room = width.saturating_sub(GAP.len() + figures.len());

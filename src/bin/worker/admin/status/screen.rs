@@ -10,10 +10,11 @@ use crate::admin::not_obeying;
 use anstyle::Style;
 use work_queue::base::{counted, escape};
 
-/// A status that scrolls on a terminal lists this many tasks, so that the summary stays in sight.
+/// The number of running tasks that `worker status` without `--watch` lists on a terminal. It is
+/// limited so that the summary does not scroll out of sight.
 const SCROLLING_TASKS: usize = 10;
 
-/// A terminal shows this many of the latest errors.
+/// The maximum number of recent errors that `worker status` shows on a terminal.
 const TERMINAL_ERRORS: usize = 3;
 
 /// Returns the lines of the status. Problems are shown in the `alert` style.

@@ -1,4 +1,4 @@
-//! What a live view remembers about workers that no longer reply.
+//! What `worker status --watch` remembers between updates, such as the workers that no longer reply.
 
 use crate::admin::history::Recorded;
 use crate::observe::history::LatestFailures;
@@ -29,7 +29,7 @@ pub struct SeenWorkers {
     /// The latest counts of every worker that was ever seen, by worker ID. They are kept so that the progress does not
     /// go backwards when a worker exits.
     tallies: HashMap<String, Tally>,
-    /// The figures of `--history`.
+    /// The job's totals according to its history stream, if it has one (`--history`).
     recorded: Option<Recorded>,
 }
 
@@ -39,8 +39,8 @@ impl SeenWorkers {
         self.unresponsive.append(&mut self.replying);
         self.unresponsive
             .retain(|last| !present.contains(&*last.status.id));
-        // A worker that did not reply has exited, unless the broker still counts it as a consumer. If the broker counts
-        // too few consumers, draining workers are the first that are assumed to have exited.
+        // A worker that did not reply is assumed to have exited, unless the broker still counts it as a consumer. If
+        // the broker counts fewer than are missing, those that were draining (about to exit) are forgotten first.
         self.unresponsive
             .sort_by_key(|last| last.status.state == WorkerState::Draining);
         let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);

@@ -6,11 +6,11 @@ use crate::requests::{WorkerState, WorkerStatus};
 /// A worker is slow if its speed is at most this fraction of the median speed.
 const SLOW_SHARE: f64 = 0.6;
 
-/// A worker is judged only once a worker of median speed would have done this many tasks in its place. With fewer
-/// tasks, a single long task would make the worker look slow.
+/// A worker can be called slow only once a worker of median speed would have done this many tasks
+/// in the same time. With fewer tasks, a single long task would make the worker look slow.
 const MIN_EXPECTED_TASKS: f64 = 8.0;
 
-/// The median number of tasks that a working slot does per millisecond.
+/// The median speed of the busy workers, in tasks per slot and millisecond.
 #[derive(Clone, Copy)]
 pub struct TypicalSpeed(f64);
 
@@ -37,8 +37,8 @@ impl TypicalSpeed {
     }
 }
 
-/// Returns the period that the worker's recent count covers, in milliseconds, multiplied by its number of slots.
-/// Returns `None` unless the worker is active and running tasks.
+/// Returns the slot time in which the worker did its `recent_done` tasks: `recent_ms` times its
+/// number of slots. Returns `None` unless the worker is active and running tasks.
 fn slot_ms(worker: &WorkerStatus) -> Option<f64> {
     let is_working = worker.state == WorkerState::Active && worker.running > 0;
     let time = worker.recent_ms as f64 * worker.slots as f64;

@@ -17,8 +17,8 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     if tasks.is_empty() || max_rows == 0 {
         return Vec::new();
     }
-    // The live view has room for one log path. It shows the path for the oldest task, which is the most likely to be
-    // stuck.
+    // With `--watch`, there is room for only one log path. It is shown for the oldest task, which
+    // is the most likely to be stuck.
     let is_live = matches!(layout, Layout::Live { .. });
     let live_logs = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);

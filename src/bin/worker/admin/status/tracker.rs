@@ -1,4 +1,4 @@
-//! Takes the snapshots of a live view, and remembers the facts that a single snapshot does not show.
+//! Polls the state of the queue and its workers for `worker status`, and remembers what a single poll does not show.
 
 use super::seen_workers::SeenWorkers;
 use super::view::View;

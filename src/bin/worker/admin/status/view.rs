@@ -28,8 +28,8 @@ impl View<'_> {
         (rate > 0.0).then(|| rate.min(self.snapshot.max_throughput()))
     }
 
-    /// Estimates the time that the remaining tasks take at the current throughput. Returns `None` if the queue is
-    /// paused or blocked, or if no task is waiting, because the throughput predicts nothing in those cases.
+    /// Estimates the time that the remaining tasks take at the current throughput. Returns `None` if no task is
+    /// waiting or the workers cannot start tasks, as in a pause, because the throughput then predicts nothing.
     pub fn time_left(&self) -> Option<Duration> {
         let is_halted = self.snapshot.is_paused() == Some(true)
             || self.snapshot.rate_outage().is_some()
@@ -67,7 +67,7 @@ impl View<'_> {
         let tasks = self.tasks();
         let started = tasks.iter().filter(|(_, task)| task.attempt > 1).count();
         let recorded = self.seen.retrying().saturating_sub(started as u64);
-        // The history does not know of purged tasks.
+        // The history's number is capped by the tasks that really remain, because it still counts purged tasks.
         let running = self.snapshot.running().minimum();
         let pending = self.snapshot.remaining().saturating_sub(running);
         recorded.min(pending).max(self.snapshot.delayed().minimum())

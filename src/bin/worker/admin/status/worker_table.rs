@@ -9,7 +9,8 @@ use anstyle::Style;
 use std::collections::BTreeMap;
 use work_queue::base::escape;
 
-/// The most distinct errors of faulty workers that the live view shows above the table, and the most lines per error.
+/// The maximum number of distinct worker errors that `worker status --watch` shows above the table
+/// of workers. Each takes at most `LINES_PER_ERROR` lines.
 const MAX_ERRORS: usize = 2;
 const LINES_PER_ERROR: usize = 3;
 
@@ -108,7 +109,7 @@ pub fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
         state: "no reply",
         reason: format!("last seen {} ago", compact(last.at.elapsed())),
     });
-    // Scripts that read a pipe expect a slow worker to be `working`.
+    // Workers are not marked as `slow` in output to a pipe, because scripts expect the state `working`.
     let typical = TypicalSpeed::of(view.snapshot).filter(|_| !matches!(layout, Layout::Unlimited));
     let replying = view.snapshot.workers.iter();
     unresponsive
@@ -116,7 +117,8 @@ pub fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
         .collect()
 }
 
-/// Returns lines with the errors of faulty workers, because the table has room only for the start of each error.
+/// Returns lines with the errors of workers that are disconnected or backing off, because the table
+/// has room only for the start of each error.
 pub fn error_lines(rows: &[WorkerRow], width: usize) -> Vec<String> {
     let mut faulty: Vec<_> = rows
         .iter()

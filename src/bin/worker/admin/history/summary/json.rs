@@ -1,4 +1,4 @@
-//! The summary as a JSON event.
+//! The summary of `worker history` as a JSON event.
 
 use crate::admin::history::balance::Balance;
 use crate::admin::history::statistics::Statistics;

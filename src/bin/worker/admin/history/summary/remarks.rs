@@ -1,4 +1,4 @@
-//! The lines below the tables of a summary.
+//! The warnings and explanations that `worker history` prints below its tables.
 
 use crate::admin::history::balance::Balance;
 use crate::admin::history::runs::Run;
@@ -9,7 +9,7 @@ use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 use work_queue::base::escape;
 use work_queue::queues::QueueName;
 
-/// The text lists this many gaps, and counts the rest.
+/// The maximum number of gaps in the history that the text output describes. Further gaps are only counted.
 const MAX_GAPS: usize = 4;
 
 /// Returns the lines that say where the history is incomplete, and that explain numbers which could mislead.
@@ -54,7 +54,8 @@ pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<
     lines
 }
 
-/// Returns the lines that tell the user how to select the last run. Returns no lines unless there are several `runs`.
+/// If the history covers several `runs` (separate periods of work), returns lines that tell the
+/// user how to select the last one. Otherwise returns no lines.
 pub fn several_runs(queue: &QueueName, runs: &[Run]) -> Vec<String> {
     let [_, .., last] = runs else {
         return Vec::new();
