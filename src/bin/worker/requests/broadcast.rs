@@ -16,7 +16,7 @@ use work_queue::amqp::{
 use work_queue::base::{Fault, Kind, WhenInterrupted};
 use work_queue::queues::{Auxiliary, QueueName};
 
-/// After this long without a reply the request is repeated, for workers that have only just started.
+/// How long to wait without a reply before the request is sent again, for workers that have only just started.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,31 +26,34 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 /// reach that node has failed, after up to seven seconds (`net_setuptime`).
 pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a hurried client waits for the confirm, unless a node is known not to respond.
+/// How long to wait for the broker to confirm a request if speed matters more than completeness, as in
+/// `worker status`. Once a cluster node is known not to respond, the timeout for replies applies instead.
 const HURRIED_CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Workers beyond this number count as silent.
+/// The maximum number of replies that are kept for one request. Any further worker counts as not having replied.
 const MAX_REPLIES: usize = 10_000;
 
-/// Bounds a broadcast to a fleet whose workers keep arriving, as under a supervisor after a stop.
+/// The maximum time for collecting the replies to one request. Without it, the wait would never end
+/// while new workers keep arriving, as when a supervisor restarts them after `worker stop`.
 const MAX_DURATION: Duration = Duration::from_secs(30);
 
-/// Bounds a broadcast to a fleet whose workers keep leaving.
+/// The maximum number of rounds for one request. A new round, in which all workers must reply again, starts
+/// when a worker leaves, so workers that keep leaving would otherwise prolong the request without end.
 const MAX_ROUNDS: u32 = 5;
 
-/// Which replies are awaited.
+/// Whether a request to the workers waits for all their replies, or only for the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Replies {
     All,
-    /// Not every worker replies to the request, and one reply is enough.
+    /// Wait only for the first reply. This is for requests that not every worker replies to.
     First,
 }
 
-/// How a broadcast waits.
+/// Which replies a request to all workers waits for, and for how long.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timing {
     pub replies: Replies,
-    /// The timeout for a consumer near the broker.
+    /// How long to wait for the next reply if the worker is near the broker. Time for the network latency is added.
     pub timeout: Duration,
     pub distance: Distance,
     pub is_hurried: bool,
@@ -61,10 +64,12 @@ pub(super) enum BroadcastOutcome {
     Alarm(String),
 }
 
-/// The replies that can be compared with the current [`Headcount`].
+/// One round of a request to all workers, with the workers that have replied in it. A new round starts when a worker
+/// leaves, because the earlier replies can then no longer be compared with the broker's counts ([`Headcount`]).
 struct Round {
     number: u32,
-    /// The correlation ID. A worker replies once per ID, however often the request is repeated.
+    /// The correlation ID of this round's requests. A worker replies once per ID, however often the
+    /// request is repeated.
     id: String,
     worker_ids: BTreeSet<String>,
     replied: Replied,
@@ -81,7 +86,7 @@ impl Round {
     }
 }
 
-/// One request and the replies to it so far.
+/// One request to all workers of a queue, and their replies so far.
 pub(super) struct Broadcast<'a> {
     queue: &'a QueueName,
     round: Round,
@@ -90,7 +95,7 @@ pub(super) struct Broadcast<'a> {
     timing: Timing,
     started: Instant,
     was_confirmed: bool,
-    /// When the last reply or the first confirm arrived or, before that, when the broadcast began.
+    /// The time from which the reply timeout counts: the latest reply, the first confirm, or else the start.
     last_reply: Instant,
     interrupt: &'a WhenInterrupted,
     pub headcount: Headcount,
@@ -124,7 +129,7 @@ impl<'a> Broadcast<'a> {
     pub fn run(&mut self, connection: &mut Connection) -> Result<BroadcastOutcome, Fault> {
         loop {
             match self.run_on_new_channel(connection) {
-                // No worker has declared the exchange yet.
+                // 404 means that no worker has declared the exchange for requests yet, so nobody has received this one.
                 Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
                 result => return result,
             }
@@ -173,7 +178,8 @@ impl<'a> Broadcast<'a> {
             if let Some(ending) = self.collect(&mut confirms, confirm_timeout)? {
                 if matches!(ending, BroadcastOutcome::Alarm(_)) {
                     self.headcount.set_routing(Routing::Nowhere);
-                    // A blocked connection can neither cancel its consumer nor close its channel.
+                    // Drop the connection, because during an alarm it can neither cancel its
+                    // consumer nor close its channel.
                     connection.abort();
                 }
                 return Ok(ending);
@@ -181,7 +187,8 @@ impl<'a> Broadcast<'a> {
             self.recount(connection)?;
             if self.is_complete() || self.has_timed_out() {
                 if self.headcount.routing() == Routing::Unconfirmed {
-                    // Closing the channel would wait for the frozen node too.
+                    // The confirm is missing, probably because a cluster node is frozen. Drop the
+                    // connection, since closing the channel would wait for that node too.
                     connection.abort();
                 }
                 return Ok(BroadcastOutcome::Finished);
@@ -191,7 +198,7 @@ impl<'a> Broadcast<'a> {
 
     fn confirm_timeout(&self, connection: &Connection) -> Duration {
         match self.headcount.routing() {
-            // A repeated request is routed at once, and only its nack is late.
+            // After a nack, a repeated request is routed at once and only its own nack is late, so wait only briefly.
             Routing::Nacked => self.repeat_interval(),
             _ if !self.timing.is_hurried => CONFIRM_TIMEOUT,
             _ if connection.has_stalls() => self.timeout(),
@@ -199,7 +206,7 @@ impl<'a> Broadcast<'a> {
         }
     }
 
-    /// Counts again, since workers may have exited or stopped consuming.
+    /// Asks the broker again how many workers should reply, since some may have exited or stopped consuming.
     ///
     /// A worker that exited after replying would hide a silent worker in the counts, even if its reply is still in
     /// transit. If the counts have fallen, all workers must therefore reply again. This is safe because every
@@ -227,7 +234,8 @@ impl<'a> Broadcast<'a> {
             .publish_through(&exchange, "", properties, &self.body)
     }
 
-    /// Receives the confirm and replies. Returns `None` when replies are missing and none arrives.
+    /// Receives the broker's confirm of the request and the workers' replies. Returns `None` if the
+    /// wait times out while some are still missing.
     fn collect(
         &mut self,
         confirms: &mut Confirms<'_>,
@@ -255,7 +263,8 @@ impl<'a> Broadcast<'a> {
                 }
                 ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
                     if !std::mem::replace(&mut self.was_confirmed, true) {
-                        // The workers get their whole time, however late the request was routed.
+                        // Restart the reply timeout at the first confirm, because the broker may
+                        // have routed the request late.
                         self.last_reply = Instant::now();
                     }
                     self.headcount.on_confirm(confirm);
@@ -319,8 +328,8 @@ impl<'a> Broadcast<'a> {
             && self.headcount.is_complete(self.round.replied)
     }
 
-    /// Returns how long to wait before repeating the request. The interval grows with the distance to the broker,
-    /// because a distant worker may have to connect before it replies.
+    /// Returns how long to wait before repeating the request. The interval grows with the network
+    /// latency to the broker, because a distant worker may have to connect before it replies.
     fn repeat_interval(&self) -> Duration {
         let Distance {
             round_trip,

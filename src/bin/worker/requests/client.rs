@@ -11,25 +11,28 @@ use work_queue::amqp::{Connection, OptionalConnection, Properties, check_name};
 use work_queue::base::{Fault, is_interrupted};
 use work_queue::queues::{Auxiliary, QueueName};
 
-/// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on
-/// the broker until its heartbeat fails.
+/// After the broker has blocked a request with a memory or disk alarm, how long the alarm is assumed to last
+/// before the next attempt. Each attempt leaves a blocked connection on the broker until its heartbeat fails.
 const ALARM_RECHECK: Duration = Duration::from_secs(5);
 
-/// The outcome of one broadcast.
+/// The outcome of one request to all workers of a queue: their replies, and what is known about missing replies.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
     /// One reply per worker, ordered by host and pid.
     pub replies: Vec<Reply>,
-    /// Consumers and workers that did not reply: frozen, older, foreign or without permission.
+    /// The number of consumers and workers that did not reply. They may be frozen, of an older
+    /// release, other programs, or without permission.
     pub silent: u64,
-    /// A cluster node that is down, with the further silent consumers that were probably connected to it.
+    /// A cluster node that is down, if any, with the number of consumers that did not reply because
+    /// they were probably connected to it. Those consumers are not included in `silent`.
     pub lost_node: Option<LostNode>,
-    /// The work queue could not be counted, so further consumers may exist.
+    /// Whether the work queue's consumers could not be counted, so that more may have failed to reply than is known.
     pub is_uncounted: bool,
-    /// A task was waiting, or a worker or consumer left, during the survey. A task may then be missing from both
-    /// the replies and the later counts.
+    /// Whether a task was waiting, or a worker or consumer left, while the replies were collected. A task
+    /// may then be missing from both the workers' replies and the queue counts that are read afterwards.
     pub saw_movement: bool,
-    /// The broker's memory or disk alarm, escaped. No request gets through during an alarm.
+    /// The reason for the broker's memory or disk alarm, if there is one, escaped for display. No
+    /// request reaches the workers during an alarm.
     pub alarm: Option<String>,
 }
 
@@ -46,12 +49,13 @@ impl Survey {
     }
 }
 
-/// Sends requests over a connection of its own, since an alarm blocks a connection that publishes.
+/// Sends requests to the workers of a queue. It uses a connection of its own, because the broker
+/// blocks any connection that publishes during a memory or disk alarm.
 pub struct Client {
     connector: Connector,
     queue: QueueName,
     connection: OptionalConnection,
-    /// The last alarm, and when it was seen.
+    /// The reason for the broker's last memory or disk alarm, and when it was seen.
     alarm: Option<(String, Instant)>,
     is_hurried: bool,
     skips_unlisted: bool,
@@ -70,31 +74,32 @@ impl Client {
         }
     }
 
-    /// Starts with a connection that is already open.
+    /// Makes the client use `connection`, which is already open, instead of connecting on first use.
     pub fn with_connection(mut self, connection: Connection) -> Self {
         self.connection = OptionalConnection::new(connection);
         self
     }
 
-    /// Makes surveys return sooner, at the risk of missing workers while a cluster node is frozen.
+    /// Shortens the wait for the broker to confirm each request, at the risk of missing workers
+    /// while a cluster node is frozen.
     pub fn hurry(&mut self) {
         self.is_hurried = true;
     }
 
-    /// Stops counting the workers that neither consume nor listen. Their queue is usually missing, so
-    /// each count leaves an error in the broker's log.
+    /// Makes requests skip the count of workers that neither consume tasks nor listen for requests; the caller counts
+    /// those itself. The queue that counts them is usually missing, so each count leaves an error in the broker's log.
     pub fn leave_unlisted_to_caller(&mut self) {
         self.skips_unlisted = true;
     }
 
-    /// Returns the client's connection, for other requests between broadcasts.
+    /// Returns the client's connection, connecting if necessary, so that the caller can use it between requests.
     pub fn connection(&mut self) -> Result<&mut Connection, Fault> {
         let connection = self.connection.get(&self.connector)?;
         connection.hide_latency();
         Ok(connection)
     }
 
-    /// Sends `request`, and expects no reply.
+    /// Sends `request` to all workers, and expects no reply.
     pub fn notify(&mut self, request: &Request) -> Result<(), Fault> {
         let exchange = Auxiliary::ControlExchange.name(&self.queue);
         self.publish(&exchange, "", Properties::default(), &request.encode())
@@ -110,12 +115,12 @@ impl Client {
     ) -> Result<(), Fault> {
         let connection = self.connection()?;
         let sent = connection.publish_through(exchange, key, properties, body, CONFIRM_TIMEOUT);
-        // An alarm or a frozen node may have blocked the connection.
+        // After a failure the connection is discarded, because an alarm or a frozen node may have blocked it.
         sent.map(drop).inspect_err(|_| self.connection.discard())
     }
 
-    /// Sends `request` to all workers. Returns when all have replied, or when no reply has arrived for `timeout`.
-    /// Far from the broker, [`Distance::reply_timeout`] extends the timeout.
+    /// Sends `request` to all workers. Returns when all have replied, or when no reply has arrived
+    /// for `timeout`. [`Distance::reply_timeout`] extends that timeout to allow for network latency.
     pub fn broadcast(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
         let route = self.connector.options.route.clone();
         let sent = route.within_channel_limit(|| self.send(request, Replies::All, timeout));

@@ -6,30 +6,31 @@ use work_queue::amqp::{Confirm, Connection, Declared};
 use work_queue::base::{Fault, counted};
 use work_queue::queues::{Auxiliary, QueueName, inspect_all};
 
-/// The broker's counts, during one broadcast, of the workers and consumers that should reply.
+/// The broker's counts of the workers and consumers that should reply to a request, from which the
+/// number of missing replies is computed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Headcount {
-    /// Consumers of the work queue; `None` if it cannot be counted.
+    /// The number of consumers of the work queue, or `None` if it cannot be counted.
     consumers: Option<u64>,
-    /// Workers on the roster; `None` if the roster cannot be inspected.
+    /// The number of workers that listen for requests, or `None` if the queue that counts them cannot be inspected.
     listeners: Option<u64>,
-    /// The highest roster count so far. Workers may leave the roster after they have replied.
+    /// The highest value of `listeners` so far. It is kept because workers may exit after they have replied.
     peak_listeners: u64,
-    /// Workers that neither consume nor listen.
+    /// The number of connected workers that neither consume tasks nor listen for requests.
     unlisted: u64,
-    /// The caller counts the unlisted workers itself.
+    /// Whether `unlisted` is left at 0, because the caller counts those workers itself.
     skips_unlisted: bool,
     routing: Routing,
-    /// The roster's node is down.
+    /// Whether the cluster node is down that hosts the queue which counts the listening workers.
     has_lost_node: bool,
-    /// Some count of the work queue has shown waiting tasks.
+    /// Whether the work queue had waiting tasks at any time that it was counted during this request.
     pub saw_ready_tasks: bool,
 }
 
-/// What has become of the latest request.
+/// What the broker has done with the latest request that was published to the workers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Routing {
-    /// The request has reached no queue.
+    /// The request has reached no worker's queue.
     #[default]
     Nowhere,
     /// The broker has not confirmed the request, as while a worker's queue is on a frozen node.
@@ -39,12 +40,14 @@ pub(super) enum Routing {
     Nacked,
 }
 
-/// A cluster node that is down. A quorum queue counts its consumers until it returns.
+/// A cluster node that is down. It explains missing replies, because a quorum queue keeps counting
+/// the consumers that were connected to that node until the node returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LostNode {
-    /// The consumers that did not reply, and that nothing else shows to be alive.
+    /// The number of consumers that did not reply and were probably connected to this node, as
+    /// nothing shows them alive.
     pub consumers: u64,
-    /// False if the node only does not respond, so that the cluster may not have noticed yet.
+    /// Whether the node is known to be down. False if it merely does not respond, and the cluster may not have noticed.
     pub is_certain: bool,
 }
 
@@ -64,7 +67,7 @@ impl fmt::Display for LostNode {
     }
 }
 
-/// Totals over the replies so far.
+/// The number of workers that have replied so far, and the number of consumers that they have on the work queue.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Replied {
     pub workers: u64,
@@ -79,7 +82,7 @@ impl Headcount {
         }
     }
 
-    /// Asks the broker for the current counts.
+    /// Asks the broker for the current numbers of consumers and workers of `queue`.
     pub fn update(&mut self, connection: &Connection, queue: &QueueName) -> Result<(), Fault> {
         let mut names = vec![queue.as_str().to_owned(), Auxiliary::Roster.name(queue)];
         names.extend((!self.skips_unlisted).then(|| Auxiliary::Unlisted.name(queue)));
@@ -91,7 +94,7 @@ impl Headcount {
         };
         self.consumers = work.map(|work| work.consumers.into());
         self.saw_ready_tasks |= work.is_some_and(|work| work.ready > 0);
-        // The roster and the unlisted workers are optional: the user may lack the permission.
+        // Errors from the two auxiliary queues that count workers are not fatal: the user may lack permission for them.
         let roster = next().map(consumers);
         self.has_lost_node = roster.as_ref().is_err_and(Fault::is_unavailable);
         self.listeners = roster.ok();
@@ -129,22 +132,24 @@ impl Headcount {
         listeners.saturating_sub(replied.workers) + self.unlisted
     }
 
-    /// Returns the number of consumers that did not reply, in addition to [`Self::silent_workers`].
+    /// Returns the number of the work queue's consumers that belong neither to a worker that
+    /// replied nor to one that [`Self::silent_workers`] counts.
     fn unexplained(&self, replied: Replied) -> u64 {
         let consumers = self.consumers.unwrap_or(0);
         consumers.saturating_sub(replied.consumers + self.silent_workers(replied))
     }
 
-    /// Returns the number of missing replies. This is a lower bound, because a silent worker may be on the roster,
-    /// consume from the work queue, or both.
+    /// Returns the number of missing replies. This is a lower bound: the broker counts listening workers and
+    /// consumers of the work queue separately, and those missing from both counts are assumed to be the same workers.
     pub fn missing(&self, replied: Replied) -> u64 {
         self.silent_workers(replied) + self.unexplained(replied)
     }
 
-    /// Returns which kind of client has not replied yet. While a node is down, even a worker on the roster may be
-    /// gone, so it is awaited only like a consumer.
+    /// Returns which kind of client has not replied yet, which decides how long to wait. While a cluster node is
+    /// down, even a worker that is counted as listening may be gone, so it gets only a consumer's shorter wait.
     pub fn awaited(&self, replied: Replied) -> Awaited {
-        // A worker receives requests a few round trips before it is on the roster.
+        // At least one worker is assumed, because a new worker receives requests a few round trips
+        // before it is counted.
         let is_listed = self
             .listeners
             .is_some_and(|all| all.max(1) > replied.workers);
@@ -155,7 +160,8 @@ impl Headcount {
         }
     }
 
-    /// Returns the lost node that explains the missing replies, if there are signs that a node is down.
+    /// If there are signs that a cluster node is down, returns how many missing replies that
+    /// explains, and how certain it is.
     pub fn lost_node(&self, replied: Replied) -> Option<LostNode> {
         let consumers = self.unexplained(replied);
         let is_certain = self.routing != Routing::Unconfirmed;
@@ -166,7 +172,8 @@ impl Headcount {
         })
     }
 
-    /// Whether no further reply is expected. More replies than listeners prove the roster incomplete.
+    /// Whether no further reply is expected. False if more workers have replied than were ever
+    /// counted as listening, because that count is then too low and other workers may still reply.
     pub fn is_complete(&self, replied: Replied) -> bool {
         self.listeners.is_some()
             && replied.workers <= self.peak_listeners

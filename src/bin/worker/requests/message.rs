@@ -1,4 +1,4 @@
-//! Requests and replies.
+//! The requests that are sent to running workers, and the workers' replies.
 //!
 //! Both are untrusted input. Unknown fields are ignored, so fields can be added within a version.
 
@@ -12,54 +12,60 @@ use work_queue::control::envelope::{MAX_TEXT_BYTES, decode, encode, truncate};
 
 const MAX_REQUEST_BYTES: usize = 512 << 10;
 
-/// How many targets fit into a request.
+/// The maximum number of `--worker` targets in one request, so that it stays within `MAX_REQUEST_BYTES`.
 pub const MAX_TARGETS: usize = 1000;
 
-/// Fits the largest bounded reply, even if JSON escapes every byte of its texts.
+/// The maximum size of a worker's reply. It fits the largest reply that a worker sends, even if
+/// JSON escapes every byte of its texts.
 const MAX_REPLY_BYTES: usize = 1 << 20;
 
-/// How many running tasks, and how many terminated ones, a reply lists.
+/// The maximum number of running tasks, and of terminated tasks, that a worker's reply lists.
 const MAX_LISTED_TASKS: usize = 128;
 
-/// Numbers in a reply are capped, so that sums over all workers cannot overflow.
+/// The value at which numbers in a worker's reply are capped, so that sums over all workers cannot overflow.
 const MAX_NUMBER: u64 = 1 << 44;
 
-/// A request to all workers of a queue. An empty list of targets means every worker.
-/// No request carries a command to run.
+/// A request that is sent to all workers of a queue. Where a request has `targets`, an empty list
+/// means every worker. No request can make a worker run a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "request", rename_all = "kebab-case")]
 pub enum Request {
-    /// Only reply.
+    /// Asks each worker only to reply with its status.
     Status,
-    /// Read the stream up to the record with this ID, then reply.
+    /// Asks each worker to read the stream of pauses and cancellations up to the record with this
+    /// ID, and then to reply.
     Refresh { record: String },
-    /// Change the number of slots.
+    /// Asks the `targets` to change their number of slots (tasks that run at once).
     Concurrency {
         slots: NonZeroU16,
         targets: Vec<Target>,
     },
-    /// Finish the running tasks and exit.
+    /// Asks the `targets` to finish their running tasks and exit.
     Stop { targets: Vec<Target> },
-    /// `worker -S` has given up this worker. It stops, and never continues suspended commands.
+    /// Tells a worker that `worker -S` has lost contact with its host and given it up. The worker
+    /// stops, and never resumes commands that were suspended.
     Dismiss { target: Target },
-    /// The worker `watcher` is watching for the end of the job, so the other `workers` need not watch. Only workers
-    /// that have tasks reply.
+    /// Announces that the worker with the ID `watcher` is checking for the end of the job, so the other workers
+    /// need not. `workers` is the number of workers that it has seen. Only workers that have tasks reply.
     Watch {
         watcher: u64,
         workers: u16,
-        /// The watcher has just seen that nothing was ever paused or cancelled, which saves the
-        /// others their own poll.
+        /// Whether the announcing worker has just seen that the stream of pauses and cancellations
+        /// does not exist. That saves the other workers from checking for it themselves.
         #[serde(default)]
         lacks_stream: bool,
-        /// The marker in the index of delays, which a restart of the broker removes.
+        /// The number of a non-persistent message that is in the index of delay queues. If that
+        /// message is still there after an outage, the broker has not restarted.
         #[serde(default)]
         marker: Option<u64>,
     },
-    /// This watcher has found the job finished, with this many dead letters if they can be counted.
+    /// Announces that the worker `watcher` has found the job finished. `dead` is the number of dead letters, if known.
     Finished { watcher: u64, dead: Option<u64> },
-    /// A worker's circuit breaker has closed, so an outage may be over.
+    /// Announces that a worker which was backing off after repeated failures works again, so an
+    /// outage that affects the other workers may be over.
     Recovered,
-    /// A worker has hit a broker limit: release the optional resources of that kind.
+    /// Asks all workers to give up their optional resources of one kind, such as queues or
+    /// connections, because a client has hit the broker's limit for that kind.
     #[serde(rename = "release")]
     FreeResources { resource: Limit },
 }
@@ -69,13 +75,13 @@ impl Request {
         encode(self)
     }
 
-    /// Returns `None` for a message that is malformed, too large or of another protocol version.
+    /// Decodes a request. Returns `None` if the message is malformed, too large or of another protocol version.
     pub fn decode(body: &[u8]) -> Option<Self> {
         decode(body, MAX_REQUEST_BYTES)
     }
 }
 
-/// All workers on one host, or a single worker there: `HOST[:PID]`.
+/// The workers that a request addresses, written `HOST[:PID]`: all workers on a host, or a single worker there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     host: String,
@@ -126,14 +132,14 @@ impl fmt::Display for Target {
     }
 }
 
-/// One worker's reply to any request. Its texts must be escaped for display.
+/// One worker's reply to any request. Its strings are untrusted, and must be escaped before they are displayed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reply {
     pub status: WorkerStatus,
-    /// The worker has carried out the request. False if it was not the target, or could not.
+    /// Whether the worker has carried out the request. False if it was not addressed, or was unable to.
     pub applied: bool,
-    /// For [`Request::Refresh`]: the running tasks that the record has cancelled.
+    /// In a reply to [`Request::Refresh`]: the running tasks that the worker terminated because of that cancellation.
     pub terminated: Vec<TerminatedTask>,
 }
 
@@ -142,7 +148,7 @@ pub struct Reply {
 #[serde(default)]
 pub struct TerminatedTask {
     pub id: String,
-    /// The start of the body.
+    /// The start of the task's body.
     pub body: String,
 }
 
@@ -151,7 +157,7 @@ impl Reply {
         encode(self.bounded())
     }
 
-    /// Returns `None` for a message that is malformed, too large or of another protocol version.
+    /// Decodes a reply. Returns `None` if the message is malformed, too large or of another protocol version.
     pub fn decode(body: &[u8]) -> Option<Self> {
         decode(body, MAX_REPLY_BYTES).map(Self::bounded)
     }

@@ -3,61 +3,64 @@
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// A snapshot of one worker.
+/// The state and counters of one worker at one moment, as it reports them in its replies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WorkerStatus {
-    /// Unique per process. Containers may share both host name and pid.
+    /// An ID that is unique to the worker's process. Host name and PID are not enough, as containers may share both.
     pub id: String,
     pub host: String,
-    /// The name by which `worker -S` has reached the host, or nothing.
+    /// The name by which `worker -S` reached this worker's host over ssh. Empty if `-S` did not start the worker.
     pub alias: String,
     pub pid: u32,
     pub version: String,
     pub uptime_ms: u64,
     pub state: WorkerState,
-    /// Why the worker is in this state; empty if there is nothing to explain.
+    /// Why the worker is in its current `state`; empty if there is nothing to explain.
     pub reason: String,
     /// Why the worker cannot read pauses and cancellations; empty if it can.
     pub stream_error: String,
-    /// The worker has no command and only simulates work.
+    /// Whether the worker has no command and only simulates work.
     pub simulated: bool,
-    /// No `worker run` has started the worker. Earlier releases do not say so.
+    /// Whether the worker was started by something other than `worker run`. Always false from
+    /// releases without this field.
     pub is_independent: bool,
     pub slots: u64,
-    /// The time between two starts under `--rate`.
+    /// The interval between two task starts that `--rate` imposes, if that option is given.
     pub start_interval: Option<Duration>,
-    /// Why the worker cannot take turns under `--rate`; empty if it can.
+    /// Why the worker cannot coordinate with the other workers for `--rate`; empty if it can.
     pub rate_outage: String,
     /// The delays of the delay queues that the worker uses or may use.
     pub delays_ms: Vec<u64>,
-    /// For how much longer the broker may hold back delayed tasks, after an outage that this worker saw. Release
-    /// 0.2.0 relies on this field alone; later releases prefer `connection`.
+    /// For how much longer the broker may be late in releasing delayed tasks, after an outage that
+    /// this worker saw. Release 0.2.0 relies on this field alone; later releases prefer `connection`.
     pub delays_held_ms: u64,
-    /// `None` while the worker is disconnected, and from earlier releases.
+    /// What the worker's connection shows about broker restarts. `None` while the worker is
+    /// disconnected, and from releases without this field.
     pub connection: Option<ConnectionReport>,
     pub dead_letter_queue: String,
     /// How many of the consumers that the broker counts on the work queue are this worker's.
     pub consumers: u64,
-    /// Deliveries since the worker started.
+    /// The number of tasks that the broker has delivered to the worker since it started.
     pub deliveries: u64,
     pub done: u64,
-    /// Failed attempts.
+    /// The number of failed attempts.
     pub failed: u64,
     pub dead: u64,
-    /// Tasks done in the last `recent_ms` milliseconds, for the throughput.
+    /// The number of tasks done in the last `recent_ms` milliseconds, from which the throughput is computed.
     pub recent_done: u64,
     pub recent_ms: u64,
-    /// How many attempts the worker has recorded; `None` without `--history`.
+    /// How many attempts the worker has recorded in the history; `None` without `--history`.
     pub history_records: Option<u64>,
-    /// Different tasks that have failed since the last success.
+    /// The number of different tasks that have failed on this worker since its last success.
     pub failures_in_a_row: u64,
-    /// While the worker waits out an outage: the time until failures count again.
+    /// While the worker blames failures on an outage (`--circuit-breaker DUR`): the time until it
+    /// counts them against the tasks again.
     pub outage_left_ms: Option<u64>,
-    /// Tasks that were delivered and have not started.
+    /// The number of tasks that were delivered to the worker and have not started.
     pub prefetched: u64,
     pub running: u64,
-    /// Finished or requeued tasks that are not acknowledged yet.
+    /// The number of tasks that are finished or being requeued, but not acknowledged yet.
     pub settling: u64,
     /// The running tasks, oldest first. A reply may list fewer than `running`.
     pub tasks: Vec<RunningTask>,
@@ -72,52 +75,54 @@ impl WorkerStatus {
     }
 }
 
-/// The evidence of one worker on whether the broker has restarted.
+/// What a worker knows about its connection to the broker, from which others infer whether the broker has restarted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ConnectionReport {
-    /// How long the consuming connection has been open.
+    /// How long the connection on which the worker consumes tasks has been open.
     pub age_ms: u64,
-    /// The delays that the index listed when the connection was opened. They are read only after an outage.
+    /// The delays that the index of delay queues listed when this connection was opened. `None` if
+    /// the worker has not read the index, which it does only after an outage.
     pub indexed_delays: Option<Vec<u64>>,
-    /// The latest time without a connection.
+    /// The latest period in which the worker had no connection, if any.
     pub interruption: Option<InterruptionReport>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct InterruptionReport {
-    /// Tells the interruptions of one worker apart.
+    /// A number that distinguishes this loss of connection from the same worker's other ones.
     pub number: u64,
     pub began_ms_ago: u64,
     pub ended_ms_ago: u64,
-    /// No node accepted a connection at some point during the interruption.
+    /// Whether, at some point while the worker was disconnected, no node of the broker accepted a connection.
     pub was_outage: bool,
-    /// How long ago the last pending retry was due, or zero if it is not due yet. A retry is pending if this worker
-    /// had published it before reconnecting and had not received it again.
+    /// How long ago the worker's last pending retry should have left its delay queue, or zero if it is not due
+    /// yet. A retry is pending if the worker had published it before reconnecting and had not received it again.
     pub retry_due_ms_ago: Option<u64>,
-    /// A marker that was in the delay index before the connection broke.
+    /// The number of a non-persistent message that was in the index of delay queues before the
+    /// connection broke. If that message is still there, the broker has not restarted.
     pub marker: Option<u64>,
 }
 
-/// Whether a worker takes tasks.
+/// Whether a worker is taking tasks and, if not, why.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WorkerState {
     #[default]
     Starting,
     Active,
-    /// A task is waiting for its turn under `--rate`.
+    /// The worker has a task, but `--rate` does not allow it to start yet.
     RateLimited,
     /// The queue is paused by `worker pause`.
     Paused,
-    /// `--max-load` or `--min-memory` is exceeded.
+    /// The host's load is above `--max-load`, or its available memory is below `--min-memory`.
     HostBusy,
-    /// The circuit breaker is open.
+    /// The worker is pausing between tasks because many have failed in a row (its circuit breaker is open).
     BackingOff,
     Disconnected,
     Draining,
-    /// A state of a later version.
+    /// A state that this release does not know, reported by a newer worker.
     #[serde(other)]
     Unknown,
 }
@@ -127,24 +132,24 @@ pub enum WorkerState {
 #[serde(default)]
 pub struct RunningTask {
     pub id: String,
-    /// The start of the body, not escaped.
+    /// The start of the task's body, not escaped for display.
     pub body: String,
     pub attempt: u64,
     pub age_ms: u64,
-    /// The task was cancelled, and its command is being terminated.
+    /// Whether the task was cancelled, so that its command is being terminated.
     pub cancelled: bool,
-    /// Counted from 0.
+    /// The index of the worker's slot that runs the task, counted from 0.
     pub slot: usize,
-    /// The file under `--log-dir`.
+    /// The path of the task's log file, if the worker has `--log-dir`.
     pub log: Option<String>,
 }
 
-/// An attempt that has failed. No text is escaped.
+/// A failed attempt to run a task. Its strings are not escaped for display.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FailedAttempt {
     pub id: String,
-    /// The start of the body.
+    /// The start of the task's body.
     pub body: String,
     pub attempt: u64,
     pub age_ms: u64,
@@ -154,6 +159,6 @@ pub struct FailedAttempt {
 }
 
 impl FailedAttempt {
-    /// How many failures a status lists.
+    /// The maximum number of recent failures that a worker's status lists.
     pub const MAX_LISTED: usize = 5;
 }

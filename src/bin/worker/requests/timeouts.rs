@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-/// The minimum time to wait for a worker on the roster. The worker is certainly connected, but may be far from the
-/// broker although the client is near. With a round trip of 300 ms, the worker needs 3.3 s to finish its current
-/// request, connect with TLS and reply.
+/// The minimum time to wait for the reply of a worker that is known to be listening for requests.
+/// It may be far from the broker although this client is near: with a round trip of 300 ms, it
+/// needs 3.3 s to finish its current request, connect with TLS and reply.
 const WORKER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The minimum time to wait for a worker that must read a record before it replies. For a queue's first record, the
-/// worker also has to open a connection to the new stream.
+/// The minimum time to wait for a worker that must read a new pause or cancellation from the stream before
+/// it replies. If the stream was only just created, the worker also has to open a connection to it.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The round trips that are allowed for a reply, assuming that the worker is as far from the broker as the client.
+/// The number of round trips that are added to the timeout for a worker's reply, assuming that the
+/// worker is as far from the broker as this client.
 const ROUND_TRIPS: u32 = 8;
 
 /// The latency between this client and the broker.
@@ -22,20 +23,20 @@ pub struct Distance {
     pub connect_time: Duration,
 }
 
-/// Whose reply is missing.
+/// The kind of client whose reply to a request is still missing, which decides how long to wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Awaited {
-    /// A worker on the roster.
+    /// A worker that is known to be listening for requests.
     Worker,
-    /// A worker on the roster that reads the control stream before it replies.
+    /// A listening worker that must read the stream of pauses and cancellations before it replies.
     Reader,
-    /// A consumer that may never reply.
+    /// A consumer of the work queue that is not known to be listening for requests, and so may never reply.
     Consumer,
 }
 
 impl Distance {
-    /// Returns how long to wait after the last reply. `nearby` is the timeout that suffices for a worker near the
-    /// broker.
+    /// Returns how long to wait for the next reply to a request, allowing for network latency.
+    /// `nearby` is the timeout that suffices for a worker near the broker.
     pub fn reply_timeout(self, nearby: Duration, awaited: Awaited) -> Duration {
         let least = match awaited {
             Awaited::Worker => nearby.max(WORKER_TIMEOUT),
