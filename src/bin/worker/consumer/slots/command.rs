@@ -97,12 +97,12 @@ impl TaskCommand {
         self.mode.syntax().output()
     }
 
-    /// Returns the time between TERM and KILL.
+    /// Returns how long a command has to exit after the TERM signal, before it is sent KILL.
     pub fn kill_after(&self) -> Duration {
         self.limits.kill_after
     }
 
-    /// Whether the command receives the body on stdin.
+    /// Whether the command receives the task's body on stdin.
     pub fn reads_body(&self) -> bool {
         matches!(
             self.mode,
@@ -113,7 +113,8 @@ impl TaskCommand {
         ) || !self.has_body_in_arguments()
     }
 
-    /// Whether the command receives the body on stdin only because it has no placeholder.
+    /// Whether the command receives the task's body on stdin by default, because it has no placeholder such as `{}`,
+    /// and not because the user asked for that.
     pub fn defaults_to_stdin(&self) -> bool {
         let is_unasked = matches!(
             self.mode,
@@ -126,7 +127,7 @@ impl TaskCommand {
     }
 
     /// Returns the program's name and arguments for a task, or the reason why a placeholder cannot be filled. `{out}`
-    /// is replaced by `staged`, or by the output's final name if `staged` is `None`.
+    /// is replaced by `staged`, the temporary path of the output file, or by its final path if `staged` is `None`.
     pub fn words(&self, input: Input<'_>, staged: Option<&Path>) -> Result<Vec<CString>, String> {
         let staged = staged.map(|path| path.as_os_str().as_bytes());
         let mut words = self.prefix.clone();
@@ -154,7 +155,7 @@ impl TaskCommand {
         self.limits
     }
 
-    /// Whether `--ok-exit` names this status.
+    /// Whether `status` is one of the exit codes that `--ok-exit` declares to be a success.
     pub(super) fn accepts(&self, status: &ExitStatus) -> bool {
         let mut codes = self.ok_exit.iter();
         codes.any(|code| *status == ExitStatus::Exit((*code).into()))
@@ -189,13 +190,14 @@ impl TaskCommand {
         self.is_for_run && self.arguments.have_value_as_option(input(0, Some(job)))
     }
 
-    /// Returns a text in braces that would have received a part of `body` if the user had given `--fields` or
-    /// `--colsep`.
+    /// Returns a would-be placeholder in the command, such as `{1}`, that stays literal but would have received a part
+    /// of `body` if the user had given `--fields` or `--colsep`.
     pub(super) fn unfilled_placeholder(&self, body: &[u8]) -> Option<Unfilled> {
         self.suspects.unfilled(body)
     }
 
-    /// Starts the command in a slot. An error without an OS code means that the task cannot fill a placeholder.
+    /// Starts the command in `slot`, and returns its process ID. An error without an OS error code means that a
+    /// placeholder cannot be filled from the task.
     pub(super) fn spawn(
         &self,
         slot: usize,
@@ -212,7 +214,8 @@ impl TaskCommand {
         spawn(&self.path, &words, &variables, stdio)
     }
 
-    /// Classifies an error of [`Self::spawn`] as the task's failure or as a problem for all tasks.
+    /// Classifies an error of [`Self::spawn`]. Returns `Ok` if only this task fails, and `Err` if the problem affects
+    /// all tasks.
     pub(super) fn spawn_failure(
         &self,
         job: &DeliveredTask,
@@ -243,7 +246,8 @@ impl TaskCommand {
     }
 }
 
-/// Returns the values that fill the placeholders in `slot`. `job` is `None` for a persistent command.
+/// Returns the values that fill the command's placeholders for the task `job` in `slot`. `job` is `None` for a
+/// persistent command, which is started once for many tasks.
 pub(super) fn input(slot: usize, job: Option<&DeliveredTask>) -> Input<'_> {
     Input {
         body: job.map_or(&[], |job| job.task.item()),

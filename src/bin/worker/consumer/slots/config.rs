@@ -9,15 +9,17 @@ use std::time::Duration;
 pub struct CommandConfig {
     pub program: OsString,
     pub arguments: Vec<OsString>,
-    /// The shell line that was compiled from `program` and `arguments`. If it is present, a shell runs it instead.
+    /// The shell command line that was built from `program` and `arguments`. If present, a shell runs this line, and
+    /// `program` is not started directly.
     pub line: Option<Line>,
     pub mode: Mode,
     /// Whether `worker run` has started the worker. Such a worker also warns about inputs that the command may
     /// misread, such as an input that looks like an option.
     pub is_for_run: bool,
-    /// Whether a shell's script may contain placeholders.
+    /// Whether placeholders are allowed inside a script, as in `sh -c '… {}'`, where the shell would run the task's
+    /// body as code.
     pub allows_body_as_code: bool,
-    /// The exit codes that count as 0.
+    /// The exit codes that count as success, like 0 (`--ok-exit`).
     pub ok_exit: Vec<u8>,
     pub limits: TimeLimits,
     pub environment: EnvironmentConfig,
@@ -29,7 +31,7 @@ pub enum Mode {
     /// One process per task.
     OneShot {
         syntax: Syntax,
-        /// The body goes to stdin even if the arguments contain it.
+        /// Whether the task's body is written to stdin even if the arguments already contain it.
         force_stdin: bool,
     },
     /// One process per slot, which reads requests and writes replies.
@@ -48,7 +50,7 @@ impl Mode {
 /// The format of a persistent command's requests and replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// `--lines`: a reply is matched to its task by position.
+    /// `--lines`: one line per request and per reply. A reply belongs to the request that was sent just before it.
     Lines { terminator: u8 },
     /// `--json-lines`: a reply is matched to its task by ID.
     JsonLines,
@@ -57,9 +59,10 @@ pub enum Protocol {
 /// How long a command may run.
 #[derive(Clone, Copy, Debug)]
 pub struct TimeLimits {
-    /// The time from the start of a task to TERM.
+    /// How long a task may run before its command is sent the TERM signal.
     pub timeout: Option<Duration>,
-    /// The time from TERM, or from closing a persistent command's stdin, to KILL.
+    /// How long a command has to exit before it is sent KILL. The time starts at TERM, or when the stdin of a
+    /// persistent command is closed.
     pub kill_after: Duration,
 }
 
@@ -67,9 +70,9 @@ pub struct TimeLimits {
 #[derive(Default)]
 pub struct EnvironmentConfig {
     pub queue: String,
-    /// The broker's URL with its password, if commands may send tasks.
+    /// The broker's URL with its password, which commands receive as `AMQP_URL`. `None` unless commands may send tasks.
     pub url: Option<String>,
-    /// The variable that receives the slot number, counted from 0.
+    /// The name of an extra environment variable that receives the slot number, counted from 0.
     pub slot_variable: Option<String>,
     /// The files that hold the broker's password or private key.
     pub secret_files: Vec<PathBuf>,

@@ -12,8 +12,8 @@ use work_queue::cli::CONCEALED;
 use work_queue::output::marked::{MARK_VARIABLE, NOTICES_VARIABLE};
 use work_queue::task::{TRACE_CONTEXT, headers, is_valid_trace_value};
 
-/// The variables that commands do not inherit. They may reveal the broker's password, or would let a command pose as
-/// the worker to systemd or to `worker -S`.
+/// The worker's environment variables that commands do not inherit. Some may reveal the broker's password. The others
+/// would let a command pose as the worker to systemd or to the `worker -S` that started it.
 const WITHHELD: [&str; 9] = [
     "AMQP_URL",
     "AMQP_MANAGEMENT_URL",
@@ -26,10 +26,10 @@ const WITHHELD: [&str; 9] = [
     "WATCHDOG_PID",
 ];
 
-/// A function that returns the value of a variable for a task, or `None` if the variable stays unset.
+/// A function that returns the value of an environment variable for a task, or `None` if the variable stays unset.
 type Value = fn(&DeliveredTask) -> Option<u64>;
 
-/// The numeric variables that describe a task.
+/// The numeric environment variables that describe a task to its command.
 const NUMBERS: [(&str, Value); 5] = [
     ("TASK_NUMBER", |job| job.task.number()),
     ("TASK_ATTEMPT", |job| Some(headers::attempt(&job.task))),
@@ -40,7 +40,7 @@ const NUMBERS: [(&str, Value); 5] = [
     ("TASK_TIMESTAMP", |job| job.task.properties.timestamp()),
 ];
 
-/// The prefix of variables that hold headers.
+/// The prefix of the environment variables that pass a task's message headers to its command.
 const HEADER_PREFIX: &str = "TASK_HEADER_";
 
 /// The environment of commands, as `NAME=value` strings.
@@ -50,7 +50,7 @@ pub(super) struct Environment {
 }
 
 impl Environment {
-    /// Derives the environment from the worker's own variables.
+    /// Derives the environment of commands from the worker's own, `inherited` variables.
     pub fn new(
         inherited: impl Iterator<Item = (OsString, OsString)>,
         config: EnvironmentConfig,
@@ -73,7 +73,8 @@ impl Environment {
         &self.common
     }
 
-    /// Returns the variables that describe `slot` and `job`. `job` is `None` for a persistent command.
+    /// Returns the environment variables that describe `slot` and the task `job`. `job` is `None` for a persistent
+    /// command, which is started once for many tasks.
     pub fn specific(&self, slot: usize, job: Option<&DeliveredTask>) -> Vec<CString> {
         let mut all = vec![variable("WORKER_SLOT", (slot + 1).to_string())];
         all.extend(
@@ -86,7 +87,8 @@ impl Environment {
     }
 }
 
-/// Whether the worker sets this variable to describe a task. A worker started by a task drops the inherited value.
+/// Whether `name` is one of the environment variables that describe a task. If a task starts another worker, that
+/// worker does not pass the inherited values on to its own commands.
 pub fn is_task_variable(name: &str) -> bool {
     name.starts_with(HEADER_PREFIX)
         || ["TASK_ID", "TASK_QUEUE", "WORKER_SLOT"].contains(&name)
@@ -106,7 +108,7 @@ fn is_withheld(name: &str, value: &OsStr, config: &EnvironmentConfig) -> bool {
         || config.slot_variable.as_deref() == Some(name)
 }
 
-/// Whether `file`, or the target of that symbolic link, is below `directory`.
+/// Whether `file` is below `directory`. If `file` is a symbolic link, both the link and its target count.
 fn is_inside(file: &Path, directory: &Path) -> bool {
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let directory = resolve(directory);
@@ -120,7 +122,7 @@ fn job_variables(job: &DeliveredTask) -> Vec<CString> {
     for (name, value) in NUMBERS {
         all.extend(value(job).map(|number| variable(name, number.to_string())));
     }
-    // If several headers map to one variable, the last one wins.
+    // If the names of several headers map to the same variable name, the last header wins.
     let headers = job.task.properties.headers();
     let headers = headers.filter(|(name, _)| !headers::is_ours(name));
     let headers: BTreeMap<_, _> = headers
@@ -128,7 +130,8 @@ fn job_variables(job: &DeliveredTask) -> Vec<CString> {
         .collect();
     all.extend(headers.iter().map(|(name, value)| variable(name, value)));
     for (header, name) in TRACE_CONTEXT {
-        // Commands copy the value into HTTP headers, where a newline would inject another header.
+        // Drop an invalid tracing value: commands copy it into HTTP headers, where a newline would inject another
+        // header.
         let value = job.task.properties.header(header);
         let sound = value.filter(|value| is_valid_trace_value(value));
         all.extend(sound.map(|value| variable(name, value)));

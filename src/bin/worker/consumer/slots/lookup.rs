@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, escape};
 use work_queue::output::marked::MARK_VARIABLE;
 
-/// The hint for a whole command line in one argument, which GNU parallel accepts.
+/// The advice for a user who passed a whole command line as one argument, as GNU parallel allows.
 const NO_SHELL: &str = "COMMAND is not run by a shell; pass its words as separate arguments, or \
     write sh -c 'gzip < \"$1\" > \"$1.gz\"' sh {}";
 
@@ -38,7 +38,8 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         None if Path::new(name).is_file() => {
             format!("not found in PATH; for the one in this folder, write ./{shown}")
         }
-        // This worker runs on a host of `-S`, so the user reads the message on another machine.
+        // `worker -S` has started this worker over ssh. The user reads the message on the machine where `worker -S`
+        // runs, so "this machine" means that machine.
         None if env::var_os(MARK_VARIABLE).is_some() => {
             format!(
                 "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"

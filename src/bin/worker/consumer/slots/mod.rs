@@ -51,10 +51,10 @@ pub struct Slots {
     controls: Vec<Arc<Control>>,
     shared: Arc<Shared>,
     watchdog: Option<Watchdog>,
-    /// The slots' controls, shared with the thread that suspends the commands.
+    /// The handles for signalling each slot's command, shared with the thread that suspends and continues the commands.
     suspendable: Arc<Controls>,
     suspension: Arc<Suspension>,
-    /// File descriptors reserved for other components.
+    /// The number of file descriptors that the rest of the worker needs, in addition to those of the slots.
     other_files: u64,
 }
 
@@ -92,14 +92,15 @@ impl Slots {
         Ok(slots)
     }
 
-    /// Prepares for running `count` tasks at once. Surplus slots keep only their thread.
+    /// Prepares for running `count` tasks at once. If there are more slots, the extra slots close their persistent
+    /// commands but keep their threads.
     pub fn resize(&mut self, count: usize) -> Result<(), Fault> {
         self.grow(count)?;
         self.retire_from(count);
         Ok(())
     }
 
-    /// Whether lines are printed while their task runs.
+    /// Whether a command's output is printed line by line while it runs, instead of when it ends.
     pub fn has_live_output(&self) -> bool {
         self.shared.output.is_live()
     }
@@ -110,7 +111,8 @@ impl Slots {
 
     /// Adds slots until there are at least `count`. Fails if the system allows too few files or threads.
     fn grow(&mut self, count: usize) -> Result<(), Fault> {
-        // Under `--output`, each slot keeps a directory open.
+        // Under `--output`, each slot needs one more file descriptor, for the temporary directory that its command
+        // writes to.
         let directories = self.shared.command.output().map_or(0, |_| count as u64);
         open_files::raise_limit(count, self.other_files + directories)?;
         if count > 1 {
@@ -153,27 +155,28 @@ impl Slots {
 
     /// Gets the persistent command of an idle slot ready for a task. The slot reports when the command is ready.
     pub fn prepare(&self, slot: usize) {
-        // A signal for the slot's last task must not reach a new process.
+        // Detach the slot from its previous task, so that a late signal for that task cannot reach a new process.
         self.controls[slot].unassign();
         self.send(slot, Request::Prepare);
     }
 
-    /// Asks an idle slot to check whether `task` needs a process, or can be skipped under `--output`. The slot
-    /// reports the result.
+    /// Asks an idle slot to check whether `task` must run, or can be skipped because its `--output` file is up to date.
+    /// The slot reports the result to the event loop.
     pub fn check_output(&self, slot: usize, task: Arc<Task>) {
         self.send(slot, Request::CheckOutput(task));
     }
 
-    /// Starts a task in an idle slot. The line that announces the task must have been printed.
+    /// Starts a task in an idle slot. The caller must already have printed the line that says that the task starts.
     pub fn start(&self, slot: usize, job: DeliveredTask) {
-        // The task may be cancelled before the slot's thread receives it.
+        // Assign the task here, so that a cancellation takes effect even before the slot's thread has received the
+        // task.
         self.controls[slot].assign(&job.task);
         self.send(slot, Request::Run(job));
     }
 
     fn send(&self, slot: usize, request: Request) {
         if let Some(sender) = self.requests.get(slot) {
-            // The receiving thread lives as long as its sender.
+            // The send cannot fail, because the slot's thread runs until this sender is dropped.
             let _ = sender.send(request);
         }
     }
@@ -183,24 +186,25 @@ impl Slots {
         self.shared.output.logs()?.file_in(slot)
     }
 
-    /// Puts `jobs` in the ready queue, unless each task must be announced before it starts. Returns whether the queue
-    /// holds any tasks.
+    /// Offers the tasks `jobs` to the slots, which take them on their own as they become free. Does nothing if the
+    /// worker must print a line before each task starts. Returns whether any task is on offer.
     pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a DeliveredTask>) -> bool {
         !self.shared.output.needs_announcement_first() && self.shared.ready.offer(jobs)
     }
 
-    /// Sleeps for at most `limit` while slots work through the ready queue.
+    /// Sleeps for at most `limit` while the slots work through the tasks that `offer` gave them.
     pub fn wait_for_progress(&self, limit: Duration) {
         self.shared.ready.wait(limit);
     }
 
-    /// Empties the ready queue. Returns, in order, the finished runs after which a slot took its next task from the
-    /// queue.
+    /// Withdraws the offered tasks that no slot has taken. Returns, in order, the result of each task after which a
+    /// slot took an offered task on its own.
     pub fn reclaim(&self) -> Vec<(usize, Moment, RunOutput)> {
         self.shared.ready.reclaim()
     }
 
-    /// Records that the tasks taken from the ready queue were announced, so their output may follow.
+    /// Records that the worker has printed the start lines of the tasks that slots took on their own, so that the
+    /// output of these tasks may be printed.
     pub fn mark_announced(&self) {
         self.shared.ready.mark_announced();
     }
@@ -210,7 +214,7 @@ impl Slots {
         let control = Arc::clone(&self.controls[slot]);
         let kill_after = self.shared.command.kill_after();
         control.signal_task(&task, Signal::TERM);
-        // If no thread can be started, the command only gets TERM.
+        // If no thread can be started for the delayed KILL, the command only gets TERM.
         let _ = spawn("kill", move || {
             thread::sleep(kill_after);
             control.signal_task(&task, Signal::KILL);

@@ -16,22 +16,23 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 
-/// How long output may stay in the pipe before the first read. A read takes the CPU from the command,
-/// about 40 µs of the 1 ms that `cat` needs, and a timer that expires soon costs another 20 µs.
+/// How long after the start of a command its output is first read. A short command ends before then, which saves time:
+/// a read takes the CPU from the command for about 40 µs of the 1 ms that `cat` needs, and a timer that expires soon
+/// costs another 20 µs.
 const READ_DELAY: Duration = Duration::from_millis(10);
 
-/// The read delay that applies if the previous command wrote at least [`LARGE_OUTPUT`] bytes. It is short because a
-/// command blocks on a full pipe.
+/// Replaces `READ_DELAY` if the previous command wrote at least [`LARGE_OUTPUT`] bytes. The output is then read sooner,
+/// because the next command may fill its pipe and block.
 const SHORT_READ_DELAY: Duration = Duration::from_millis(2);
 
-/// The output size, in bytes, that suggests the next command could fill its pipe.
+/// If a command writes at least this many bytes, the next command is expected to write enough to fill its pipe.
 const LARGE_OUTPUT: usize = PIPE_CAPACITY / 4;
 
 /// The interval between attempts to buffer output while the disk is full.
 const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long `worker run` waits for the output of background processes after a command has exited. Once the worker has
-/// warned about a process that kept its output open, it no longer waits this long.
+/// How long `worker run` waits, after a command has exited, for output from the command's background processes. If this
+/// timeout expires once, the worker warns, and waits only briefly after later commands.
 const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const LATE_OUTPUT: &str = "a command has left a process behind that can still write to its output; such later \
@@ -50,7 +51,8 @@ const BRACES_IN_SCRIPT: &str = "the script did not read its task, and its braces
     are; to fill them, write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
     they are meant literally, `-I {}` silences this";
 
-/// Runs every job that the slot receives or takes from the ready queue.
+/// The main loop of a slot's thread. Starts a process for each task that arrives in `requests`, or that the slot takes
+/// from the shared queue of prefetched tasks.
 pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
     let mut buffer = vec![0; PIPE_CAPACITY];
     let mut read_delay = READ_DELAY;
@@ -100,7 +102,7 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
     }
 }
 
-/// Starts the command for a job, feeds it, collects its output and reaps it.
+/// Starts the command for the task `job`, writes the body to its stdin, collects its output and reaps it.
 fn run(
     slot: &Slot,
     job: &DeliveredTask,
@@ -122,7 +124,8 @@ fn run(
     };
     let started = Instant::now();
     let mut deadline = Deadline::for_task(command.limits(), slot.control());
-    // A log needs stdout and stderr in their original order, which only immediate reads of both pipes preserve.
+    // With `--log-dir`, read without delay. A log file needs stdout and stderr in their original order, which only
+    // immediate reads of both pipes preserve.
     let mut read_at = (!slot.has_logs()).then(|| Instant::now() + read_delay);
     let mut unwritten = body;
     let mut has_warned = false;
@@ -156,7 +159,8 @@ fn run(
         capture.buffer_all();
     }
     capture.end_live_output();
-    // The command's own output is in the pipes now. Its children may keep them open for long.
+    // The command has exited, so all its own output is in the pipes. Read that without waiting for the end of the
+    // pipes, which its background processes may keep open for long.
     read_output(&mut child, buffer, &mut capture);
     let written = (body.len() - unwritten.len()) as u64;
     let unread = child.unread_input();
@@ -164,7 +168,8 @@ fn run(
     let status = child.reap(slot.control());
     read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
-    // A command that has lost its terminal may have failed to write, whatever its code usually means.
+    // Apply `--ok-exit`, unless the terminal was closed under the command. The exit code may then mean a failed write,
+    // and not what it usually means.
     if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
         run.outcome.status = ExitStatus::Exit(0);
     }
@@ -190,7 +195,8 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
     else {
         return Ok(());
     };
-    // A correct command may fail before it reads stdin, as `ssh HOST jq '{name}'` does in an outage.
+    // A failure counts as evidence only if stderr quotes the placeholder. A correct command may also fail before it
+    // reads stdin, as `ssh HOST jq '{name}'` does when the host is down.
     let is_mistake = match outcome.status {
         ExitStatus::Exit(0) => true,
         ExitStatus::Exit(_) => memmem::find(&outcome.stderr, placeholder.as_bytes()).is_some(),
@@ -200,7 +206,8 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
         return Ok(());
     }
     let Some(option) = option else {
-        // A correct script may have skipped its work, as `test -e out || jq '{name}'` does.
+        // The braces are inside a script, so only warn. A correct script may succeed without reading stdin, as
+        // `test -e out || jq '{name}'` does.
         slot.warn_always_once(BRACES_IN_SCRIPT);
         return Ok(());
     };
@@ -212,7 +219,8 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
     Err(CannotRun::Ever(Fault::new(Kind::Config, text)))
 }
 
-/// Reads what the command's background processes write, such as the `tee` of `exec > >(tee log)`.
+/// Reads what the command's background processes write after the command has exited, such as the `tee` of
+/// `exec > >(tee log)`.
 fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
     let has_warned = slot.has_warned(LATE_OUTPUT);
     let waits = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
@@ -228,8 +236,8 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
             has_output = true;
             read_output(&mut child, buffer, capture);
         }
-        // If a step took longer, the worker was suspended together with the background processes, so that time does
-        // not count.
+        // Cap the time that one iteration adds. An iteration takes longer only if the worker was suspended together
+        // with the background processes, and that time must not count.
         waited += start.elapsed().min(2 * SPAWN_TIME);
     }
     if !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2 {
@@ -252,7 +260,8 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
 fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
     child.read_stdout(buffer, |bytes| capture.stdout(bytes));
     if capture.has_lost_reader() {
-        // The command gets SIGPIPE, as if it had written to the worker's stdout itself.
+        // The reader of the worker's stdout is gone. Closing the pipe gives the command SIGPIPE, as if it had written
+        // to the worker's stdout itself.
         child.close_stdout();
     }
     child.read_stderr(buffer, |bytes| capture.stderr(bytes));

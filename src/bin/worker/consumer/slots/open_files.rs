@@ -11,7 +11,7 @@ const PER_SLOT: u64 = 8;
 /// watchdog, and a reserve for commands that are starting.
 const PER_WORKER: u64 = 48;
 
-/// Raises the limit as far as `slots` concurrent commands and `other_files` require.
+/// Raises the process's limit on open files, so that it suffices for `slots` concurrent commands plus `other_files`.
 pub(super) fn raise_limit(slots: usize, other_files: u64) -> Result<(), Fault> {
     let reserved = PER_WORKER + other_files;
     let needed = reserved + PER_SLOT * slots as u64;

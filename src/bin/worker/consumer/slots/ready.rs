@@ -1,7 +1,8 @@
-//! The ready queue, from which a slot takes its next task without waking the event loop.
+//! The ready queue: prefetched tasks from which a slot takes its next task without waking the event loop.
 //!
-//! A wake-up costs a tenth of a short command. So the loop offers the next tasks and sleeps until half
-//! of them are done, or for [`MAX_SLEEP`]. It then reclaims the rest and handles all events at once.
+//! Waking the event loop costs a tenth of the run time of a short command. So the loop puts the next tasks into this
+//! queue, and sleeps until half of them are done, or for [`MAX_SLEEP`]. It then takes back the rest and handles all
+//! events at once.
 
 use super::lock;
 use super::process::control::Control;
@@ -12,18 +13,18 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The longest time for which the event loop sleeps on the ready queue. A longer sleep would save little, because
-/// acknowledgements wake the loop every 20 ms.
+/// The longest time for which the event loop sleeps while the slots work through prefetched tasks. A longer sleep would
+/// save little, because the loop wakes every 20 ms anyway to send acknowledgements.
 const MAX_SLEEP: Duration = Duration::from_millis(10);
 
-/// The maximum number of tasks in the queue.
+/// The maximum number of tasks that the event loop offers to the slots at once.
 const CAPACITY: usize = 128;
 
 pub(super) struct ReadyQueue {
     state: Mutex<State>,
     /// Wakes the event loop.
     wake: Condvar,
-    /// Wakes slots that wait for the next offer.
+    /// Wakes the slots that wait for the event loop to add more tasks.
     offered: Condvar,
     outbox: Outbox,
 }
@@ -31,15 +32,16 @@ pub(super) struct ReadyQueue {
 #[derive(Default)]
 struct State {
     jobs: VecDeque<DeliveredTask>,
-    /// The finished runs after which a slot took its next job from the queue, in order, each with the slot and the
-    /// time.
+    /// The results that the event loop has yet to collect, in order, each with its slot and time. A result is put here
+    /// if its slot went straight on to a task from this queue.
     continued: Vec<(usize, Moment, RunOutput)>,
-    /// The number of runs that finished since the loop last reclaimed the queue.
+    /// The number of tasks that have finished since the event loop last called `reclaim`.
     finished: usize,
     should_wake: bool,
-    /// The last offer was not empty, so slots expect the event loop to offer more jobs.
+    /// Whether the event loop's last `offer` had any tasks. If so, a slot that finds the queue empty waits briefly for
+    /// more.
     expects_offer: bool,
-    /// A slot has taken a job whose start the loop has not printed yet.
+    /// Whether a slot has taken a task whose start line the event loop has not printed yet.
     has_unannounced: bool,
 }
 
@@ -53,7 +55,7 @@ impl ReadyQueue {
         }
     }
 
-    /// Adds `jobs` to the queue. Returns whether the queue holds any jobs.
+    /// Adds the tasks `jobs` to the queue, for the slots to take. Returns whether the queue holds any tasks.
     pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a DeliveredTask>) -> bool {
         let mut state = lock(&self.state);
         state.jobs.extend(jobs.take(CAPACITY).cloned());
@@ -66,7 +68,7 @@ impl ReadyQueue {
         has_jobs
     }
 
-    /// Sleeps until the slots need the event loop, for at most `limit`. Returns whether they need it.
+    /// Puts the event loop to sleep until the slots need it, for at most `limit`. Returns whether they need it.
     pub fn wait(&self, limit: Duration) -> bool {
         let state = lock(&self.state);
         let limit = limit.min(MAX_SLEEP);
@@ -76,7 +78,8 @@ impl ReadyQueue {
         woken.is_ok_and(|(state, _)| state.should_wake)
     }
 
-    /// Removes all waiting jobs, and returns the finished runs after which a slot took its next job from the queue.
+    /// Removes the tasks that no slot has taken. Returns the result of each task after which a slot took its next task
+    /// from this queue.
     pub fn reclaim(&self) -> Vec<(usize, Moment, RunOutput)> {
         let mut state = lock(&self.state);
         state.jobs.clear();
@@ -103,7 +106,8 @@ impl ReadyQueue {
         woken.unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// Reports a slot's run to the loop, and returns the slot's next job if it may take one.
+    /// Reports the result of a slot's task to the event loop. Returns the slot's next task from this queue, unless the
+    /// queue is empty or the result may stop the worker.
     pub fn complete(
         &self,
         slot: usize,
@@ -111,7 +115,8 @@ impl ReadyQueue {
         run: Result<RunOutput, CannotRun>,
     ) -> Option<DeliveredTask> {
         let may_continue = run.as_ref().is_ok_and(|run| !run.outcome.may_stop_worker());
-        // Temporary files must not pile up while the loop sleeps.
+        // Wake the event loop at once if the output is in a temporary file, so that such files do not pile up while it
+        // sleeps.
         let holds_file = run.as_ref().is_ok_and(|run| run.output.holds_file());
         let mut state = lock(&self.state);
         let next = if may_continue {
@@ -122,12 +127,14 @@ impl ReadyQueue {
         };
         match (run, &next) {
             (Ok(run), Some(job)) => {
-                // The loop may cancel the job as soon as the lock is released.
+                // Assign the task while the lock is held, because the event loop may cancel it as soon as the lock is
+                // released.
                 control.assign(&job.task);
                 state.continued.push((slot, Moment::now(), run));
                 state.has_unannounced = true;
                 if state.continued.len() == 1 {
-                    // After `MAX_SLEEP` the loop waits on its inbox instead of this queue, so a message must wake it.
+                    // Send a message too, because after `MAX_SLEEP` the event loop waits for messages and no longer on
+                    // this queue.
                     self.outbox.input(Input::Time);
                 }
             }

@@ -1,4 +1,4 @@
-//! The shell that runs a line of `worker run`.
+//! The shell that runs the command of `worker run`, if that command is a shell command line.
 
 use super::lookup::find_program;
 use crate::template::Line;
@@ -31,7 +31,7 @@ impl Shell {
     /// Returns the shell's name, and the arguments that precede the script.
     pub(super) fn words(&self) -> &'static [&'static str] {
         if self.is_bash {
-            // Bash may read ~/.bashrc if it descends from sshd.
+            // Without `--norc`, bash may read ~/.bashrc if it was started under sshd.
             &["bash", "--norc", "-c", "--"]
         } else {
             &["sh", "-c", "--"]
@@ -39,7 +39,8 @@ impl Shell {
     }
 
     fn check_syntax(&self, script: &[u8]) -> Result<(), Fault> {
-        // The line may turn on extended patterns before it uses them.
+        // Enable `extglob` for the check. The script may enable it before using such patterns, but `-n` executes
+        // nothing.
         let options: &[_] = if self.is_bash {
             &["-O", "extglob", "-n"]
         } else {
@@ -75,8 +76,8 @@ impl Shell {
     }
 }
 
-/// Returns the program name with which the line `text` begins. Returns `None` if the name is not plain text, or if
-/// the line might work without that program, as with `||` or `;`.
+/// Returns the program that the shell command line `text` starts with. Returns `None` if the name has special
+/// characters, or if the line might work without that program, as with `||` or `;`.
 fn first_program(text: &[u8]) -> Option<&OsStr> {
     let text = text.trim_ascii();
     let name = text.split(u8::is_ascii_whitespace).next()?;

@@ -23,7 +23,7 @@ pub(super) enum Request {
     Run(DeliveredTask),
     /// Start the persistent command if necessary, and report when it waits for a task.
     Prepare,
-    /// Report whether this task needs a process, or can be skipped under `--output`.
+    /// Report whether this task must run, or can be skipped because its `--output` file is up to date.
     CheckOutput(Arc<Task>),
     /// Close the persistent command, if there is one.
     Retire,
@@ -34,7 +34,7 @@ pub(super) struct Shared {
     pub command: TaskCommand,
     pub output: OutputPlan,
     pub ready: ReadyQueue,
-    /// Detects a stop signal that was sent to all processes. Without a witness, a command that exits with 0 has
+    /// Detects a stop signal that was sent to all processes. If this is `None`, a command that exits with 0 has
     /// succeeded even if it was signalled together with the worker.
     pub witness: Option<Arc<Witness>>,
     outbox: Outbox,
@@ -132,7 +132,7 @@ impl Slot {
         self.shared.has_read_stdin.store(true, Ordering::Relaxed);
     }
 
-    /// Creates the collector for a job's output.
+    /// Creates the collector for the output of the task `job`.
     pub fn capture(&self, job: &DeliveredTask) -> Capture<'_> {
         let plan = &self.shared.output;
         let timeout = self.command().limits().timeout;
@@ -147,13 +147,13 @@ impl Slot {
         )
     }
 
-    /// Returns the position of `task` in the list of the run that started this worker, or `None` if the task is not
-    /// an input of that list.
+    /// Returns the position of `task` in the input list of the `worker run` that started this worker, or `None` if the
+    /// task is not from that list.
     pub fn position_in_run(&self, task: &Task) -> Option<u64> {
         task.position_in(self.shared.output.batches()?.latest())
     }
 
-    /// Whether output goes to a log file too.
+    /// Whether the commands' output is also written to log files (`--log-dir`).
     pub fn has_logs(&self) -> bool {
         self.shared.output.logs().is_some()
     }
@@ -171,7 +171,8 @@ impl Slot {
         })
     }
 
-    /// Starts the persistent command, whose arguments and environment name no task.
+    /// Starts the persistent command. It serves many tasks, so its arguments and environment describe no particular
+    /// task.
     pub fn spawn_persistent(&self) -> io::Result<Child> {
         Child::start(&self.control, Stdin::Pipe, None, |stdio| {
             self.command().spawn(self.index, None, None, stdio)
@@ -183,12 +184,14 @@ impl Slot {
         self.outbox().input(Input::Prepared(self.index));
     }
 
-    /// Whether output must wait for the line that announces its task.
+    /// Whether the command's output must be held back, because the worker has not yet printed the line that says that
+    /// the task has started.
     pub fn awaits_announcement(&self) -> bool {
         self.shared.output.relays_stdout() && self.shared.ready.has_unannounced()
     }
 
-    /// Whether a stop signal has reached the command together with the worker, so that its exit code proves nothing.
+    /// Whether a stop signal was sent to all processes, including the command. Its exit code then does not show whether
+    /// it finished its work.
     pub fn was_signalled_with_worker(&self) -> bool {
         let witness = self.shared.witness.as_deref();
         witness.is_some_and(Witness::has_seen_signal_to_all)
@@ -202,7 +205,7 @@ impl Slot {
         }
     }
 
-    /// Reports a run, and returns the next job from the ready queue.
+    /// Reports the result of a task to the event loop. Returns the slot's next task, if a prefetched task is ready.
     pub fn complete(&self, mut run: Result<RunOutput, CannotRun>) -> Option<DeliveredTask> {
         if let Some(run) = run
             .as_mut()
@@ -213,7 +216,8 @@ impl Slot {
         }
         let was_stopped = run.as_ref().is_ok_and(|run| run.outcome.status.is_stop());
         if was_stopped && !self.control.is_stopping() {
-            // If the worker is being stopped too, its signal must arrive before it judges this run.
+            // The command seems to have been ended by a stop signal, which may be on its way to the worker too. Wait
+            // for that signal, so that the worker does not count the command as failed.
             thread::sleep(STOP_SIGNAL_LAG);
         }
         self.shared.ready.complete(self.index, &self.control, run)

@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use std::io;
 use work_queue::output::Tagger;
 
-/// How many bytes from the end of stderr a result or dead letter holds.
+/// The maximum number of bytes from the end of a command's stderr that are stored in its result or dead letter.
 const KEPT: usize = 2 * 1024;
 
 /// How many bytes from the end of stderr are searched for the error message. The message may be followed by a Java
@@ -23,7 +23,8 @@ const TAIL: usize = 32 * 1024;
 
 const CUT_MARK: &str = "[beginning cut] ";
 
-/// How many bytes of stdout a result holds. RabbitMQ 4 accepts messages of up to 16 MiB.
+/// The maximum number of bytes of a command's stdout that are sent as its result. RabbitMQ 4 accepts messages of up to
+/// 16 MiB.
 const RESULT_MAX: usize = 15 * 1024 * 1024;
 
 /// The state of a task's stdout or stderr, which is either relayed as it arrives or buffered.
@@ -116,13 +117,13 @@ impl<'a> Capture<'a> {
         self.plan.is_for_run()
     }
 
-    /// Stops sending lines to the event loop as they arrive. The task is about to end, and the remaining lines are
-    /// printed with its outcome.
+    /// Stops printing the command's lines as they arrive. The task is about to end, and the remaining lines are printed
+    /// with its outcome.
     pub fn end_live_output(&mut self) {
         self.live = None;
     }
 
-    /// Buffers all further output, whatever the plan says.
+    /// Buffers all further output until the task ends, even if it would normally be printed as it arrives.
     pub fn buffer_all(&mut self) {
         self.stdout.is_buffered = true;
         self.stderr.is_buffered = true;
@@ -231,7 +232,7 @@ impl<'a> Capture<'a> {
     }
 }
 
-/// Appends `bytes` and keeps the last [`TAIL`] bytes.
+/// Appends `bytes` to `tail`, and keeps only its last [`TAIL`] bytes.
 fn push_to_tail(tail: &mut Vec<u8>, bytes: &[u8]) {
     let excess = (tail.len() + bytes.len()).saturating_sub(TAIL);
     tail.drain(..excess.min(tail.len()));

@@ -10,11 +10,12 @@ use crossbeam_channel::bounded;
 use std::time::{Duration, Instant};
 use work_queue::output::SpillBuffer;
 
-/// The part of each wait for the event loop that counts toward `--timeout`, as the usual cost of printing. Without
-/// it, `--timeout` might never end a command that prints forever.
+/// How much of each wait for a line to be printed counts toward the command's `--timeout`. The rest is blamed on a slow
+/// reader. If nothing counted, `--timeout` might never end a command that prints forever.
 const USUAL_WAIT: Duration = Duration::from_millis(20);
 
-/// A read of at least this many bytes is taken for data, because a progress meter writes fewer bytes at once.
+/// If one read of a command's output returns at least this many bytes, the output is not taken for a progress meter,
+/// which writes fewer bytes at once.
 const BULK_SIZE: usize = 512;
 
 pub(super) struct LiveOutput<'a> {
@@ -27,8 +28,8 @@ impl LiveOutput<'_> {
     /// Sends the lines that `bytes` complete to the event loop, and leaves the start of the next line in `buffer`. A
     /// carriage return also ends a line, because progress meters use it.
     ///
-    /// The call waits for the event loop. So a slow reader holds up the command instead of filling the memory,
-    /// and no line arrives after the end of its task.
+    /// The call blocks until the event loop has printed the lines. So a slow reader of the worker's output holds up the
+    /// command instead of filling the memory, and no line arrives after the end of its task.
     pub fn push(&self, stream: OutputStream, buffer: &mut SpillBuffer, bytes: &[u8]) {
         let (lines, rest) = bytes.split_at(end_of_lines(bytes));
         if !lines.is_empty() {
@@ -52,8 +53,8 @@ impl LiveOutput<'_> {
     }
 }
 
-/// Returns how many of `bytes` belong to whole lines. A final carriage return does not end a line if `bytes` look
-/// like data rather than a progress meter, because the read may have ended between the two bytes of CRLF.
+/// Returns how many of `bytes` belong to whole lines. A carriage return ends a line, as in a progress meter. The
+/// exception is a carriage return at the very end of ordinary data, which may be the first half of a CRLF.
 fn end_of_lines(bytes: &[u8]) -> usize {
     let is_data = || bytes.len() >= BULK_SIZE || memchr::memmem::find(bytes, b"\r\n").is_some();
     let known = bytes.strip_suffix(b"\r").filter(|_| is_data());

@@ -1,7 +1,7 @@
 //! `--log-dir`: a file per attempt, which receives stdout and stderr as they are produced.
 //!
-//! A slot waits for its writer thread, so that the file is complete when the task is reported. The slot stops waiting
-//! if the disk stalls, or if the attempt has timed out or is interrupted.
+//! Each slot has a thread that writes its files. The slot waits for that thread, so that the file is complete when the
+//! task is reported. The slot stops waiting if the disk stalls, or if the attempt has timed out or is interrupted.
 
 use super::log_writer::{Directory, LogPath, LogWriter, Operation};
 use crate::consumer::inbox::Outbox;
@@ -15,16 +15,17 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 use work_queue::task::{Task, headers};
 
-/// How many characters of a task's ID a file name holds.
+/// The maximum number of characters of a task's ID that go into the name of its log file.
 const MAX_ID_LENGTH: usize = 64;
 
-/// The number of unwritten bytes above which the slot waits for the disk, and so slows the command down.
+/// If more than this many bytes wait to be written to a log file, the slot waits for the disk, which slows the command
+/// down.
 const THROTTLE_BYTES: usize = 1 << 20;
 
-/// The number of unwritten bytes above which the rest of an attempt's output is not logged.
+/// If more than this many bytes wait to be written to a log file, the rest of the command's output is not logged.
 const MAX_BACKLOG_BYTES: usize = 8 << 20;
 
-/// How long the file of a terminated command may take to be closed before the slot moves on.
+/// How long to wait for the log file to be closed if its command was interrupted or has timed out.
 const CLOSE_GRACE: Duration = Duration::from_millis(250);
 
 const NO_RESPONSE: &str = "the disk does not respond";
@@ -32,12 +33,12 @@ const NO_RESPONSE: &str = "the disk does not respond";
 pub struct LogDir {
     directory: Arc<Directory>,
     writers: Mutex<HashMap<usize, LogWriter>>,
-    /// The file that each slot is writing, for `worker status`.
+    /// The path of the log file that each slot is writing, which `worker status` shows.
     open: Mutex<HashMap<usize, LogPath>>,
 }
 
 impl LogDir {
-    /// Creates the directory, and fails unless files can be created in it.
+    /// Creates the `--log-dir` directory `path`, and fails unless files can be created in it.
     pub fn open(path: &Path, outbox: Outbox) -> Result<Self, Fault> {
         let checked = fs::create_dir_all(path)
             .and_then(|()| {
@@ -48,7 +49,7 @@ impl LogDir {
             let text = format!("cannot use {} as --log-dir: {error}", path.display());
             Fault::new(Kind::Config, text)
         })?;
-        // With a handler, a write beyond `ulimit -f` fails instead of killing the worker.
+        // Install a handler for SIGXFSZ, so that a write beyond `ulimit -f` fails instead of killing the worker.
         let _ = signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default());
         Ok(Self {
             directory: Arc::new(Directory::new(path, outbox)),
@@ -106,14 +107,14 @@ impl LogDir {
     }
 }
 
-/// The file of a running attempt.
+/// The `--log-dir` file of a running attempt at a task.
 pub(in crate::consumer::slots) struct AttemptLog<'a> {
     logs: &'a LogDir,
     slot: usize,
     writer: LogWriter,
     path: LogPath,
     control: &'a Control,
-    /// The earliest time at which `--timeout` can be due.
+    /// The earliest time at which the command's `--timeout` can expire.
     timeout_at: Option<Instant>,
     is_empty: bool,
     is_closed: bool,
@@ -133,7 +134,7 @@ impl AttemptLog<'_> {
         }
     }
 
-    /// Closes the file. Returns its path, unless it could not be created yet.
+    /// Closes the log file and returns its path, or `None` if the file has not been created.
     pub fn finish(mut self) -> Option<String> {
         self.close_with(Operation::Close);
         let began = Instant::now();
@@ -163,8 +164,8 @@ impl Drop for AttemptLog<'_> {
         if self.is_closed {
             return;
         }
-        // The worker keeps retrying a command that cannot be started. Those tries are not attempts, and must not
-        // leave empty logs.
+        // The log was not finished, as when the command could not be started. The worker keeps retrying such a command,
+        // so remove an empty file instead of leaving one per try.
         self.close_with(if self.is_empty {
             Operation::Remove
         } else {

@@ -14,21 +14,22 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 use work_queue::base::{Fault, spawn};
 
-/// How long one disk operation may take before the disk counts as stalled. The slot then does not wait for its writer
-/// until that operation returns.
+/// How long one disk operation may take before the disk counts as stalled. Until that operation returns, the slot runs
+/// commands without waiting for their logs to be written.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often a waiting slot checks whether it must give up.
+/// How often a slot that waits for its log to be written checks whether it must stop waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The approximate memory, in bytes, that a queued operation takes in addition to the output in it.
+/// The approximate memory, in bytes, that a queued `Operation` takes in addition to the output that it carries.
 const OPERATION_BYTES: usize = 128;
 
-/// The directory, which the writers of all slots share.
+/// The `--log-dir` directory, which the writer threads of all slots share.
 pub(super) struct Directory {
     path: PathBuf,
     outbox: Outbox,
-    /// A warning was printed, and no file has been written in full since.
+    /// Whether the user was warned that a log cannot be written, and no log has been written in full since. No further
+    /// warning is printed meanwhile.
     is_failing: AtomicBool,
 }
 
@@ -52,7 +53,7 @@ impl Directory {
 
     fn create(&self, stem: &str) -> io::Result<OpenLog> {
         self.create_new(stem).or_else(|error| match error.kind() {
-            // A redelivery, a replay or another task with this ID has already used the name.
+            // An earlier run of this task, or another task with the same ID, has already used the file name.
             io::ErrorKind::AlreadyExists => self.create_new(&format!("{stem}.{}", random_suffix())),
             // The directory was deleted while the worker was running.
             io::ErrorKind::NotFound => {
@@ -88,7 +89,8 @@ impl Directory {
                 return Ok(Some(log));
             }
             (Operation::Close, Some(log)) => {
-                // NFS reports a full disk only here, and dropping the file would ignore that.
+                // Close the file explicitly, because NFS reports a full disk only on `close`, and a drop would ignore
+                // that error.
                 nix::unistd::close(log.file)?;
                 self.is_failing.fetch_and(log.is_empty, Ordering::Relaxed);
             }
@@ -112,7 +114,7 @@ struct OpenLog {
 pub(super) type LogPath = Arc<OnceLock<String>>;
 
 pub(super) enum Operation {
-    /// Starts a file, to which the following operations apply.
+    /// Creates a log file, to which the following operations apply.
     Create {
         stem: String,
         path: LogPath,
@@ -131,14 +133,14 @@ impl Operation {
     }
 }
 
-/// The operations that are not finished.
+/// The operations that the writer thread has not finished yet.
 struct Backlog {
     bytes: usize,
-    /// When the oldest unfinished operation could begin.
+    /// When the writer thread could begin its current operation. If that is long ago, the disk has stalled.
     since: Instant,
 }
 
-/// The handle to a writer's thread, which ends after the last handle is dropped.
+/// A handle to the thread that writes one slot's log files. The thread ends after the last handle is dropped.
 #[derive(Clone)]
 pub(super) struct LogWriter {
     operations: Sender<Operation>,
@@ -176,7 +178,7 @@ impl LogWriter {
         })
     }
 
-    /// Queues `operation` without waiting.
+    /// Passes `operation` to the writer thread, without waiting for it to be carried out.
     pub fn send(&self, operation: Operation) {
         let mut backlog = lock(&self.backlog.0);
         if backlog.bytes == 0 {

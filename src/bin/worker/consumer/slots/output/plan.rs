@@ -1,4 +1,5 @@
-//! Decides whether output is inherited, relayed as it arrives, or buffered until its task ends.
+//! Decides whether a command writes directly to the worker's stdout, or whether its output is relayed as it arrives, or
+//! buffered until its task ends.
 
 use super::log::LogDir;
 use crate::consumer::run_output::OutputStream;
@@ -18,22 +19,23 @@ pub struct OutputPlan {
     replies: ReplyPolicy,
     is_persistent: bool,
     is_terminal: bool,
-    /// The destination was a terminal when the worker started.
+    /// Whether `destination` was a terminal when the worker started.
     had_terminal: bool,
-    /// The worker prints lines of its own between the output of tasks.
+    /// Whether the worker prints lines of its own between the output of tasks.
     prints_lines: bool,
-    /// The worker has, or has had, more than one slot.
+    /// Whether the worker has, or has had, more than one slot.
     is_concurrent: AtomicBool,
     logs: Option<LogDir>,
-    /// Whether whole lines go to the event loop as they arrive. Only `worker run` sets this field and `tag`.
+    /// Whether each whole line of a command's output is printed as soon as it arrives. Only `worker run` sets this
+    /// field and `tag`.
     is_live: bool,
     tag: Option<TagTemplate>,
-    /// The batches of the job, if `worker run` has started the worker.
+    /// The IDs of the job's batches of tasks. `None` unless `worker run` has started the worker.
     batches: Option<Batches>,
 }
 
 impl OutputPlan {
-    /// Builds the plan for a worker with a single slot.
+    /// Builds the plan for a worker with a single slot. Call `set_concurrent` if there are more.
     pub fn new(protocol: Option<Protocol>, replies: ReplyPolicy, report: &Report) -> Self {
         Self {
             destination: OutputStream::of(report),
@@ -54,8 +56,8 @@ impl OutputPlan {
         Self { logs, ..self }
     }
 
-    /// Adapts the plan to `worker run`. The run prints all output itself, so no output goes directly to the worker's
-    /// streams.
+    /// Adapts the plan to `worker run`, which prints all output itself, so that no command writes directly to the
+    /// worker's stdout or stderr.
     pub fn for_run(self, settings: &JobSettings, slots: usize, command: &TaskCommand) -> Self {
         self.set_concurrent();
         let is_live =
@@ -116,7 +118,7 @@ impl OutputPlan {
         self.destination
     }
 
-    /// Whether the destination is a terminal that has been closed, so that all writes fail.
+    /// Whether the commands' output goes to a terminal that has been closed, so that all writes fail.
     pub(super) fn has_lost_terminal(&self) -> bool {
         self.had_terminal && !self.destination.is_terminal()
     }
@@ -132,8 +134,9 @@ impl OutputPlan {
         self.is_persistent || self.is_concurrent()
     }
 
-    /// Whether a command may write to the destination directly. If the destination is not a terminal and the worker
-    /// prints lines of its own, it may not: the worker must see whether the command's last line is complete.
+    /// Whether a command may write directly to the worker's stream, without a pipe. Among other cases, it may not if
+    /// the worker prints its own lines to a file or pipe, because the worker must then see whether the command's last
+    /// line is complete.
     pub(super) fn inherits_stdout(&self) -> bool {
         !self.buffers_stdout()
             && self.logs.is_none()
@@ -141,14 +144,14 @@ impl OutputPlan {
             && !self.has_lost_terminal()
     }
 
-    /// Whether stdout passes through the worker as it arrives.
+    /// Whether the worker reads a command's stdout from a pipe and prints it at once.
     pub fn relays_stdout(&self) -> bool {
         !self.buffers_stdout() && !self.inherits_stdout()
     }
 
-    /// Whether a task must be announced before it starts, because its output cannot be held back until the
-    /// announcement. Such output goes straight to the terminal, or to a log in which a delay would lose the order of
-    /// stdout and stderr.
+    /// Whether the worker must print a task's start line before it starts the command. That is so if the command's
+    /// output cannot be held back: it goes straight to the terminal, or to a log in which a delay would lose the order
+    /// of stdout and stderr.
     pub fn needs_announcement_first(&self) -> bool {
         self.shares_terminal() || (self.logs.is_some() && self.relays_stdout())
     }

@@ -1,18 +1,19 @@
-//! The mark of an attempt's directory. It is the extension of the directory's name, so later attempts can read it
-//! even after `kill -9`.
+//! The state of the temporary directory in which a command writes its `--output` file. The state is stored as the
+//! extension of the directory's name, so later attempts at the task can read it even after `kill -9`.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Copy)]
 pub(super) enum Mark {
-    /// Holds the number of files named by the input that existed when the attempt started. If fewer exist now, the
-    /// command may have moved a file into the directory.
+    /// The attempt has started. Holds how many of the files that its input names existed then. If fewer exist later,
+    /// the command may have moved an input file into the directory.
     Started(usize),
-    /// Like `Started`, after the loss of an input file has been reported. Only the user may empty the directory.
+    /// Like `Started`, but an input file has disappeared, and the user was told that this directory may hold it. Only
+    /// the user may empty the directory.
     Kept(usize),
-    /// The command has failed after writing to the output's final name instead of `{out}`. The stamp identifies the
-    /// version that it wrote.
+    /// The command has failed after writing directly to the output file instead of to `{out}`, so the file may be
+    /// incomplete. The stamp identifies that version of the file.
     Stray(Stamp),
 }
 

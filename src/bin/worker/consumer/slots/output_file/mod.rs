@@ -1,8 +1,8 @@
 //! Implements `--output`, which ensures that the output file of a task is either complete or absent.
 //!
-//! `target` finds the file and decides whether it is up to date. If it is not, the command writes into a
-//! `staging` directory, and a rename commits the result. `tree` syncs and removes what a command has written.
-//! The only state is the `mark` of a staging directory, so a second delivery of a task is harmless.
+//! `target` finds the file and decides whether it is up to date. If it is not, the command writes into a `staging`
+//! directory, and a rename commits the result. `tree` syncs and removes what a command has written. The only state is
+//! kept in the name of a staging directory (see `mark`), so a second delivery of a task is harmless.
 
 mod mark;
 mod staging;
@@ -64,7 +64,8 @@ pub(super) fn make(
     let mut run = run?;
     let status = &mut run.outcome.status;
     if slot.control().is_interrupted() || slot.was_signalled_with_worker() {
-        // A command that traps TERM may exit with 0 and leave half a file.
+        // Never keep the output of an interrupted command: a command that traps TERM may exit with 0 and leave half a
+        // file.
         if *status == ExitStatus::Exit(0) {
             *status = ExitStatus::Refused("the command was interrupted".to_owned());
         }
@@ -75,8 +76,8 @@ pub(super) fn make(
             *status = ExitStatus::Refused(reason);
         }
     }
-    // The attempt that finishes first removes the directories of the others. Their commands may then fail with any
-    // error, although the output is complete.
+    // Count a failure as success if a concurrent attempt at the same task has completed the output. That attempt has
+    // removed this attempt's directory, which can make the command fail with any error.
     if *status != ExitStatus::Exit(0) && staging.is_evicted() && target.is_up_to_date() {
         *status = ExitStatus::Exit(0);
     }
@@ -89,16 +90,16 @@ pub(super) fn make(
     Ok(run)
 }
 
-/// Returns the reason why a worker without `--output` must not run `task`, if the task's run has found that its
-/// output file belongs to another input.
+/// Returns why `task` must not run, if `worker run --output` has marked it as having the same output file as another
+/// input. This check is for workers that have no `--output` themselves.
 pub(super) fn conflict(task: &Task) -> Option<String> {
     let position = headers::count(task, headers::SAME_OUTPUT_AS);
     (position > 0)
         .then(|| format!("under the --output of its run, its output belongs to input {position}"))
 }
 
-/// Describes what an earlier attempt has left for the user to inspect, if anything. No further attempt may run until
-/// the user has dealt with it.
+/// Describes any files that an earlier attempt to make `target` has left for the user to inspect. No further attempt
+/// may run until the user has dealt with them.
 fn describe_leftover(target: &Target<'_>, sources: usize) -> Option<String> {
     Some(match staging::find_leftover(target.path(), sources)? {
         Leftover::Kept(directory) => format!(
@@ -112,7 +113,8 @@ fn describe_leftover(target: &Target<'_>, sources: usize) -> Option<String> {
     })
 }
 
-/// Tells the core whether `task` would start a process, and so needs a turn under `--rate`.
+/// Tells the event loop whether `task` would start a process, or be skipped under `--output`. Only a task that starts a
+/// process counts toward `--rate`.
 pub(super) fn report_check(slot: &Slot, task: Arc<Task>) {
     let needs_process = slot.command().output().is_none_or(|template| {
         target_of(template, &task).is_ok_and(|target| !target.is_up_to_date())

@@ -3,13 +3,13 @@
 //! An attempt to make `DIR/NAME` writes `DIR/.wq-DIGEST/ID/NAME`. The digest is that of `NAME`, so a later attempt
 //! finds what a killed attempt has left without listing `DIR`. The ID is a UUID v7, which no other attempt has.
 //!
-//! An attempt that has committed its result *evicts* all other attempts: it removes their directories. An attempt
-//! that has failed evicts only the earlier attempts whose lock is free. A lock may not be visible on other hosts, so
-//! an evicted attempt may still be running. Its directory is therefore renamed before it is emptied, and the attempt
+//! An attempt that has committed its result *evicts* all other attempts: it removes their directories. An attempt that
+//! has failed evicts only the earlier attempts whose lock is free. A lock may not be visible on other hosts, so an
+//! evicted attempt may still be running. Its directory is therefore renamed before it is emptied, and the attempt
 //! commits nothing from then on.
 //!
-//! The name of an attempt's directory also has a `mark`, which tells later attempts whether the directory must be
-//! kept. The *sources* of an input are the existing files and directories that the input names.
+//! The name of an attempt's directory also has an extension (see `mark`), which tells later attempts whether the
+//! directory must be kept. The *sources* of an input are the existing files and directories that the input names.
 
 use super::mark::{Mark, Stamp};
 use super::tree;
@@ -23,37 +23,41 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{self, Path, PathBuf};
 use uuid::Uuid;
 
-/// The extension of an attempt's directory while another attempt empties it.
+/// The extension that one attempt's temporary directory gets while another attempt at the same task deletes it.
 const EVICTED: &str = "evicted";
 
-/// How often an attempt tries to create its directory. Other attempts that end may remove the shared parent directory
-/// in the meantime.
+/// The maximum number of tries to create an attempt's temporary directory. A try fails if another attempt at the same
+/// task ends and removes the shared parent directory at that moment.
 const MAX_TRIES: usize = 10;
 
 pub(super) enum Commit {
     Done,
-    /// The command has not created `{out}`, but perhaps another file beside it.
+    /// The command has not created the file `{out}`. `instead` is a file that it has created in the same directory, if
+    /// any.
     Missing {
         instead: Option<OsString>,
     },
 }
 
-/// What an attempt has left for the user to look at.
+/// Files from a failed attempt to make an `--output` file, which the user must inspect before the task can run again.
 pub(super) enum Leftover {
-    /// This directory is kept, because it may hold the only copy of an input file.
+    /// The attempt's temporary directory. It is kept because it may hold the only copy of an input file.
     Kept(PathBuf),
-    /// A command that failed has written to the output's final name instead of `{out}`.
+    /// The output file itself, which may be incomplete: a command wrote directly to it instead of to `{out}`, and then
+    /// failed.
     StrayOutput,
 }
 
-/// The directory of one attempt, which is removed on drop unless it is a [`Leftover`].
+/// The temporary directory in which one attempt writes its `--output` file. It is removed on drop, unless the user must
+/// inspect it (see [`Leftover`]).
 pub(super) struct Staging {
     output: PathBuf,
     directory: PathBuf,
-    /// Holds the lock, and keeps the directory's inode number from being used again.
+    /// The open `directory`. This holds the lock that shows that the attempt is running, and keeps the inode number
+    /// from being reused.
     handle: File,
     path: PathBuf,
-    /// How many of the files that the input names existed before the command.
+    /// How many of the files that the task's input names existed before the command ran.
     sources_before: usize,
     sources_after: usize,
     older_output: Option<Stamp>,
@@ -82,18 +86,18 @@ impl Staging {
         })
     }
 
-    /// Returns the path that replaces `{out}`.
+    /// Returns the temporary path that the command writes to, which replaces `{out}` in its arguments.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Records how many of the files that the input names still exist after the command.
+    /// Records how many of the files that the task's input names still exist after the command has run.
     pub fn set_sources(&mut self, sources: usize) {
         self.sources_after = sources;
     }
 
-    /// Whether the attempt's directory has been removed. This is also true if the command has since created it again,
-    /// because the earlier content is lost.
+    /// Whether the temporary directory has been removed, as by another attempt at the same task. This is also true if
+    /// the command has since created it again, because the earlier content is lost.
     pub fn is_evicted(&self) -> bool {
         let inode = |metadata: io::Result<fs::Metadata>| metadata.ok().map(|it| it.ino());
         let current = inode(self.directory.symlink_metadata());
@@ -114,11 +118,12 @@ impl Staging {
         }
         tree::sync_all(&self.path)?;
         match tree::replace(&self.path, &self.output) {
-            // Another attempt has committed a directory first, and an output directory always counts as up to date.
+            // The rename has failed because another attempt has already stored a directory as the output. That is a
+            // success, since an output directory always counts as up to date.
             Err(_) if self.output.is_dir() => {}
             replaced => replaced?,
         }
-        // Clean up before the sync, so that the sync also covers the removal.
+        // Remove the temporary directories before the sync, so that the sync also covers their removal.
         tree::remove(&self.directory);
         remove_all_attempts(&self.output, self.sources_before);
         tree::sync(parent(&self.output))?;
@@ -128,13 +133,13 @@ impl Staging {
 
 impl Drop for Staging {
     fn drop(&mut self) {
-        // After a commit, nothing is left.
+        // A successful `commit` has already removed all temporary directories.
         if !parent(&self.directory).exists() {
             return;
         }
         let _ = flock(&self.handle, FlockOperation::Unlock);
-        // A changed output may be the work of another attempt. That attempt has then evicted this directory, or will
-        // evict it together with its mark.
+        // If the output file has changed, this command may have written to it directly, so the directory is marked. If
+        // another attempt changed the file instead, no harm is done: that attempt removes this directory with its mark.
         let stray = Stamp::of(&self.output).filter(|it| Some(*it) != self.older_output);
         let may_mark = !self.is_evicted() && !is_precious(&self.directory, self.sources_after);
         let mark = |stamp| fs::rename(&self.directory, Mark::Stray(stamp).on(&self.directory));
@@ -144,8 +149,8 @@ impl Drop for Staging {
     }
 }
 
-/// Finds a leftover of an earlier attempt that forbids another attempt to make `output`. `sources` is the number of
-/// existing files that the input names.
+/// Looks for files from an earlier attempt that the user must inspect before `output` may be made again. `sources` is
+/// the number of existing files that the task's input names.
 pub(super) fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
     let attempts = list(&attempts_of(output));
     attempts
@@ -163,8 +168,8 @@ pub(super) fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
         })
 }
 
-/// Removes the directories of all attempts to make `output`, which is up to date. A directory that may hold the only
-/// copy of an input file is kept.
+/// Removes the temporary directories of all attempts to make `output`, once `output` is up to date. A directory that
+/// may hold the only copy of an input file is kept.
 pub(super) fn remove_all_attempts(output: &Path, sources: usize) {
     evict(&attempts_of(output), sources, |_| true);
 }
@@ -179,7 +184,8 @@ fn remove_own(directory: &Path, sources: usize) {
     });
 }
 
-/// Removes the selected directories in `attempts`, and `attempts` itself if it is empty then.
+/// Removes the temporary directories in `attempts` for which `is_selected` holds, unless they may hold the only copy of
+/// an input file. Then removes `attempts` itself if it is empty.
 fn evict(attempts: &Path, sources: usize, is_selected: impl Fn(&Path) -> bool) {
     let has_entries = |error: io::Error| error.kind() != ErrorKind::NotFound;
     if !fs::remove_dir(attempts).is_err_and(has_entries) {
@@ -198,7 +204,7 @@ fn evict(attempts: &Path, sources: usize, is_selected: impl Fn(&Path) -> bool) {
     let _ = fs::remove_dir(attempts);
 }
 
-/// Lists the attempts' directories in their shared parent `attempts`.
+/// Lists the temporary directories, one per attempt, in the directory `attempts`.
 fn list(attempts: &Path) -> Vec<PathBuf> {
     if !is_real_directory(attempts) {
         return Vec::new();
@@ -208,8 +214,8 @@ fn list(attempts: &Path) -> Vec<PathBuf> {
     paths.filter(|it| is_attempt(it)).collect()
 }
 
-/// Whether an attempt's `directory` may hold the only copy of an input file. `sources` is the number of files named
-/// by the input that exist now.
+/// Whether an attempt's temporary `directory` may hold the only copy of an input file, because the command may have
+/// moved the file there. `sources` is the number of files named by the input that still exist.
 fn is_precious(directory: &Path, sources: usize) -> bool {
     match Mark::of(directory) {
         Some(Mark::Started(before)) => before > sources && has_content(directory),
@@ -259,8 +265,8 @@ fn check_replaceable(output: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns the directory that holds all attempts to make `output`. Its name is short, however long the output's name
-/// is.
+/// Returns the hidden directory that holds the temporary directories of all attempts to make `output`. It is named
+/// after a hash, so its name is short however long the output's name is.
 fn attempts_of(output: &Path) -> PathBuf {
     let name = output.file_name().unwrap_or_default();
     let hash = digest(&SHA256, name.as_encoded_bytes());

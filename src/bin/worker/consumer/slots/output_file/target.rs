@@ -1,4 +1,4 @@
-//! The file that an input makes, and whether that file is up to date.
+//! The `--output` file of an input, and whether that file is up to date.
 
 use crate::template::{OUT_COLUMN, OutputTemplate};
 use std::cell::Cell;
@@ -39,7 +39,7 @@ impl<'a> Target<'a> {
 
     /// Whether the output is a directory, or a file that is not older than any file that the input names.
     ///
-    /// A directory that the input names does not count, because writing the output into it changes its time.
+    /// The times of input directories are ignored, because writing the output into such a directory changes its time.
     pub fn is_up_to_date(&self) -> bool {
         let Ok(output) = fs::metadata(&self.path) else {
             return false;
@@ -51,7 +51,7 @@ impl<'a> Target<'a> {
         output.is_dir() || (output.is_file() && !self.template.any_value(self.body, is_newer_file))
     }
 
-    /// Counts the existing files and directories that the input names.
+    /// Counts the existing files and directories whose names occur in the task's input.
     pub(super) fn count_sources(&self) -> usize {
         let count = Cell::new(0);
         self.template.any_value(self.body, |name| {
@@ -76,7 +76,7 @@ impl<'a> Target<'a> {
         )
     }
 
-    /// Whether the whole input is the name of its own output.
+    /// Whether the input, taken as a file name, is the same file as its output.
     pub(super) fn is_whole_input(&self) -> bool {
         let input = Path::new(OsStr::from_bytes(self.body));
         input.file_name() == self.path.file_name()

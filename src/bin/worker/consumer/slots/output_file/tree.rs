@@ -12,7 +12,7 @@ const OWNER: u32 = 0o700;
 /// Syncs `root` and everything below it to disk.
 pub(super) fn sync_all(root: &Path) -> io::Result<()> {
     walk(root, |path, kind| {
-        // Opening a link, a pipe or a device would reach something else.
+        // Skip symbolic links, pipes and devices: opening them would reach something other than the command's output.
         if kind.is_file() || kind.is_dir() {
             sync(path)?;
         }
@@ -29,7 +29,7 @@ pub(super) fn sync(path: &Path) -> io::Result<()> {
     match Errno::from_io_error(&error) {
         // Some file systems cannot sync a directory.
         Some(Errno::INVAL | Errno::NOTSUP | Errno::NOSYS) => {}
-        // A file without read permission cannot be synced by itself.
+        // A file without read permission cannot be opened for syncing, so sync all file systems instead.
         Some(Errno::ACCESS) => rustix::fs::sync(),
         _ => return Err(error),
     }
@@ -47,7 +47,7 @@ pub(super) fn create_directories(directory: &Path) -> io::Result<()> {
         .try_for_each(sync)
 }
 
-/// Renames `from` to `to`, which may be an older file.
+/// Renames the file or directory `from` to `to`, replacing any file at `to`.
 pub(super) fn replace(from: &Path, to: &Path) -> io::Result<()> {
     let Err(error) = fs::rename(from, to) else {
         return Ok(());

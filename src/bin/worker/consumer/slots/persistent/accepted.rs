@@ -1,5 +1,5 @@
-//! The inputs of a run to which the current process has replied. The run takes back their successes if the
-//! replies turn out to be suspect.
+//! Tracks which inputs of `worker run` the current process of a persistent command has replied to with success. If the
+//! replies turn out to be unreliable, `worker run` no longer counts these inputs as done.
 
 use crate::consumer::inbox::Incoming;
 use crate::consumer::slots::slot::Slot;
@@ -8,12 +8,14 @@ use crate::sink::MAX_RANGES;
 #[derive(Default)]
 pub(super) struct AcceptedReplies {
     positions: Vec<u64>,
-    /// The input position of the latest reply, or `None` if that reply was not the success of a run's input.
+    /// The position, in the input list of `worker run`, of the input that got the latest reply. `None` if that reply
+    /// was a failure, or its task was not such an input.
     last: Option<u64>,
 }
 
 impl AcceptedReplies {
-    /// Records an accepted reply. `position` is `None` unless the reply is the success of a run's input.
+    /// Records a reply of the persistent command. `position` is the task's place in the input list of `worker run`, or
+    /// `None` if the task failed or is not such an input.
     pub fn add(&mut self, position: Option<u64>, is_first_of_process: bool) {
         if is_first_of_process {
             self.positions.clear();
@@ -31,8 +33,8 @@ impl AcceptedReplies {
     }
 }
 
-/// Tells the run that the replies to the inputs at `positions` are suspect. Call this only after the slot has
-/// reported the outcomes of these inputs.
+/// Tells `worker run` that the command's replies to the inputs at `positions` may be wrong. Call this only after the
+/// slot has reported the outcomes of these inputs.
 pub(super) fn report_suspects(slot: &Slot, positions: &[u64]) {
     for chunk in positions.chunks(MAX_RANGES) {
         slot.outbox().send(Incoming::Suspect(chunk.to_vec()));

@@ -1,4 +1,4 @@
-//! Encodes one request, and finds its reply in the command's stdout.
+//! Encodes one task as a request to a persistent command, and finds the reply in the command's stdout.
 
 use super::{Reply, json};
 use crate::consumer::slots::config::Protocol;
@@ -6,20 +6,21 @@ use memchr::memchr;
 use uuid::Uuid;
 use work_queue::task::Task;
 
-/// The first byte of a plain reply that fails its task: ASCII's "negative acknowledge".
+/// Under `--lines`, a command fails its task by starting the reply with this byte, ASCII's "negative acknowledge".
 const NAK: u8 = 0x15;
 
 /// How much stdout a persistent command may write for one task, in MiB.
 pub(super) const MAX_STDOUT_MIB: usize = 64;
 
-/// How many bytes of rejected stdout are logged.
+/// The maximum number of bytes that are logged of stdout that was not a valid reply.
 const MAX_LOGGED: usize = 16 * 1024;
 
 const HAS_NEWLINE: &str =
     "the body has several lines, and --lines gives COMMAND one for each task; add -0";
 const HAS_NUL: &str = "the body contains a NUL byte, which ends a task with -0";
 
-/// Returns the request for a task and the decoder of its reply, or the reason why it cannot be sent.
+/// Returns the bytes that send `task` to a persistent command, and the decoder for the reply. Fails, with the reason,
+/// if `protocol` cannot carry the task's body.
 pub(super) fn encode(protocol: Protocol, task: &Task) -> Result<(Vec<u8>, Decoder), String> {
     let mut decoder = Decoder::new(protocol);
     let request = match protocol {
@@ -40,14 +41,14 @@ pub(super) fn encode(protocol: Protocol, task: &Task) -> Result<(Vec<u8>, Decode
     Ok((request, decoder))
 }
 
-/// Consumes the stdout that a command writes during one task.
+/// Finds the reply in the stdout that a persistent command writes during one task.
 pub(super) struct Decoder {
     protocol: Protocol,
     /// The ID that a JSON reply must carry.
     id: String,
-    /// With plain lines, all stdout so far. With JSON, the incomplete last line.
+    /// With `--lines`, all stdout so far. With `--json-lines`, the incomplete last line.
     pending: Vec<u8>,
-    /// The length of the first plain line, with its terminator.
+    /// With `--lines`, the length of the first line of stdout including its terminator, once that line is complete.
     line_length: Option<usize>,
     json_reply: Option<Reply>,
     received: usize,
@@ -65,7 +66,7 @@ impl Decoder {
         }
     }
 
-    /// Consumes a chunk of stdout, and passes any log lines in it to `log`.
+    /// Consumes a chunk of the command's stdout. With `--json-lines`, passes the lines that are not the reply to `log`.
     pub fn push(&mut self, bytes: &[u8], log: impl FnMut(&[u8])) {
         self.received = self.received.saturating_add(bytes.len());
         if self.has_overflowed() {
@@ -98,12 +99,12 @@ impl Decoder {
         }
     }
 
-    /// Whether replies are matched by position, so that any line on stdout could be mistaken for a reply.
+    /// Whether replies have no ID (`--lines`), so that any line on stdout could be mistaken for a reply.
     pub fn is_positional(&self) -> bool {
         self.protocol != Protocol::JsonLines
     }
 
-    /// Returns the ID that the reply must carry, or `None` if replies are matched by position.
+    /// Returns the ID that the reply must carry, or `None` under `--lines`, where replies have no ID.
     pub fn request_id(&self) -> Option<&str> {
         (!self.is_positional()).then_some(&self.id)
     }
@@ -112,7 +113,7 @@ impl Decoder {
         self.line_length.is_some() || self.json_reply.is_some()
     }
 
-    /// Whether more output follows a plain reply.
+    /// Whether the command has written more than its one reply line under `--lines`.
     pub fn has_surplus(&self) -> bool {
         self.line_length
             .is_some_and(|length| length < self.received)
@@ -122,18 +123,19 @@ impl Decoder {
         self.received > MAX_STDOUT_MIB * 1024 * 1024
     }
 
-    /// Whether a plain reply reports a failure.
+    /// Whether a reply under `--lines` reports that the task has failed.
     pub fn is_refusal(&self) -> bool {
         self.pending.first() == Some(&NAK)
     }
 
-    /// Removes and returns the reply, if it is complete and unambiguous.
+    /// Removes and returns the command's reply. Returns `None` if the reply is incomplete, or if further output follows
+    /// it under `--lines`.
     pub fn take_reply(&mut self) -> Option<Reply> {
         if self.line_length != Some(self.received) {
             return self.json_reply.take();
         }
         let mut line = std::mem::take(&mut self.pending);
-        // A newline is part of the output, but the terminator of `-0` is not.
+        // A reply keeps its final newline as part of the task's output, but not the NUL byte that ends it under `-0`.
         if line.ends_with(b"\0") {
             line.pop();
         }

@@ -13,17 +13,19 @@ use rustix::event::PollFlags;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-/// How often the slot checks whether the process has read its task. `--timeout` starts only then.
+/// How often to check whether a persistent command has read its task from stdin. `--timeout` starts only once it has.
 const READ_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long surplus output is awaited after the first reply of a process.
+/// How long to wait after the first reply of a process, to see whether it wrongly writes further lines for the same
+/// task.
 const FIRST_REPLY_DELAY: Duration = Duration::from_millis(5);
 
-/// How long an exit is awaited after stray output, to distinguish a crash from a protocol violation.
+/// How long to wait for a process to exit after it has written an unexpected line. If it fails within this time, the
+/// line was a crash message and not a protocol violation.
 const CRASH_DELAY: Duration = Duration::from_millis(50);
 
-/// Replaces `CRASH_DELAY` before the first reply of a process. It is longer because a protocol violation at that
-/// point can stop the worker.
+/// Replaces `CRASH_DELAY`, the wait for an exit after an unexpected line, before the first reply of a process. It is
+/// longer because taking a crash for a protocol violation at that point can stop the worker.
 const FIRST_CRASH_DELAY: Duration = Duration::from_millis(500);
 
 const SKIPPED_REPLY: &str = "COMMAND waits for more input without having replied; it must reply to every \
@@ -34,18 +36,18 @@ const NO_REPLY: &str = "COMMAND ended before it had answered";
 const CLOSED_PIPE: &str =
     "COMMAND closed its stdin or stdout without replying, and was killed (--kill-after)";
 
-/// The result of an exchange.
+/// The result of sending one task to a persistent command.
 pub(super) enum Conclusion {
     Replied(Reply),
     Failed(ExitStatus),
     /// The process exited without having read the request, which therefore goes to a new process.
     Resend(ExitStatus),
-    /// The process was terminated because it did not read the request, which goes to a new process.
+    /// The worker terminated the process because it did not read the request. The request goes to a new process.
     Restarted,
     Stray(Stray),
 }
 
-/// Plain output that cannot be the reply to the request.
+/// A line on the stdout of a `--lines` command that cannot be the reply to the current request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stray {
     /// The command wrote a line before it had read the request.
@@ -58,7 +60,7 @@ pub(super) enum Stray {
 enum Problem {
     /// The process has exited or closed a pipe.
     Disconnected,
-    /// The process has replied before, but does not read this request.
+    /// The process has replied to earlier requests, but has not read the current request in time.
     StoppedReading,
     Interrupted,
     Stray(Stray),
@@ -105,7 +107,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         }
     }
 
-    /// Performs the exchange. Also returns the program if it can take another task.
+    /// Sends the request to `program` and waits for the reply. Returns the result, and the program if it can take
+    /// another task.
     pub fn run(
         mut self,
         mut program: Program,
@@ -126,7 +129,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
 
     fn request(&mut self, program: &mut Program, stall: StallDetector) -> Result<Reply, Problem> {
         if self.decoder.is_positional() && program.replies() == 0 {
-            // A startup banner can be told from a reply with certainty only before the request is written.
+            // Before the first request, check whether the program prints a line at startup. Once the request is
+            // written, such a line could not be told from a reply with certainty.
             program.wait_until_loaded(self);
             program.read_for(Duration::ZERO, self);
             if self.decoder.has_reply() {
@@ -137,7 +141,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         if self.decoder.is_positional() {
             self.verify_plain_reply(program)?;
         } else {
-            // Stderr written just before the reply belongs to this task.
+            // Collect the stderr that was written just before the reply, since it belongs to this task.
             program.read_for(Duration::ZERO, self);
         }
         if !program.child().is_connected() || !self.unwritten.is_empty() {
@@ -158,7 +162,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         let limits = self.slot.command().limits();
         let mut deadline = Deadline::for_task(limits, self.slot.control());
         let mut is_unread = limits.timeout.is_some();
-        // Loading may take any time, but a pause between two tasks is limited.
+        // Set a deadline for reading the request, but only after the first reply: a new process may take any time to
+        // load.
         let read_by = deadline.due().filter(|_| program.replies() > 0);
         let mut read_by = read_by.and_then(|due| due.checked_add(limits.kill_after));
         loop {
@@ -203,7 +208,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Err(Problem::Interrupted);
             }
             if stall.is_overdue() {
-                // With several slots, the error that explains the stall would stay in the buffer.
+                // Print the buffered stderr at once, because it may explain why the reply is overdue. With several
+                // slots, it would otherwise stay in the buffer until the task ends.
                 self.capture.flush_stderr();
             }
             if stall.check(self.slot, program.child()) {
@@ -246,7 +252,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
     fn shut_down(&mut self, mut program: Program, problem: Problem) -> Conclusion {
         let is_first_task = program.replies() == 0;
         if matches!(problem, Problem::Stray(_)) {
-            // Stdin stays open for now, because a healthy program may fail at the end of its input.
+            // See whether the program crashes after its unexpected line. Keep its stdin open meanwhile, because even a
+            // healthy program may fail at the end of its input.
             program.wait_until_idle(self);
             program.read_for(
                 if is_first_task {
@@ -259,7 +266,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         }
         let may_resend = matches!(problem, Problem::Disconnected | Problem::StoppedReading);
         if may_resend && !is_first_task && !self.was_read(&mut program) {
-            // The program could still read the request, and only an open pipe would show that.
+            // Wait for the exit before closing stdin. The program could still read the request, and the worker can see
+            // that only while the pipe is open.
             program.await_exit(self.slot, self);
         }
         let exited_by_itself = program.child().has_exited();
@@ -280,8 +288,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             }
             Problem::Stray(_) | Problem::Disconnected | Problem::Interrupted => {}
         }
-        // A plain line before a failing exit is taken for a crash message, unless it is a refusal, which starts with
-        // NAK.
+        // Under `--lines`, a line followed by a failing exit is taken for a crash message and not for a reply, unless
+        // it starts with the NAK byte that marks a failure reply.
         let is_credible = was_read && (succeeded || self.decoder.is_refusal());
         if is_credible || !self.decoder.is_positional() {
             if let Some(reply) = self.decoder.take_reply() {
@@ -294,7 +302,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         {
             self.capture.mark_unread();
         }
-        // A task that was read may have had effects, even if the program then exited with status 0.
+        // Resend only a task that the program has not read. A task that was read may have had effects, even if the
+        // program then exited with status 0.
         if !is_first_task && !was_read {
             Conclusion::Resend(exit.status)
         } else if exit.was_killed {

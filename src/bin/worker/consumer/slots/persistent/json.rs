@@ -46,7 +46,7 @@ pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
             .filter(|(name, _)| !headers::is_ours(name))
             .collect(),
     })?;
-    // Some line readers also split at Unicode's separators, which JSON allows unescaped.
+    // Escape Unicode's line separators. JSON allows them unescaped, but some programs would split the line there.
     if !line.is_ascii() {
         for separator in ['\u{85}', '\u{2028}', '\u{2029}'] {
             line = line.replace(separator, &format!("\\u{:04x}", u32::from(separator)));
@@ -60,7 +60,8 @@ pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
 pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
     let response = match parse(line)? {
         Ok(response) => response,
-        // The command considers the task answered, so ignoring the line would block the slot.
+        // Fail the task if the line looks like a malformed reply. The command considers the task answered, so ignoring
+        // the line would leave the slot waiting for ever.
         Err(error) if error.is_syntax() && resembles_reply(id, line) => {
             return Some(malformed(error));
         }
@@ -92,13 +93,15 @@ pub(super) fn replied_id(line: &[u8]) -> Option<String> {
     result.map(|_| response.id)
 }
 
-/// Parses a line that starts like an object. Serde would also accept an array of the fields.
+/// Parses `line` as a reply, or returns `None` unless it starts with `{`. Without that check, Serde would also accept
+/// an array of the fields.
 fn parse(line: &[u8]) -> Option<serde_json::Result<Response<'_>>> {
     let line = line.trim_ascii();
     line.starts_with(b"{").then(|| serde_json::from_slice(line))
 }
 
-/// Whether a line that is not valid JSON has the ID and one of a reply's keys.
+/// Whether `line`, which is not valid JSON, seems meant as a reply: it contains the request's `id` and one of a reply's
+/// keys.
 fn resembles_reply(id: &str, line: &[u8]) -> bool {
     let line = String::from_utf8_lossy(line);
     let has_key = |key| line.contains(&format!("\"{key}\":"));

@@ -1,4 +1,5 @@
-//! Waits until a persistent command can take a task, so that it uses its turn under `--rate` at once.
+//! Waits until a persistent command has loaded and can take a task. Under `--rate`, a task that is allowed to start
+//! then really starts at once.
 
 use super::idle_output::IdleOutput;
 use super::program::Program;
@@ -7,7 +8,8 @@ use crate::consumer::slots::slot::{Request, Slot};
 use crossbeam_channel::{Receiver, Select};
 use std::time::{Duration, Instant};
 
-/// The range of intervals between two observations. The interval grows with the wait.
+/// The minimum and the maximum interval between two checks on whether a program is ready. The interval grows with the
+/// wait.
 const MIN_INTERVAL: Duration = Duration::from_micros(50);
 const MAX_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -20,13 +22,13 @@ const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const NOT_WAITING: &str = "COMMAND does not wait for a task after 8s. Unless it is still loading, check that \
     it reads tasks from stdin; with --rate it gets one only once it does, or after 5m";
 
-/// How a wait for a program ended.
+/// How the wait for a persistent command to become ready ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wait {
     Ready,
-    /// The program has exited, closed a pipe or written a stray line.
+    /// The program has exited, closed a pipe, or written a line to stdout without having a task.
     Unusable,
-    /// The slot has another request, or the worker is exiting.
+    /// The event loop has sent the slot something else to do, or the worker is exiting.
     Interrupted,
     TimedOut,
 }

@@ -7,7 +7,7 @@
 //! - `loading` waits until the program is ready, which only `--rate` needs;
 //! - `exchange` performs one request, and `stall` notices when no reply comes;
 //! - `codec` and `json` are the wire formats, and `second_reply` notices a request that is answered twice;
-//! - `accepted` tells a run which of its inputs have got a suspect reply.
+//! - `accepted` tells `worker run` which of its inputs have got a reply that may be wrong.
 
 mod accepted;
 mod codec;
@@ -25,7 +25,7 @@ pub(super) use runner::serve;
 use crate::consumer::core::ExitStatus;
 use rustix::process::Signal;
 
-/// How many bytes of a command's error message are kept.
+/// The maximum number of bytes that are kept of the error message in a command's reply.
 const MAX_REASON: usize = 2 * 1024;
 
 /// A command's reply to a task.

@@ -10,20 +10,23 @@ use rustix::process::Signal;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long a program may keep running after a reply before the reply is accepted anyway.
+/// How long to wait, after a program's reply, for the program to wait for its next task. After this time, the reply is
+/// accepted even though the program is still running.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a program may block in an unfamiliar system call before that counts as waiting for input.
+/// If a program stays blocked for this long in a system call that is not a known way to wait for input, it is assumed
+/// to be waiting for input anyway.
 const BLOCKED_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// After this many timeouts in a row, a program is assumed to poll for input and is no longer observed.
+/// If a program keeps running for `SETTLE_TIMEOUT` after this many replies in a row, it is assumed to poll for input.
+/// Its later replies are then accepted without waiting.
 const MAX_SETTLE_TIMEOUTS: u8 = 3;
 
-/// How often the CPU is yielded before sleeping. A reply often wakes the slot on the program's own CPU,
-/// microseconds before the program would block.
+/// How many times to yield the CPU, before sleeping, while waiting for a program to become idle. A reply often wakes
+/// the slot's thread on the program's own CPU, microseconds before the program would block.
 const YIELDS: usize = 3;
 
-/// The shortest sleep between two samples of a running program.
+/// The minimum sleep between two checks on whether a running program has become idle.
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_micros(50);
 
 /// A receiver of a program's output.
@@ -35,7 +38,7 @@ pub(super) trait Sink {
 /// How a program ended after its stdin was closed.
 pub(super) struct Exit {
     pub status: ExitStatus,
-    /// The program was still running after `--kill-after`.
+    /// Whether the program was killed because it was still running after `--kill-after`.
     pub was_killed: bool,
 }
 
@@ -43,7 +46,7 @@ pub(super) struct Program {
     child: Child,
     activity: Activity,
     settle_timeouts: u8,
-    /// The program is known to have finished loading.
+    /// Whether the program is known to have finished loading, because it was seen to wait for a task.
     pub is_loaded: bool,
     replies: u64,
     buffer: Vec<u8>,
@@ -78,7 +81,8 @@ impl Program {
         self.activity.has_threads()
     }
 
-    /// Waits for an event of `interest` or until `until`, and passes any output to `sink`.
+    /// Waits until the program exits, one of its pipes is ready for `interest`, or the time `until`. Passes any output
+    /// to `sink`.
     pub fn poll(&mut self, interest: PollFlags, until: Option<Instant>, sink: &mut impl Sink) {
         let readable = self.child.poll(interest, until);
         if readable.stdout {
@@ -102,10 +106,10 @@ impl Program {
         }
     }
 
-    /// Collects output until the program waits for its next task or exits.
+    /// Collects output, after a reply, until the program waits for its next task or exits.
     ///
-    /// A program that has printed a crash message or a stray line exits or prints more before it waits. So this wait
-    /// shows whether the line was a real reply.
+    /// This shows whether the line was a real reply: after a crash message or a log line, a program exits or prints
+    /// more before it waits.
     pub fn settle(&mut self, sink: &mut impl Sink) {
         if self.settle_timeouts < MAX_SETTLE_TIMEOUTS {
             match self.wait_until_idle(sink) {
@@ -117,17 +121,19 @@ impl Program {
         self.read_for(Duration::ZERO, sink);
     }
 
-    /// Collects output while the program is busy. Returns its state if a timeout expires first.
+    /// Collects output until the program waits for input or exits, and then returns `State::Idle`. If a timeout expires
+    /// first, returns the state that the program is in.
     pub fn wait_until_idle(&mut self, sink: &mut impl Sink) -> State {
         self.wait_until(|state| state == State::Idle, sink)
     }
 
-    /// Collects output until the program has finished starting. A blocked read of any descriptor ends the wait,
-    /// because a program that reopens stdin would otherwise be delayed at every start.
+    /// Collects output until the program has finished starting, which shows in a blocked read. A read of any descriptor
+    /// counts, because a program that reopens stdin would otherwise be delayed at every start.
     pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
         if !self.is_loaded {
             let (pid, stdin) = (self.child.pid(), self.child.stdin_inode());
-            // A wrapper such as `timeout` only waits for the process that reads.
+            // Under a wrapper such as `timeout`, the first process never reads stdin, so check whether a descendant
+            // does.
             let is_wrapped = |state| {
                 state != State::Running && stdin.is_some_and(|inode| awaits_input(pid, inode))
             };
@@ -166,7 +172,8 @@ impl Program {
 
     fn sample(&mut self) -> State {
         if self.replies == 0 {
-            // Wrappers start and replace processes until the first reply.
+            // Until the first reply, find the command's processes anew each time, because a wrapper may still start or
+            // replace them.
             self.activity.attach(self.child.pid());
         }
         self.activity.sample()
@@ -177,7 +184,7 @@ impl Program {
         self.child.close_stdin();
         let was_killed = self.await_exit(slot, sink);
         let status = self.child.reap(slot.control());
-        // Each call may find only one of the two pipes closed.
+        // Wait twice, for stdout and for stderr, because one wait may return as soon as either pipe is closed.
         for _ in 0..2 {
             if self.child.has_open_output() {
                 self.child.await_late_output(SPAWN_TIME);
@@ -187,7 +194,8 @@ impl Program {
         Exit { status, was_killed }
     }
 
-    /// Collects output until the program exits. Returns whether it was killed after `--kill-after`.
+    /// Collects output until the program exits, and kills it if that takes longer than `--kill-after`. Returns whether
+    /// it was killed.
     pub fn await_exit(&mut self, slot: &Slot, sink: &mut impl Sink) -> bool {
         let kill_after = slot.command().kill_after();
         self.read_for(kill_after, sink);

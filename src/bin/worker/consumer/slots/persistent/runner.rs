@@ -25,11 +25,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 use work_queue::base::{Backoff, Fault, Kind};
 
-/// The range of delays before restarting a command that has never replied.
+/// The minimum and the maximum delay before restarting a persistent command that has failed without ever replying.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
-/// The worker stops if this many processes in a row write stray output after their first reply.
+/// The worker stops if this many processes in a row write an unexpected line to stdout after their first reply.
 const MAX_EARLY_SHIFTS: u8 = 3;
 
 const BROKEN_PROTOCOL: &str = "COMMAND writes more than one line for a task, or one before it has read any; \
@@ -42,7 +42,8 @@ const HAS_THREADS: &str = "COMMAND has threads, so --lines cannot notice a stray
 const SECOND_REPLY: &str = "COMMAND replied twice to one request, so the result of that task is suspect; \
     log to stderr, since a line on stdout with the request's `id` and `output` or `error` is a reply";
 
-/// Runs every job that the slot receives or takes from the ready queue, and then closes the command.
+/// The main loop of a slot's thread for a persistent command. Runs each task that arrives in `requests`, or that the
+/// slot takes from the shared queue of prefetched tasks. Closes the command at the end.
 pub(in crate::consumer::slots) fn serve(
     slot: &Slot,
     requests: &Receiver<Request>,
@@ -82,7 +83,7 @@ pub(in crate::consumer::slots) fn serve(
     let faults = [closed.err(), runner.deferred_fault, second_reply]
         .into_iter()
         .flatten();
-    // A fault that affects the exit code takes precedence over a mere warning.
+    // Report only one fault, and prefer one that affects the exit code. `Kind::Other` is a mere warning.
     let fault = faults.min_by_key(|fault| fault.kind == Kind::Other);
     slot.outbox()
         .send(Incoming::CommandClosed(fault.map_or(Ok(()), Err)));
@@ -95,18 +96,18 @@ struct Runner<'a> {
     idle_calls: IdleCalls,
     backoff: Backoff,
     restart_at: Instant,
-    /// When the current series of processes that exit without reading their task began.
+    /// Since when every process of the command has exited without reading its task.
     unread_since: Option<Instant>,
     /// The duration of the slowest task so far. The first task of a process does not count, as it includes loading.
     slowest_reply: Duration,
-    /// How many processes in a row wrote stray output after exactly one reply.
+    /// How many processes in a row wrote an unexpected line to stdout after exactly one reply.
     early_shifts: u8,
-    /// A new process was never seen to wait for a task, so the slot no longer waits for later processes to become
-    /// ready.
+    /// Whether a new process was never seen to wait for a task. If so, the slot does not wait for later processes to
+    /// become ready.
     hides_readiness: bool,
     second_replies: Rc<SecondReplyDetector>,
     accepted: AcceptedReplies,
-    /// A fault that `--fail` must report when the worker exits.
+    /// A problem that did not stop the worker, but must affect its exit code under `--fail`.
     deferred_fault: Option<Fault>,
 }
 
@@ -174,8 +175,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Retires the program if it has exited or written a stray line while the slot was idle, so that the next task is
-    /// not blamed.
+    /// Closes the program if it has exited or written to stdout while the slot was idle, so that the next task does not
+    /// fail because of that.
     fn check_idle_program(&mut self) {
         let mut output = self.idle_output();
         let Some(program) = &mut self.program else {
@@ -238,7 +239,8 @@ impl Runner<'_> {
                     return Ok(status);
                 }
                 Conclusion::Stray(stray) => return self.handle_stray(stray, earlier_replies),
-                // The process may have been saving the work of its last reply.
+                // The process was terminated while it may still have been saving the work of its last reply, so
+                // `--fail` must report that.
                 Conclusion::Restarted => {
                     self.deferred_fault = Some(Fault::new(Kind::NotAccepted, STOPPED_READING));
                 }
@@ -251,7 +253,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Applies the restart backoff, which is only for a command that has never replied.
+    /// Sleeps until a failed command may be restarted. Returns at once if the command has ever replied to a task.
     fn wait_for_restart(&self, is_interrupted: impl Fn() -> bool) {
         while !self.slot.command_has_replied()
             && !is_interrupted()
@@ -278,7 +280,8 @@ impl Runner<'_> {
             self.slowest_reply = self.slowest_reply.max(elapsed);
             self.early_shifts = 0;
         }
-        // Threads may start at any time, but looking for them costs more than a short task.
+        // Check for threads after replies 1, 2, 4, 8 and so on. Threads may start at any time, but a check costs more
+        // than a short task.
         let is_due =
             self.protocol != Protocol::JsonLines && (earlier_replies + 1).is_power_of_two();
         if is_due && self.program.as_ref().is_some_and(Program::has_threads) {
@@ -286,8 +289,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Handles stray output by failing the task, or by stopping the worker if the command would fail every task in
-    /// this way.
+    /// Handles a line on stdout that cannot be the reply. Fails the task, or stops the worker if the command would fail
+    /// every task in this way.
     fn handle_stray(
         &mut self,
         stray: Stray,
@@ -306,7 +309,8 @@ impl Runner<'_> {
         Ok(ExitStatus::Refused(reason.to_owned()))
     }
 
-    /// Records stray output after `replies` accepted replies, any of which may have been the stray line.
+    /// Records that a process wrote an extra line after `replies` accepted replies, and returns the warning for the
+    /// user. Any of those replies may have been the extra line, so all their results are in doubt.
     fn record_shift(&mut self, replies: u64) -> Fault {
         if replies == 1 {
             self.early_shifts += 1;
@@ -319,7 +323,8 @@ impl Runner<'_> {
         Fault::new(Kind::Config, text)
     }
 
-    /// Records a failing exit that came after the last reply was accepted.
+    /// Records that the process exited with a failure after its last reply was accepted, and returns the warning for
+    /// the user.
     fn record_late_failure(&mut self, status: &ExitStatus) -> Fault {
         let (kind, doubt) = match self.protocol {
             Protocol::Lines { .. } => {
@@ -338,7 +343,8 @@ impl Runner<'_> {
         )
     }
 
-    /// Prints a fault that does not stop the worker, and keeps a serious one for `--fail`.
+    /// Prints `fault` as a warning. Unless its kind is `Other`, also keeps it, so that it affects the exit code under
+    /// `--fail`.
     fn warn(&mut self, fault: &Fault) {
         self.slot.outbox().warn_always(fault.to_string());
         if fault.kind != Kind::Other {
@@ -350,21 +356,22 @@ impl Runner<'_> {
         IdleOutput::new(self.protocol, Rc::clone(&self.second_replies))
     }
 
-    /// Closes the program while the worker carries on.
+    /// Closes the slot's program, and only warns if that fails, because the worker keeps running.
     fn retire(&mut self, output: IdleOutput) {
         if let Err(fault) = self.close(output) {
             self.warn(&fault);
         }
     }
 
-    /// Closes the idle program, which may save its state. Fails unless it exits cleanly.
+    /// Closes the stdin of the idle program, and gives it time to save its state. Fails unless it exits cleanly.
     fn close(&mut self, mut output: IdleOutput) -> Result<(), Fault> {
         let Some(program) = self.program.take() else {
             return Ok(());
         };
         let replies = program.replies();
         if replies == 0 && !program.is_loaded {
-            // The process has had no task, and would notice the end of its input only after loading.
+            // Terminate a process that is still loading. It has had no task, and would notice its closed stdin only
+            // after loading.
             self.slot.control().signal(Signal::TERM);
         }
         let exit = program.close(self.slot, &mut output);
@@ -395,7 +402,8 @@ fn broken_protocol() -> CannotRun {
 fn deliver(reply: Reply, capture: &mut Capture<'_>) -> ExitStatus {
     match reply {
         Reply::Output(output) => {
-            // In chunks, a large reply reaches its temporary file without a second copy in memory.
+            // Pass the reply in chunks, so that a large reply is spilled to a temporary file without a second copy in
+            // memory.
             for chunk in output.chunks(PIPE_CAPACITY) {
                 capture.stdout(chunk);
             }

@@ -6,20 +6,23 @@ use super::json;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-/// How many of a process's latest requests are remembered.
+/// How many of the latest request IDs are remembered, in order to recognize a second reply to one of them.
 const MAX_REQUESTS: usize = 1024;
 
-/// Scans the stdout that was not accepted as a reply, during and between the tasks of one slot.
+/// Detects a `--json-lines` command that replies twice to one request, by scanning the stdout that was not accepted as
+/// a reply.
 #[derive(Default)]
 pub(super) struct SecondReplyDetector(RefCell<State>);
 
 #[derive(Default)]
 struct State {
-    /// The IDs of the latest requests, newest first, each with the position of its input in a run.
+    /// The IDs of the latest requests, newest first. Under `worker run`, each comes with the task's position in the
+    /// input list.
     requests: VecDeque<(String, Option<u64>)>,
     incomplete_line: Vec<u8>,
     has_found: bool,
-    /// The positions of the inputs that got a second reply, until `take_suspects` removes them.
+    /// The positions, in the input list of `worker run`, of the tasks that got a second reply. `take_suspects` removes
+    /// them.
     suspects: Vec<u64>,
 }
 
@@ -51,7 +54,7 @@ impl SecondReplyDetector {
         std::mem::take(&mut self.0.borrow_mut().suspects)
     }
 
-    /// Whether any process of the slot has replied twice.
+    /// Whether any process of this slot's command has replied twice to one request.
     pub fn has_found(&self) -> bool {
         self.0.borrow().has_found
     }

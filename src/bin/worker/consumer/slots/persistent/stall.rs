@@ -5,14 +5,15 @@ use crate::consumer::slots::process::input_wait::InputWait;
 use crate::consumer::slots::slot::Slot;
 use std::time::{Duration, Instant};
 
-/// The shortest interval between checks. The interval grows with the age of the task.
+/// The minimum interval between checks on a command that has not replied yet. The interval grows with the age of the
+/// task.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a command that has never replied may take to read a task, or to reply, without a warning.
 const WARN_AFTER: Duration = Duration::from_secs(8);
 
-/// A task after the first causes a warning only if it takes at least `WARN_AFTER`, and this many times as long as the
-/// slowest earlier task.
+/// Once a command has replied to earlier tasks, a slow task causes a warning only if it takes this many times as long
+/// as the slowest of them, and at least `WARN_AFTER`.
 const SLOWNESS_FACTOR: u32 = 100;
 
 const NOT_READING: &str = "COMMAND has not read its first task after 8s. Unless it is still loading, check \
@@ -26,7 +27,7 @@ const NOT_REPLYING: &str = "COMMAND has read its first task but has not replied.
 const UNUSUALLY_SLOW: &str = "COMMAND takes far longer for a task than for any before it; if it has \
     skipped the reply, only --timeout frees its slot";
 
-/// Watches one request until its reply.
+/// Detects a persistent command that does not read one request, or does not reply to it.
 pub(super) struct StallDetector {
     /// When the request was sent, or was last seen unread.
     waiting_since: Instant,
@@ -67,7 +68,8 @@ impl StallDetector {
         WARN_AFTER.max(self.slowest_reply * SLOWNESS_FACTOR)
     }
 
-    /// Prints any warning that is due. Returns true if the command waits for more input instead of replying.
+    /// Warns if the command is slow to read its task or to reply. Returns whether the command has skipped the reply,
+    /// which shows in its waiting for more input.
     pub fn check(&mut self, slot: &Slot, child: &Child) -> bool {
         let now = Instant::now();
         if now < self.next_check {
@@ -83,7 +85,8 @@ impl StallDetector {
         }
         let waited = now - self.waiting_since;
         if !slot.command_has_replied() {
-            // A command that buffers its output would fail every task in the queue, so it only gets a warning.
+            // Only warn before the command's first reply. It may merely buffer its output, and failing the task would
+            // then fail every task in the queue.
             if waited >= WARN_AFTER {
                 slot.warn_once(NOT_REPLYING);
             }

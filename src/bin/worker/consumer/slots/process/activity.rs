@@ -8,29 +8,31 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::rc::Rc;
 
-/// How many processes of a command are observed: enough for a program under two wrappers.
+/// The maximum number of a command's processes whose state is checked. It suffices for a program under two wrappers,
+/// such as `timeout` and a shell.
 const MAX_PROCESSES: usize = 3;
 
-/// The system calls that wait for a task if their first argument is stdin. On another descriptor, a
-/// program more likely waits for a subprocess or the network.
+/// The system calls that show that a program waits for its next task, provided that their first argument is stdin. On
+/// another descriptor, a program more likely waits for a subprocess or the network.
 const READ_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_read,
 ];
 
-/// The system calls in which an event loop waits for input.
+/// The system calls in which a program with an event loop waits for input.
 const POLL_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_epoll_pwait,
 ];
 
-/// The system calls in which a wrapper waits for its child.
+/// The system calls in which a wrapper program, such as a shell, waits for its child.
 const WRAPPER_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_wait4,
 ];
 
-/// Further system calls in which a slot's command was found to idle. They are remembered across restarts.
+/// The system calls, beyond the usual ones, in which a slot's command was seen to wait for its next task. They are
+/// remembered across restarts of the command.
 #[derive(Clone, Default)]
 pub struct IdleCalls(Rc<RefCell<Vec<c_long>>>);
 
@@ -38,7 +40,7 @@ pub struct IdleCalls(Rc<RefCell<Vec<c_long>>>);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum State {
     Running,
-    /// Blocked in this system call, which is not known as a way to wait for input.
+    /// A thread is blocked in the system call with this number, which is not known as a way to wait for input.
     Blocked(c_long),
     Idle,
 }
@@ -52,8 +54,8 @@ impl State {
 
 /// Samples the state of a command and its nearest descendants.
 pub struct Activity {
-    /// One probe for each observed process. Children come before their parents: a child that exits wakes its parent,
-    /// so in this order one of the two is always seen running.
+    /// The `/proc` state file of each observed process. Children are read before their parents: a child that exits
+    /// wakes its parent, so in this order one of the two is always seen running.
     probes: Vec<Probe>,
     pids: Vec<String>,
     idle_calls: IdleCalls,
@@ -68,7 +70,7 @@ impl Activity {
         }
     }
 
-    /// Observes `leader` and the descendants that it has now.
+    /// Makes `sample` check the process `leader` and its current descendants.
     pub fn attach(&mut self, leader: Pid) {
         self.probes.clear();
         let mut pids = vec![leader.to_string()];
@@ -85,14 +87,15 @@ impl Activity {
         self.pids = pids;
     }
 
-    /// Whether an observed process has threads besides its main thread. Samples do not show the work of such threads.
+    /// Whether any of the command's observed processes has threads besides its main thread. `sample` cannot see whether
+    /// such threads are working.
     pub fn has_threads(&self) -> bool {
         self.pids.iter().any(|pid| {
             fs::read_dir(format!("/proc/{pid}/task")).is_ok_and(|threads| threads.count() > 1)
         })
     }
 
-    /// Treats this system call as idle from now on.
+    /// From now on, treats a command that is blocked in the system call `call` as waiting for its next task.
     pub fn learn_idle_call(&self, call: c_long) {
         self.idle_calls.0.borrow_mut().push(call);
     }
@@ -122,7 +125,7 @@ fn open_state(thread: &str) -> Option<File> {
         .find(|file| file.read_at(&mut [0], 0).is_ok())
 }
 
-/// The state file of one process.
+/// The open file in `/proc` that shows what one process is doing.
 struct Probe {
     file: File,
     is_wrapper: bool,

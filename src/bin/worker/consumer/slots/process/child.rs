@@ -18,13 +18,15 @@ use std::time::{Duration, Instant};
 /// The capacity of a pipe on Linux in bytes, and so the size of a read buffer.
 pub const PIPE_CAPACITY: usize = 64 * 1024;
 
-/// The maximum number of reads in a row, so that endless output cannot delay a timeout.
+/// The maximum number of consecutive reads from a command's pipe, so that endless output cannot keep the slot from
+/// enforcing a timeout.
 const MAX_READS: usize = 64;
 
-/// How often a system without process descriptors is polled for the command's exit.
+/// How often to check whether the command has exited, on a system that has no pidfd to wait on.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long a command that another slot is spawning may hold a copy of this slot's pipes.
+/// How long a pipe may stay open after its command has exited, because a process that another slot is spawning holds a
+/// copy of the pipe until it calls `exec`.
 pub const SPAWN_TIME: Duration = Duration::from_millis(20);
 
 /// The source of a command's stdin.
@@ -37,17 +39,18 @@ pub enum Stdin<'a> {
     RetainedPipe,
 }
 
-/// The output pipes that have data or have reached their end.
+/// Which of a command's output pipes have data or have reached their end.
 #[derive(Clone, Copy)]
 pub struct Readable {
     pub stdout: bool,
     pub stderr: bool,
 }
 
-/// A command's process. A stream is `None` if it is closed or is not a pipe.
+/// A command's process, and the worker's ends of its pipes. Each pipe is `None` if it is closed, or if that stream is
+/// not piped.
 pub struct Child {
     pid: Pid,
-    /// Becomes readable when the process exits. Only Linux has process descriptors.
+    /// A descriptor that becomes readable when the process exits. Only Linux has such descriptors.
     pidfd: Option<OwnedFd>,
     has_exited: bool,
     stdin: Option<File>,
@@ -158,13 +161,14 @@ impl Child {
             limit = Some(limit.map_or(interval, |limit| limit.min(interval)));
         }
         let mut fds = Vec::with_capacity(4);
-        // The exit is checked first, so that all output written before it is reported too.
+        // The pidfd comes first in the list, so that `poll` checks it first. If it reports the exit, it then also
+        // reports all output that was written before the exit.
         let exit = watch(&mut fds, self.pidfd.as_ref(), PollFlags::IN);
         watch(&mut fds, self.stdin.as_ref(), interest & PollFlags::OUT);
         let stdout = watch(&mut fds, self.stdout.as_ref(), interest & PollFlags::IN);
         let stderr = watch(&mut fds, self.stderr.as_ref(), interest & PollFlags::IN);
         let timeout = limit.and_then(|limit| Timespec::try_from(limit).ok());
-        // An interrupted call reports nothing as ready.
+        // Ignore an error such as `EINTR`: no descriptor is then marked as ready, and the caller polls again.
         let _ = poll(&mut fds, timeout.as_ref());
         let is_ready = |index: Option<usize>| index.is_some_and(|at| !fds[at].revents().is_empty());
         self.has_exited |= is_ready(exit);
@@ -189,8 +193,8 @@ impl Child {
         control.reap(self.pid)
     }
 
-    /// Waits for up to `limit` for output of the command's background processes, and returns whether there is
-    /// some. Closes the pipes that have ended.
+    /// Waits for up to `limit` for output from the background processes of a command that has exited, and returns
+    /// whether there is some. Closes the pipes that have ended.
     pub fn await_late_output(&mut self, limit: Duration) -> bool {
         let mut fds = Vec::with_capacity(2);
         let indexes =
@@ -240,13 +244,14 @@ fn pidfd(_: Pid) -> Option<OwnedFd> {
     None
 }
 
-/// Whether a child has exited, without reaping it.
+/// Whether the child process `pid` has exited. This does not reap it.
 fn is_zombie(pid: Pid) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     !matches!(waitid(WaitId::Pid(pid), options), Ok(None))
 }
 
-/// Reads without blocking. Closes `stream` at its end or after an error.
+/// Passes the data that is available in `stream` to `sink`, without blocking. Closes `stream` at its end or after an
+/// error.
 fn read_available(stream: &mut Option<File>, buffer: &mut [u8], mut sink: impl FnMut(&[u8])) {
     for _ in 0..MAX_READS {
         let Some(file) = stream else { return };

@@ -1,4 +1,5 @@
-//! Lets any thread signal a slot's command without hitting another task or process.
+//! Lets any thread signal the command that runs in a slot, without the risk of hitting a later task or a reused process
+//! ID.
 
 use super::session;
 use super::spawn::wait_for;
@@ -11,7 +12,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use work_queue::task::Task;
 
-/// The current task and command of a slot.
+/// A handle for signalling a slot's command from any thread. It tracks the slot's current task and process.
 pub struct Control {
     state: Mutex<State>,
     registration: Option<Registration>,
@@ -23,14 +24,15 @@ pub struct Control {
 #[derive(Default)]
 struct State {
     task: Weak<Task>,
-    /// The command's session leader. A process ID can be reused once it is reaped, so this field is
-    /// cleared under the lock that is held while reaping.
+    /// The ID of the command's first process, which leads a Unix session of its own. A process ID can be reused once
+    /// the process is reaped, so this field is cleared under the lock that is held while reaping.
     leader: Option<Pid>,
-    /// The last signal for the task. It may arrive before the command has started.
+    /// The last signal that was requested for the current task. It is stored because the command may not have started
+    /// yet.
     task_signal: Option<Signal>,
     /// The last signal with which the worker stopped all commands.
     stop_signal: Option<Signal>,
-    /// The leader was signalled, so the processes that outlive it are killed.
+    /// Whether the command was signalled to terminate. If so, its remaining processes are killed when `leader` exits.
     is_terminating: bool,
 }
 
@@ -69,8 +71,8 @@ impl Control {
         state.task_signal = None;
     }
 
-    /// Ends the current task, so that a late cancellation spares the persistent command. Returns false,
-    /// and keeps the task, if it was already interrupted.
+    /// Marks the current task as finished, so that a late cancellation does not kill the persistent command. Returns
+    /// false, and changes nothing, if the task was already interrupted.
     pub fn try_release(&self) -> bool {
         let mut state = lock(&self.state);
         if state.pending_signal().is_some() {
@@ -85,12 +87,12 @@ impl Control {
         lock(&self.state).pending_signal().is_some()
     }
 
-    /// Whether the worker has stopped all commands.
+    /// Whether the worker is stopping, and has signalled all commands to terminate.
     pub fn is_stopping(&self) -> bool {
         lock(&self.state).stop_signal.is_some()
     }
 
-    /// Signals the session of the running command.
+    /// Sends `signal` to all processes of the running command.
     pub fn signal(&self, signal: Signal) {
         lock(&self.state).signal(signal);
     }
@@ -118,14 +120,16 @@ impl Control {
         session::signal(&leaders, signal);
     }
 
-    /// Updates the slot's entry in the watchdog's table.
+    /// Records the state of the slot's command for the watchdog, the helper process that kills the commands if the
+    /// worker dies.
     pub fn register(&self, entry: Entry) {
         if let Some(registration) = &self.registration {
             registration.set(entry);
         }
     }
 
-    /// Records a new command, and delivers any signal that arrived while it was starting.
+    /// Records `leader` as the process of the slot's new command, and delivers any signal that was requested while it
+    /// was starting.
     pub fn attach(&self, leader: Pid) {
         self.register(Entry::Running(leader));
         let mut state = lock(&self.state);
@@ -138,7 +142,8 @@ impl Control {
         }
     }
 
-    /// Reaps a command that has exited. Its background processes survive unless it was signalled or has crashed.
+    /// Reaps a command that has exited. Also kills its background processes if the worker has signalled the command, or
+    /// if the command has crashed.
     pub fn reap(&self, leader: Pid) -> ExitStatus {
         let mut state = lock(&self.state);
         if state.is_terminating || has_crashed(leader) {
@@ -157,9 +162,9 @@ impl Control {
     }
 }
 
-/// Whether an unreaped command died of a signal such as KILL or SEGV. Its children must then be killed, or they would
-/// run beside the next attempt. A service manager's stop signal does not count, because the children may be saving
-/// their work.
+/// Whether the exited but unreaped process `leader` died of a signal such as KILL or SEGV. Its children must then be
+/// killed, or they would run beside the next attempt. A stop signal such as TERM does not count, because the children
+/// may have received it too and be saving their work.
 fn has_crashed(leader: Pid) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     let status = waitid(WaitId::Pid(leader), options).ok().flatten();
@@ -167,7 +172,7 @@ fn has_crashed(leader: Pid) -> bool {
     signal.is_some_and(|signal| !ExitStatus::Signal(signal).is_stop())
 }
 
-/// The controls of all slots.
+/// The handles for signalling the commands of all slots.
 #[derive(Default)]
 pub struct Controls(Mutex<Vec<Weak<Control>>>);
 

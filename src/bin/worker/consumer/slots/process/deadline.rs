@@ -7,12 +7,12 @@ use crate::consumer::slots::lock;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-/// The timer of one task: TERM at the timeout, and KILL after the grace period.
+/// The timer of one task, which sends TERM to the command after `--timeout`, and KILL after a further `--kill-after`.
 pub struct Deadline {
     limits: TimeLimits,
     due: Option<Instant>,
     has_timed_out: bool,
-    /// The total time of the suspensions for which `due` has already been adjusted.
+    /// The total time for which the slot's commands had been unable to run when `due` was last adjusted.
     suspended: Duration,
 }
 
@@ -29,7 +29,7 @@ impl Deadline {
         }
     }
 
-    /// Returns when the next signal is due.
+    /// Returns when `enforce` must next send a signal to the command, or `None` if it never must.
     pub fn due(&self) -> Option<Instant> {
         self.due
     }
@@ -68,8 +68,8 @@ impl Deadline {
     }
 }
 
-/// Waits until no suspension is active. Returns the total time for which the slot's commands have been suspended or
-/// blocked by a slow reader.
+/// Waits while the commands are suspended. Then returns the total time for which the slot's commands have been
+/// suspended, or blocked by a slow reader of their output.
 fn time_stopped(control: &Control) -> Duration {
     control.suspension.wait_out() + *lock(&control.blocked)
 }

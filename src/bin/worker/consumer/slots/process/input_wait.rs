@@ -8,14 +8,17 @@ use std::fs;
 /// The bit of SIGALRM in the signal masks of `/proc/PID/status`.
 const ALARM_MASK: u64 = 1 << (Signal::ALARM.as_raw() - 1);
 
-/// Evidence that a whole session waits for input. Two equal snapshots prove that no process ran between them.
+/// A snapshot of a command's processes while all of them wait for input. Two equal snapshots prove that no process ran
+/// between them.
 #[derive(PartialEq, Eq)]
 pub struct InputWait(Vec<BlockedProcess>);
 
 impl InputWait {
-    /// Returns a snapshot if one process reads the stdin pipe and all others wait for a pipe or a child.
+    /// Takes a snapshot of the processes in the Unix session of `leader`. Returns `None` unless one process is reading
+    /// the stdin pipe, and all others wait for a pipe or a child.
     pub fn observe(leader: Pid, stdin_inode: u64) -> Option<Self> {
-        // The leader alone usually settles the question, without a scan of all processes.
+        // Check the command's first process on its own. It is usually not blocked, which saves the scan of all
+        // processes.
         BlockedProcess::observe(leader)?;
         let leaders = HashSet::from([leader]);
         let processes: Vec<_> = session::members(&leaders)
@@ -24,7 +27,8 @@ impl InputWait {
         let reads_stdin = processes
             .iter()
             .any(|process| process.pipe == Some(stdin_inode));
-        // A child in another session, as under `setsid` or `su -c`, may be working on the task.
+        // Every child must be among the observed processes. A child that has left the Unix session, as under `setsid`
+        // or `su -c`, may be working on the task.
         let members: HashSet<Pid> = processes.iter().map(|process| process.pid).collect();
         let is_complete = processes
             .iter()
@@ -38,7 +42,7 @@ impl InputWait {
 struct BlockedProcess {
     pid: Pid,
     children: HashSet<Pid>,
-    /// The inode of the pipe that the process reads.
+    /// The inode of the pipe that the process is reading, or `None` if it waits for a child.
     pipe: Option<u64>,
     context_switches: u64,
 }
@@ -62,7 +66,8 @@ impl BlockedProcess {
         let pipe = match read("wchan")?.as_str() {
             "do_wait" => None,
             "pipe_read" | "anon_pipe_read" => {
-                // The file lists the number of the system call and then its arguments.
+                // The `syscall` file lists the number of the system call and then its arguments, the first of which is
+                // the descriptor.
                 let call = read("syscall")?;
                 let fd = call.split(' ').nth(1)?.strip_prefix("0x")?;
                 Some(session::pipe_inode(pid, u32::from_str_radix(fd, 16).ok()?)?)

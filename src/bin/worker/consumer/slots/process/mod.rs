@@ -1,9 +1,9 @@
-//! The processes of commands. Each command leads a session of its own.
+//! The processes of commands. Each command leads a Unix session of its own.
 //!
 //! - `spawn` starts a process, and `child` exchanges data with it;
 //! - `control` lets any thread signal a slot's command, and `deadline` does so when time is up;
 //! - `session` finds a command's processes, and `activity`, `input_wait` and `readiness` observe them;
-//! - `watchdog` terminates them if the worker dies, and is the `witness` of a signal to all processes.
+//! - `watchdog` terminates them if the worker dies, and lets `witness` detect a signal that was sent to all processes.
 
 pub mod activity;
 pub mod child;

@@ -16,8 +16,8 @@ const READ_CALLS: &[c_long] = &[
     nix::libc::SYS_splice,
 ];
 
-/// The system calls that wait for a set of descriptors which `/proc` does not show. If their first argument is 0,
-/// they watch no descriptor and only sleep.
+/// The system calls that wait for a set of descriptors. `/proc` does not show that set, but a first argument of 0 means
+/// that the call watches no descriptor and only sleeps.
 const POLL_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_ppoll,
@@ -29,11 +29,11 @@ const POLL_CALLS: &[c_long] = &[
     nix::libc::SYS_select,
 ];
 
-/// Whether a process in the session of `leader` waits for the stdin pipe. Also returns true if `/proc` does not allow
-/// the leader to be observed.
+/// Whether any process of the command that `leader` heads is waiting to read the stdin pipe. Also returns true if
+/// `/proc` does not allow `leader` to be observed.
 pub fn awaits_input(leader: Pid, stdin_inode: u64) -> bool {
     let is_observable = fs::read(format!("/proc/{leader}/syscall")).is_ok();
-    // The leader alone usually settles the question, without a scan of all processes.
+    // Check `leader` first. It is usually the process that reads, which saves the scan of all processes.
     !is_observable
         || process_awaits(leader, stdin_inode)
         || session::members(&HashSet::from([leader])).any(|pid| process_awaits(pid, stdin_inode))
@@ -47,7 +47,8 @@ fn process_awaits(pid: Pid, inode: u64) -> bool {
             return false;
         };
         if POLL_CALLS.contains(&call) {
-            // The background threads of libraries poll all the time.
+            // Only a poll in the main thread counts as waiting for stdin, because the background threads of libraries
+            // poll all the time.
             let is_main = thread.file_name() == *pid.to_string();
             return is_main && argument != 0 && session::pipe_inode(pid, 0) == Some(inode);
         }

@@ -1,18 +1,19 @@
-//! Finds and signals the processes of a session.
+//! Finds and signals all processes of a command, which form one Unix session.
 //!
-//! No system call signals a session, and programs such as `timeout` move their children into another
-//! process group. So the members are looked up in `/proc`. Without it, only the leader's group is reached.
+//! No system call signals a session, and programs such as `timeout` move their children into another process group. So
+//! the members are looked up in `/proc`. Without `/proc`, only the process group of the session's leader is reached.
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-/// How often KILL or STOP is repeated for process groups that were created during the previous scan.
+/// The maximum number of scans for a command's process groups when sending KILL or STOP. Each further scan catches the
+/// groups that were created during the previous scan.
 const KILL_ROUNDS: usize = 8;
 
-/// How long to wait for a nested `worker run` to suspend itself. A run with hosts needs 750 ms, and a run that has no
-/// commands yet does not suspend itself at all.
+/// How long to wait for a `worker run` that a command has started to suspend itself. It needs 750 ms if it uses remote
+/// hosts, and it never suspends itself if it has not started any commands yet.
 const RUN_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -24,7 +25,8 @@ pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
     if signal == Signal::STOP {
         suspend_runs(leaders);
     }
-    // A handler of TERM may start processes to clean up, which must not get TERM in turn.
+    // Repeat the scan only for KILL and STOP. A handler of TERM may start processes to clean up, which must not get
+    // TERM in turn.
     let rounds = if [Signal::KILL, Signal::STOP].contains(&signal) {
         KILL_ROUNDS
     } else {
@@ -38,15 +40,15 @@ pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
             return;
         }
         for group in groups.difference(&signalled) {
-            // The group may have exited since the scan.
+            // Ignore an error, because the group may have exited since the scan.
             let _ = kill_process_group(*group, signal);
         }
         signalled.extend(groups);
     }
 }
 
-/// Sends TSTP to each `worker run` in the sessions of `leaders`, and waits for it to stop. This lets the run suspend
-/// its own commands, which are in other sessions.
+/// Sends TSTP to each `worker run` in the Unix sessions of `leaders`, and waits for it to stop. Unlike STOP, TSTP lets
+/// such a process first suspend its own commands, which are in other sessions.
 fn suspend_runs(leaders: &HashSet<Pid>) {
     let is_run = |pid: &Pid| {
         let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
@@ -100,7 +102,7 @@ fn all_processes() -> impl Iterator<Item = Pid> {
     entries.filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?))
 }
 
-// Kernel threads have session and group 0, which `nix` can represent and `rustix` cannot.
+// This uses `nix`, because kernel threads have session and group 0, which `rustix` cannot represent.
 fn leader_of(pid: Pid) -> Option<Pid> {
     Pid::from_raw(nix::unistd::getsid(Some(to_nix(pid))).ok()?.as_raw())
 }

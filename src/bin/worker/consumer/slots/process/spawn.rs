@@ -42,9 +42,11 @@ pub fn spawn(
     let mut attributes = PosixSpawnAttr::init()?;
     let signals = PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK;
     attributes.set_flags(DETACH | signals)?;
-    // The worker's threads block some signals, such as HUP under `nohup`.
+    // Unblock all signals in the new process. It would otherwise inherit those that the worker blocks, such as HUP
+    // under `nohup`.
     attributes.set_sigmask(&SigSet::empty())?;
-    // Rust's runtime ignores PIPE, and the worker uses USR1 and USR2 for itself.
+    // Restore the default action of these signals in the new process: Rust's runtime ignores PIPE, and the worker uses
+    // USR1 and USR2 for itself.
     attributes.set_sigdefault(&(SIGPIPE | SIGUSR1 | SIGUSR2))?;
     let pid = posix_spawn(path, &actions, &attributes, arguments, environment)?;
     Pid::from_raw(pid.as_raw()).ok_or(Errno::SRCH.into())

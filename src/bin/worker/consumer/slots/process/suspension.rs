@@ -1,4 +1,5 @@
-//! Suspends the commands of all slots, for a host of `-S` that has lost contact with its launcher.
+//! Suspends the commands of all slots. A worker that `worker -S` has started over ssh does so when it loses contact
+//! with that `worker -S`.
 
 use crate::consumer::slots::lock;
 use rustix::process::Signal;
@@ -15,11 +16,11 @@ pub struct Suspension {
 #[derive(Default)]
 struct State {
     since: Option<Instant>,
-    /// The total length of the suspensions that have ended.
+    /// The total time for which the commands were suspended, not counting a suspension that is still active.
     total: Duration,
-    /// A suspension was requested, and [`Suspension::resume`] has not been called since.
+    /// Whether `suspend` was called, and [`Suspension::resume`] has not been called since.
     is_requested: bool,
-    /// The suspension is held, and [`Suspension::release`] has not been called since.
+    /// Whether `hold` has extended the active suspension until [`Suspension::release`] is called.
     is_held: bool,
 }
 
@@ -47,8 +48,8 @@ impl Suspension {
         self.end_if_due(state);
     }
 
-    /// Holds the active suspension, if there is one, so that it ends only after [`Self::release`] has also been
-    /// called.
+    /// If the commands are suspended, keeps them suspended until [`Self::release`] is called, even if `resume` comes
+    /// first.
     pub fn hold(&self) {
         let mut state = lock(&self.state);
         state.is_held = state.since.is_some();

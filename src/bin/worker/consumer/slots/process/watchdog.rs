@@ -1,9 +1,9 @@
 //! A helper process that terminates the commands of a worker that has died.
 //!
-//! The watchdog is this executable under another name. Its stdin is a pipe that nobody writes to, so it
-//! sleeps until the worker is gone. Its stdout is an unnamed file with one [`Entry`] per slot, which it
-//! reads only then. A task therefore costs three small writes and no wake-up. Its stderr is a pipe on which it
-//! reports a stop signal to the [`Witness`].
+//! The watchdog is this executable under another name. Its stdin is a pipe that nobody writes to, so it sleeps until
+//! the worker is gone. Its stdout is an unnamed file with one [`Entry`] per slot, which it reads only then. A task
+//! therefore costs the worker three small writes, and never wakes the watchdog. If the watchdog receives a stop signal,
+//! it reports that on its stderr, a pipe that the worker's [`Witness`] reads.
 
 use super::session;
 use super::spawn::{pipe, spawn, wait_for};
@@ -22,25 +22,29 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, io, thread};
 
-/// The watchdog's process name. It lacks the word "worker" so that killing workers by name spares it.
+/// The process name of the watchdog, which kills the commands if the worker dies. The name lacks the word "worker", so
+/// that killing workers by name spares the watchdog.
 const NAME: &CStr = c"wq-watchdog";
 
-/// The time from the worker's death to KILL. It lets a wrapper such as `docker run` forward TERM.
+/// The time between the TERM and the KILL that commands get when their worker has died. It lets a wrapper such as
+/// `docker run` forward TERM.
 const GRACE: Duration = Duration::from_millis(300);
 
-/// The size of an entry in bytes: a tag in the upper half, and a value in the lower half.
+/// The size in bytes of an encoded `Entry`, which has a tag in its upper half and a value in its lower half.
 const ENTRY_SIZE: u64 = 16;
 
-/// What the watchdog knows about a slot.
+/// The state of a slot's command, as recorded for the watchdog process, which kills the commands if the worker dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry {
     Empty,
-    /// A command runs before the worker learns its process ID. Until then its stderr pipe identifies it.
+    /// The command is being spawned, and may already run although the worker does not know its process ID. The inode of
+    /// its stderr pipe identifies it meanwhile.
     Starting {
         stderr_inode: u64,
     },
     Running(Pid),
-    /// A persistent command without a task. It gets no TERM, so it can save its state at the end of stdin.
+    /// A persistent command without a task. If the worker dies, it gets no TERM, so that it can save its state when its
+    /// stdin closes.
     Idle(Pid),
 }
 
@@ -77,7 +81,7 @@ impl Entry {
     }
 }
 
-/// A slot's place in the watchdog's table.
+/// A slot's position in the file that tells the watchdog process which commands to kill if the worker dies.
 pub struct Registration {
     table: Arc<File>,
     offset: u64,
@@ -85,18 +89,20 @@ pub struct Registration {
 
 impl Registration {
     pub fn set(&self, entry: Entry) {
-        // The task matters more than the watchdog's protection, so a failed write does not stop the task.
+        // Ignore a failed write. It only means that the command would survive the worker's death, which is no reason to
+        // fail the task.
         let _ = self
             .table
             .write_all_at(&entry.encode().to_ne_bytes(), self.offset);
     }
 }
 
-/// The worker's handle to its watchdog. Dropping it triggers the watchdog and reaps it.
+/// The worker's handle to the watchdog, a helper process that kills the commands if the worker dies. Dropping the
+/// handle makes the watchdog kill any remaining commands and exit.
 pub struct Watchdog {
     pid: Pid,
     table: Arc<File>,
-    /// The write end of the watchdog's stdin.
+    /// The write end of the watchdog's stdin. When it is closed, the watchdog terminates the commands.
     trigger: Option<OwnedFd>,
     witness: Arc<Witness>,
 }
@@ -105,7 +111,7 @@ impl Watchdog {
     /// Starts the watchdog, without the worker's arguments, standard streams or secrets.
     pub fn start() -> io::Result<Self> {
         let path = CString::new(env::current_exe()?.into_os_string().into_vec())?;
-        // The executable may need this variable to load at all.
+        // `LD_LIBRARY_PATH` is the only variable that is passed on, because the executable may need it to load at all.
         let libraries = env::var("LD_LIBRARY_PATH").ok();
         let libraries =
             libraries.and_then(|path| CString::new(format!("LD_LIBRARY_PATH={path}")).ok());
@@ -125,7 +131,8 @@ impl Watchdog {
         Arc::clone(&self.witness)
     }
 
-    /// Reserves a slot's entry, unless it lies beyond `ulimit -f`, where a write would kill the worker.
+    /// Returns the handle with which `slot` records its command for the watchdog. Returns `None` if the slot's offset
+    /// in the file is beyond `ulimit -f`, where a write would kill the worker.
     pub fn register(&self, slot: usize) -> Option<Registration> {
         let offset = slot as u64 * ENTRY_SIZE;
         let size_limit = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
@@ -142,7 +149,7 @@ impl Drop for Watchdog {
 }
 
 fn create_table() -> io::Result<File> {
-    // A file in memory also works on a read-only file system.
+    // Prefer a file in memory, which also works if the file system is read-only.
     #[cfg(target_os = "linux")]
     if let Ok(table) = rustix::fs::memfd_create(NAME, rustix::fs::MemfdFlags::CLOEXEC) {
         return Ok(table.into());
@@ -158,12 +165,14 @@ pub fn run_if_watchdog() -> Option<ExitCode> {
 }
 
 fn watch() -> io::Result<()> {
-    // A service manager may send TERM to all processes, and the worker drains long after that.
+    // Block all signals. A service manager may send TERM to all processes, and the watchdog must stay while the worker
+    // finishes its running tasks.
     SigSet::all().thread_block()?;
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_name(NAME);
     let table = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    // Without the thread, a signal to all processes counts as a signal to the worker alone.
+    // If this thread cannot start, the only loss is that the worker takes a stop signal that was sent to all processes
+    // for a signal to itself alone.
     let _ = thread::Builder::new().spawn(report_stop_signal);
     io::copy(&mut io::stdin(), &mut io::sink())?;
 

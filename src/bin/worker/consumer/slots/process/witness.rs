@@ -1,8 +1,8 @@
 //! Distinguishes a stop signal that was sent to all processes from a stop signal that only the worker received.
 //!
-//! A scheduler at its time limit, or a machine that shuts down, signals the commands too. Their handlers may exit
-//! with 0 although their work is cut short. The watchdog has a session of its own, like each command, so it receives
-//! a stop signal only if the signal was sent to all processes.
+//! A scheduler at its time limit, or a machine that shuts down, signals the commands too. Their handlers may exit with
+//! 0 although their work is cut short. The watchdog (the worker's helper process) has a Unix session of its own, like
+//! each command, so it receives a stop signal only if the signal was sent to all processes.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -15,27 +15,29 @@ use std::thread;
 use std::time::{Duration, Instant};
 use work_queue::base::signal_flag;
 
-/// How much later than another process the worker or its watchdog may receive a stop signal that was sent to all.
+/// The maximum delay that is assumed between two processes receiving a stop signal that was sent to all processes.
 pub const STOP_SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A scheduler may signal a command a moment before the worker. So the worker waits for a twentieth of the command's
-/// run time before it judges a command that handles TERM. It skips a wait that is shorter than [`MIN_WAIT`].
+/// When a command with a TERM handler exits, the worker waits for the command's run time divided by this number, to see
+/// whether a stop signal arrives. A batch scheduler may signal the command a moment before the worker. A wait shorter
+/// than [`MIN_WAIT`] is skipped.
 const WAIT_DIVISOR: u32 = 20;
 const MIN_WAIT: Duration = Duration::from_millis(2);
 const MAX_WAIT: Duration = Duration::from_millis(100);
 
 pub struct Witness {
-    /// Becomes readable when the watchdog gets a stop signal, or dies of one while it starts.
+    /// A pipe from the watchdog, the worker's helper process. It becomes readable when the watchdog gets a stop signal,
+    /// or dies of such a signal while starting.
     watchdog: OwnedFd,
     is_worker_signalled: Arc<AtomicBool>,
-    /// When the worker or the watchdog was first seen to have received a stop signal without the other.
+    /// When a stop signal was first seen to have reached only one of the worker and its watchdog process.
     first_sign: OnceLock<Instant>,
 }
 
 impl Witness {
-    /// Creates the witness. `watchdog` is the read end of the watchdog's stderr.
+    /// Creates the detector of stop signals. `watchdog` is the read end of the watchdog process's stderr.
     pub(super) fn new(watchdog: OwnedFd) -> Self {
         Self {
             watchdog,
@@ -44,8 +46,8 @@ impl Witness {
         }
     }
 
-    /// Whether both the worker and its watchdog have received a stop signal. If the signal has just reached only one
-    /// of them, this waits a moment for it to reach the other.
+    /// Whether a stop signal was sent to all processes, which shows in both the worker and its watchdog process having
+    /// received it. If it has just reached only one of them, this waits a moment for it to reach the other.
     pub fn has_seen_signal_to_all(&self) -> bool {
         loop {
             let is_worker_signalled = self.is_worker_signalled.load(Ordering::SeqCst);
@@ -59,9 +61,9 @@ impl Witness {
         }
     }
 
-    /// Waits briefly for a stop signal to reach the watchdog, in case that signal made `command` exit. The command
-    /// has run for `elapsed`, and must not be reaped yet. Only a command with a handler for TERM causes a wait,
-    /// because any other command would have died of the signal.
+    /// Waits briefly for a stop signal to reach the watchdog process, in case a signal to all processes made `command`
+    /// exit. The command has run for `elapsed`, and must not be reaped yet. There is no wait unless it has a handler
+    /// for TERM, because the signal would otherwise show in its exit status.
     pub fn await_signal_after(&self, command: Pid, elapsed: Duration) {
         let wait = (elapsed / WAIT_DIVISOR).min(MAX_WAIT);
         if wait >= MIN_WAIT && handles_term(command) {
@@ -86,7 +88,7 @@ impl Witness {
     }
 }
 
-/// Whether the process has a handler for TERM. Only Linux shows that.
+/// Whether `process` has a handler for TERM. Always false on systems other than Linux, which do not show that.
 fn handles_term(process: Pid) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
