@@ -88,7 +88,7 @@ fn look_up(name: &str) -> Result<IpAddr, Fault> {
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) struct Address {
     pub socket: SocketAddr,
-    /// The host in the URL.
+    /// The host name or IP address that clients see in the broker's URL.
     pub host: String,
 }
 

@@ -23,30 +23,32 @@ const LOG_BYTES: u64 = 10_000_000;
 /// RabbitMQ's default size limit for the write-ahead log of quorum queues. RabbitMQ also holds that log in memory.
 const MAX_WAL_BYTES: u64 = 512 << 20;
 
-/// The first line of a generated [`ADVANCED_FILE`]. A file without this line belongs to the user and is not rewritten.
+/// The first line of a generated [`ADVANCED_FILE`]. That file holds RabbitMQ's settings in Erlang's syntax. A file
+/// without this line belongs to the user and is not rewritten.
 const ADVANCED_HEADER: &str =
     "% `worker broker` rewrites this file, unless you remove this line.\n";
 
-/// RabbitMQ 3 raises its memory alarm at this fraction of the memory. Later versions use a larger fraction.
+/// The fraction of the total memory at which RabbitMQ 3 raises its memory alarm by default. Later versions use a larger
+/// fraction.
 const DEFAULT_ALARM_SHARE: f64 = 0.4;
 
 /// The time in milliseconds after which RabbitMQ resends a due task from a delay queue, if the work queue has not
 /// confirmed the task.
 ///
-/// After a start, RabbitMQ holds back delayed tasks for up to twice this timeout. The broker therefore starts with the
-/// short timeout, which clients read in `connection.start`. But a stall that outlasts the timeout duplicates tasks, so
-/// [`TIMERS_FILE`] later restores the long timeout, which is RabbitMQ's default.
+/// After a start, RabbitMQ holds back delayed tasks for up to twice this timeout. The broker therefore starts with this
+/// short timeout, and announces the value to its clients in AMQP's `connection.start`. But a stall that outlasts the
+/// timeout duplicates tasks, so [`TIMERS_FILE`] later restores the long timeout, which is RabbitMQ's default.
 const SHORT_CONFIRM_TIMEOUT: u32 = 2000;
 const LONG_CONFIRM_TIMEOUT: u32 = 180_000;
 
-/// The Erlang expressions that the broker evaluates when it has started.
+/// The file of Erlang expressions that the broker evaluates once it has started.
 pub(super) const TIMERS_FILE: &str = "timers.erl";
 
-/// The Erlang expressions that the broker evaluates before it starts.
+/// The file of Erlang expressions that the broker evaluates before it starts.
 pub(super) const PRELOAD_FILE: &str = "preload.erl";
 
-/// The least memory with which `PRELOAD_FILE` is used. With less, the faster start is not worth the tens of megabytes
-/// that preloading costs.
+/// The minimum total memory for which the broker preloads its Erlang modules (see `PRELOAD_FILE`). With less memory,
+/// the faster start is not worth the tens of megabytes that preloading costs.
 const MIN_PRELOAD_BYTES: u64 = 1 << 30;
 
 pub(super) fn write(
@@ -88,9 +90,9 @@ fn advanced_settings() -> String {
 }
 
 fn settings(directory: &Directory, state: &State, installation: &Installation) -> String {
-    // Without a cluster name, RabbitMQ would look up the host's name for each connection. Channel errors are not
-    // logged, because the client receives them anyway, and logging would double the cost of each check for a missing
-    // queue.
+    // `cluster_name` is set because RabbitMQ would otherwise look up the host's name for each connection.
+    // `log.channel.level` hides channel errors: the client receives them anyway, and logging them would double the cost
+    // of each check for a missing queue.
     let mut text = format!(
         "# `worker broker` rewrites this file. Put your own settings in conf.d/NAME.conf.\n\
          cluster_name = work-queue\n\
@@ -103,12 +105,13 @@ fn settings(directory: &Directory, state: &State, installation: &Installation) -
         state.password,
         CONSUMER_TIMEOUT.as_millis()
     );
-    // RabbitMQ does not see the limit of a cgroup, and would be killed before its alarm.
+    // Tell RabbitMQ the total memory. It does not see the memory limit of a cgroup, so the kernel would kill it before
+    // it raises its memory alarm.
     if let Some(total) = total_memory().map(|total| total.max(MIN_MEMORY_BYTES)) {
         let _ = writeln!(text, "total_memory_available_override_value = {total}");
         text.extend(alarm_setting(directory.path(), total));
-        // RabbitMQ 4.3 renamed this setting. Earlier versions refuse the new name, and later versions ignore the old
-        // name.
+        // RabbitMQ 4.3 renamed `raft.wal_max_size_bytes` to `quorum_queue.wal_max_size_bytes`. Earlier versions refuse
+        // the new name, and later versions ignore the old name.
         let has_new_name = installation.version.series() >= (4, 3);
         let group = if has_new_name { "quorum_queue" } else { "raft" };
         let wal = MAX_WAL_BYTES.min(total / 16);

@@ -1,4 +1,4 @@
-//! Remedies for data that the broker cannot open.
+//! What to do when the private broker cannot open its data: advice for the user, and a repair of broken streams.
 
 use super::names::{DATA_DIRECTORY, STATE_FILE};
 use std::fs;
@@ -38,9 +38,9 @@ pub(super) fn with_remedy(kind: Kind, text: &str, directory: &Path, what: Unusab
     Fault::new(kind, text).with_commands(steps)
 }
 
-/// Removes every stream index whose segment file was never created, which happens when the broker runs out of file
-/// descriptors. Such an index describes no message, but RabbitMQ would try for ever to open its stream, and use a whole
-/// CPU. The broker must not be running.
+/// Removes the index files of RabbitMQ streams that lack their segment (data) file, which happens when the broker runs
+/// out of file descriptors. Such an index describes no message, but RabbitMQ would try for ever to open its stream, and
+/// use a whole CPU. The broker must not be running.
 pub(super) fn remove_stray_indexes(directory: &Path) {
     let nodes = entries(&directory.join(DATA_DIRECTORY));
     let streams = nodes.flat_map(|node| entries(&node.join("stream")));

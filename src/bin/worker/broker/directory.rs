@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, replace_file, try_lock};
 use work_queue::output::Report;
 
-/// How long to wait for the lock before printing a note. A run holds the lock only for a login, so a longer wait means
-/// that another command is starting or stopping the broker.
+/// How long to wait for the lock on the broker's directory before telling the user about the wait. `worker run`
+/// normally holds the lock only while it logs in, so a longer wait means that another command is starting or stopping
+/// the broker.
 const BRIEF_LOCK_TIME: Duration = Duration::from_secs(1);
 const LOCK_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -80,7 +81,7 @@ impl Directory {
         replace_file(&path, content.as_bytes()).map_err(|error| cannot_use(&path, &error))
     }
 
-    /// Opens a file for locking or appending, and creates it if necessary.
+    /// Opens the file `name` in the broker's directory for locking or appending, and creates it if necessary.
     pub fn open(&self, name: &str) -> Result<File, Fault> {
         let path = self.path().join(name);
         open(&path).map_err(|error| cannot_use(&path, &error))

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::Path;
 use work_queue::base::redact;
 
-/// The length to which an error is cut, because an Erlang term can fill many screens.
+/// The maximum number of characters of a RabbitMQ error that are shown, because an Erlang term can fill many screens.
 const MAX_CHARS: usize = 300;
 
 /// If the output of a failed start contains one of these texts, the cause is a setting, a port, a permission or a
@@ -32,7 +32,8 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
         return "the private broker has exited".to_owned();
     };
     let output = read_output(directory, &state.password);
-    // A process that is killed prints nothing after the banner of its start.
+    // Erlang prints a "Crash dump" line when it crashes. A broker that was killed prints nothing after its start
+    // banner.
     let crash = output.lines().find(|line| line.starts_with("Crash dump"));
     let last = crash.and(
         output
@@ -50,11 +51,12 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
     parts.collect::<Vec<_>>().join("; ")
 }
 
-/// Why a start has failed.
+/// Why the broker has failed to start.
 pub(super) struct Explanation {
-    /// The cause in RabbitMQ's output, and the remedies that may apply.
+    /// The error that RabbitMQ printed, followed by the remedies that may apply.
     pub text: String,
-    /// Whether damaged data may be the cause, because nothing points to the machine or to the settings.
+    /// Whether damaged data may have caused the failed start. This is assumed if nothing points to a problem with the
+    /// machine or the settings.
     pub may_be_damage: bool,
 }
 
@@ -112,7 +114,7 @@ fn first_error(output: &str) -> Option<String> {
     });
     let mut texts = texts.filter(|it| it.contains(char::is_alphabetic) && *it != "BOOT FAILED");
     let mut error = texts.next()?.to_owned();
-    // An introduction or an Erlang term continues on the next line.
+    // A line that ends with a colon or a comma is incomplete: the message or Erlang term continues on the next line.
     while error.ends_with([':', ',']) && error.len() < MAX_CHARS {
         let Some(next) = texts.next() else {
             break;

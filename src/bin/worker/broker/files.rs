@@ -25,10 +25,10 @@ pub(super) fn raised_limit() -> Option<u64> {
     (limit.current? < wanted).then_some(wanted)
 }
 
-/// With fewer free files, the broker cannot serve even a deletion.
+/// The minimum number of file descriptors that the broker must have free. With fewer, it cannot even delete a queue.
 const MIN_FREE: u64 = 4;
 
-/// Fails if the running broker has run out of files, since every command would then hang.
+/// Fails if the running broker has run out of file descriptors, since every command would then hang.
 pub(super) fn check_not_exhausted(directory: &Path) -> Result<(), Fault> {
     let is_exhausted = |files: &OpenFiles| files.open + MIN_FREE > files.limit;
     OpenFiles::of(directory)
@@ -62,8 +62,8 @@ pub struct OpenFiles {
 }
 
 impl OpenFiles {
-    /// Reads the numbers for the broker in `directory` from `/proc`. Returns `None` if the broker is not running on
-    /// this machine, or if the system is not Linux.
+    /// Reads the number of open files and the limit of the broker in `directory` from `/proc`. Returns `None` if the
+    /// broker is not running on this machine, or if the system is not Linux.
     pub(super) fn of(directory: &Path) -> Option<Self> {
         let pid_file = directory
             .join(DATA_DIRECTORY)
@@ -79,9 +79,9 @@ impl OpenFiles {
         })
     }
 
-    /// Whether too few files are left for a new job. An eighth of the limit must stay free for connections and resumed
-    /// jobs. Half of the limit that applies after a restart must also stay free, because RabbitMQ 4 then opens two
-    /// files per queue instead of one.
+    /// Whether the broker has too few free file descriptors for a new job. An eighth of the limit must stay free for
+    /// connections and resumed jobs. Half of the limit that applies after a restart must also stay free, because a
+    /// restarted RabbitMQ 4 opens two files per queue instead of one.
     pub(super) fn are_scarce(self) -> bool {
         self.open > self.limit - self.limit / 8 || self.open > self.limit_after_restart() / 2
     }
@@ -91,7 +91,7 @@ impl OpenFiles {
         own.unwrap_or(u64::MAX).max(self.limit)
     }
 
-    /// Returns a sentence that tells the user how to give the broker a higher limit.
+    /// Returns a sentence that tells the user how to give the broker a higher limit on open files.
     pub fn remedy(self) -> &'static str {
         if self.limit_after_restart() > self.limit {
             "Run `worker broker stop`, after which it starts with a higher limit"

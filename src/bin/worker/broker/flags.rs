@@ -1,4 +1,5 @@
-//! Empty files by which commands and the broker's `timers.erl` signal each other.
+//! Flags: empty files by which our commands and the script `timers.erl`, which runs inside the broker, signal each
+//! other.
 //!
 //! The files are empty so that they can be created even on a full disk. Each start of the broker removes all flags.
 
@@ -15,7 +16,7 @@ pub(super) enum Flag {
     /// The broker is stopping because it is idle. It sets this flag by renaming [`Self::MayStop`], so a command that
     /// removes `MayStop` first prevents the stop.
     Idle,
-    /// `worker broker stop` was called, so no run starts the broker again.
+    /// `worker broker stop` was called, so a `worker run` that is in progress must not restart the broker.
     Stopped,
     /// The broker accepts no tasks, for lack of disk space.
     DiskAlarm,

@@ -8,8 +8,8 @@ use std::str::FromStr;
 use std::time::Duration;
 use work_queue::base::{Fault, duration};
 
-/// The file that holds the setting, as a number of seconds or `never`. The setting is not in `state.json`, because it
-/// may be set before the broker's first start.
+/// The file that holds the value of `--idle-stop`, as a number of seconds or `never`. The value is not in `state.json`,
+/// because it may be set before the broker's first start.
 const FILE: &str = "idle-stop";
 
 pub(super) const DEFAULT: Duration = Duration::from_secs(60 * 60);

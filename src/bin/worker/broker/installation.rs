@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::{env, fmt, fs};
 use work_queue::base::{Fault, Kind};
 
-/// The start of a command that installs into [`HOME_PREFIX`], where no activation is needed.
+/// The start of the command line that users are advised to install RabbitMQ with. It installs into [`HOME_PREFIX`],
+/// where RabbitMQ is found without activating the conda environment.
 const CONDA_CREATE: &str = "micromamba create -y -p ~/.local/rabbitmq -c conda-forge";
 
 const HOME_PREFIX: &str = ".local/rabbitmq";
@@ -18,8 +19,8 @@ const SYSTEM_PREFIXES: [&str; 4] = [
     "/home/linuxbrew/.linuxbrew",
 ];
 
-/// The path of the server's script below the prefix of apt, conda-forge and Homebrew, in that order. apt and
-/// conda-forge put only a wrapper on `PATH`, and Debian's wrapper requires root.
+/// The paths of RabbitMQ's start script below the installation prefix, for apt, conda-forge and Homebrew in that order.
+/// `PATH` is no substitute: apt and conda-forge put only a wrapper there, and Debian's wrapper requires root.
 const SCRIPTS: [&str; 3] = [
     "lib/rabbitmq/bin/rabbitmq-server",
     "lib/rabbitmq/sbin/rabbitmq-server",
@@ -28,7 +29,7 @@ const SCRIPTS: [&str; 3] = [
 
 const OLDEST_SERIES: (u32, u32) = (3, 10);
 
-/// A version such as `4.2.5`.
+/// A RabbitMQ version, such as `4.2.5`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) struct Version(String);
 
@@ -74,12 +75,13 @@ impl Installation {
         Self::choose(found, previous.map(|previous| &previous.version))
     }
 
-    /// Whether this version is still installed in its place.
+    /// Whether this version of RabbitMQ is still installed under the same prefix.
     pub fn is_intact(&self) -> bool {
         Self::at(&self.prefix).as_ref() == Some(self)
     }
 
-    /// Whether the path has a space, which RabbitMQ's own scripts do not quote.
+    /// Whether the path of the installation contains a space. RabbitMQ's scripts do not quote the path, and so cannot
+    /// run.
     pub fn has_space(&self) -> bool {
         self.script.to_string_lossy().contains(' ')
     }
@@ -109,7 +111,7 @@ impl Installation {
         let (supported, old): (Vec<_>, Vec<_>) = found
             .into_iter()
             .partition(|found| found.version.series() >= OLDEST_SERIES);
-        // The preferred series is best, then a newer series, then an older series.
+        // The series (major and minor version) that wrote the data is best, then a newer series, then an older series.
         let best = supported.into_iter().min_by_key(|found| {
             let series = Some(found.version.series());
             (series != preferred, series < preferred, found.has_space())

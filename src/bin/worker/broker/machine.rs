@@ -28,10 +28,10 @@ struct Machine {
     hardware: Option<String>,
 }
 
-/// What a broker's processes and file system show about the machine that owns its directory.
+/// The evidence, from a broker's processes and file system, on which machine the broker's directory belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// The broker runs here, or has stopped and is on a disk that no other machine uses.
+    /// The broker runs on this machine, or it has stopped and its directory is on a disk that no other machine uses.
     Here,
     RunningElsewhere,
     Unknown,
@@ -53,8 +53,8 @@ impl Machine {
         }
     }
 
-    /// Whether this machine owns the directory called `name`. `owner` is the machine that the directory has recorded,
-    /// if any.
+    /// Whether this machine owns the broker directory called `name`. `owner` is the machine that the directory's
+    /// `machine.json` names, if that file exists.
     fn owns(&self, name: &str, owner: Option<&Self>, place: Place) -> bool {
         let has_name = name == self.host || owner.is_some_and(|it| it.host == self.host);
         let has_hardware =
@@ -66,8 +66,8 @@ impl Machine {
     }
 }
 
-/// Returns a keyed hash of `text`, or `None` if `text` is empty. machine-id(5) asks that the ID be stored only as such
-/// a hash.
+/// Returns a keyed hash of `text`, or `None` if `text` is empty. The manual page machine-id(5) asks programs to store
+/// the machine ID only as such a hash.
 fn digest(text: &str) -> Option<String> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, b"work-queue");
     let tag = hmac::sign(&key, text.as_bytes());
@@ -92,8 +92,8 @@ fn place(directory: &Path) -> Place {
     }
 }
 
-/// Whether the broker runs on this machine and accepts the password that is saved in `directory`. This evidence
-/// overrides the recorded owner.
+/// Whether the broker runs on this machine and accepts the password that is saved in `directory`. If so, the directory
+/// belongs to this machine, whatever its `machine.json` says.
 fn serves_here(directory: &Path, host: &str) -> bool {
     let log_in = || {
         let state = load(directory, host).ok()??;
@@ -102,7 +102,7 @@ fn serves_here(directory: &Path, host: &str) -> bool {
     runs_here(directory) && log_in().is_some()
 }
 
-/// Whether the file system is a local one, and this machine exports nothing by NFS.
+/// Whether no other machine can use `directory`: its file system is local, and this machine exports nothing by NFS.
 fn is_on_private_disk(directory: &Path) -> bool {
     const LOCAL: &str = "bcachefs btrfs ecryptfs ext2 ext3 ext4 f2fs overlay tmpfs xfs zfs";
     let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
@@ -131,7 +131,8 @@ impl Location {
         let machine = Machine::this(host);
         let named = state_home()?.join("broker").join(host);
         let mut all = directories();
-        // The records of jobs outlast a broker that was moved aside.
+        // A directory with a `jobs` subdirectory counts even without a state file, because the records of jobs remain
+        // when the user moves a damaged broker aside.
         all.retain(|path| path.join(STATE_FILE).exists() || path.join("jobs").exists());
         let (mut own, foreign): (Vec<_>, Vec<_>) = all.into_iter().partition(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -182,7 +183,8 @@ impl Location {
         }
     }
 
-    /// Records this machine as the owner. A full disk must not prevent a stop, so errors are ignored.
+    /// Records this machine as the owner of the broker's directory. Errors are ignored, so that the broker can be
+    /// stopped even on a full disk.
     pub fn claim(&self) {
         if owner(&self.path).as_ref() != Some(&self.machine) {
             let json = serde_json::to_vec(&self.machine).unwrap_or_default();

@@ -1,13 +1,12 @@
 //! `worker broker`: a private RabbitMQ for the current user.
 //!
-//! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a
-//! restart, `address` chooses ports, `configuration` writes the settings, `node` starts and stops the
-//! processes, `failure` explains their exit, `status` describes the broker, and `queues` lists what it holds.
-//! `files` handles the broker's limit on open files, and `damage` has the remedies for data that the broker cannot
-//! open.
+//! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a restart, `address`
+//! chooses ports, `configuration` writes the settings, `node` starts and stops the processes, `failure` explains their
+//! exit, `status` describes the broker, and `queues` lists what it holds. `files` handles the broker's limit on open
+//! files, and `damage` has the remedies for data that the broker cannot open.
 //!
-//! During a run, `watch` restarts the broker and explains a lack of `resources`. Inside the broker, `timers.erl`
-//! applies the `idle_stop` setting. The watch, `timers.erl` and the commands signal each other with `flags`.
+//! During `worker run`, `watch` restarts the broker if it dies, and explains a lack of `resources`. Inside the broker,
+//! `timers.erl` applies the `idle_stop` setting. `watch`, `timers.erl` and the commands signal each other with `flags`.
 
 mod address;
 mod configuration;
@@ -155,7 +154,8 @@ pub fn check_space(report: &Report) -> Result<(), Fault> {
     lack.map_or(Ok(()), |text| Err(Fault::new(Kind::InputOutput, text)))
 }
 
-/// Returns the running broker's count of open files if too few files are left for a new job, and otherwise `None`.
+/// Returns the running broker's count of open files if it has too few free file descriptors for a new job, and
+/// otherwise `None`.
 pub fn lack_of_files(report: &Report) -> Option<OpenFiles> {
     OpenFiles::of(&directory(report).ok()?).filter(|files| files.are_scarce())
 }
@@ -287,7 +287,8 @@ fn start(
         };
         return Err(fault.into());
     }
-    // The new version is recorded as the writer of the data only after it has started successfully.
+    // Save the new installation only after a successful start, because the saved version tells later starts which
+    // RabbitMQ wrote the data.
     state.installation = installation;
     directory.save(&state)?;
     Ok(state)

@@ -3,7 +3,8 @@
 /// The file that holds the saved `State`. A directory without this file holds no broker.
 pub(super) const STATE_FILE: &str = "state.json";
 
-/// The subdirectory in which RabbitMQ stores all queues. The records and ledgers of jobs are outside this subdirectory.
+/// The subdirectory of the broker's directory in which RabbitMQ stores all queues. The files that `worker run` keeps
+/// about its jobs are outside this subdirectory.
 pub(super) const DATA_DIRECTORY: &str = "data";
 
 pub(super) const NODE_NAME: &str = "work-queue@localhost";

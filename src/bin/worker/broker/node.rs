@@ -25,15 +25,15 @@ use work_queue::base::private_broker::{self, PID_FILE};
 use work_queue::base::{Endpoint, Fault, Kind, rounded, spawn};
 use work_queue::output::Report;
 
-/// The file that holds the port of epmd, through which RabbitMQ's tools find the node.
+/// The file that holds the port of epmd (Erlang's port mapper), through which `rabbitmqctl` finds the broker.
 pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
 
 /// The file that receives RabbitMQ's stdout and stderr, including the reason for a failed start. RabbitMQ's log is in
 /// `log/`.
 pub(super) const OUTPUT_FILE: &str = "output.log";
 
-/// The shell code that writes its process ID to the file `$1`, starts epmd, runs the server script `$0`, and then kills
-/// epmd. If RabbitMQ started epmd itself, epmd would outlive RabbitMQ.
+/// The shell code that runs the broker. It writes its process ID to the file `$1`, starts epmd (Erlang's port mapper),
+/// runs the server script `$0`, and then kills epmd. If RabbitMQ started epmd itself, epmd would outlive RabbitMQ.
 const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
 
 /// Erlang's flags, which keep the distribution port on loopback and turn off busy waiting. With busy waiting,
@@ -41,11 +41,12 @@ const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
 const ERLANG_FLAGS: &str =
     "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu none +sbwtdio none";
 
-/// A start takes five seconds, and longer if it must recover millions of tasks.
+/// How long to wait for a starting broker to accept a login. A start normally takes five seconds, but longer if the
+/// broker must recover millions of tasks.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How long to wait for the broker to exit. A stop normally takes a second or two, and the KILL signal that may follow
-/// loses no confirmed task.
+/// How long to wait for the broker to exit. A stop normally takes a second or two. After this timeout,
+/// `worker broker stop` sends KILL, which loses no task that the broker has confirmed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// If a login takes this long to fail, the broker is frozen or overloaded. A broker that is only starting refuses a
@@ -59,19 +60,20 @@ fn is_running(directory: &Directory) -> Result<bool, Fault> {
         .map_err(|error| cannot_use(directory.path(), &error))
 }
 
-/// Starts the processes without waiting for them.
+/// Starts RabbitMQ's processes, without waiting until the broker is ready.
 pub(super) fn start(
     directory: &Directory,
     state: &State,
     installation: &Installation,
 ) -> Result<()> {
     configuration::write(directory, state, installation)?;
-    // The cookie gives full access through the distribution port, and the cookies that Erlang generates can be guessed.
+    // Generate Erlang's cookie (its shared secret) here. It gives full access to the broker through Erlang's
+    // distribution port, and the cookies that Erlang generates itself can be guessed.
     directory.write(".erlang.cookie", &secret()?)?;
     directory.write(OUTPUT_FILE, "")?;
     directory.write(PID_FILE, "")?;
     let (lock, output) = (directory.open(PID_FILE)?, directory.open(OUTPUT_FILE)?);
-    // Another command may be checking the lock for a moment.
+    // Wait for the lock, because another command may hold it for a moment to check whether the broker is running.
     let locked = flock(&lock, FlockOperation::LockExclusive);
     locked.map_err(|error| cannot_use(directory.path(), &error.into()))?;
     remove_stray_indexes(directory.path());
@@ -86,8 +88,8 @@ pub(super) fn start(
     set_environment(&mut command, directory, installation, epmd_port)?;
     let distribution_port = free_port(&[amqp_port, epmd_port])?;
     command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
-    // Erlang puts `ERL_AFLAGS` before the flags of the server script. The additional arguments below come after those
-    // flags.
+    // Erlang puts `ERL_AFLAGS` before the flags of the server script, so the preload file runs before RabbitMQ starts.
+    // The additional arguments come after those flags, so the timers file runs afterwards.
     command.env("ERL_AFLAGS", format!("-run file eval {PRELOAD_FILE}"));
     let timers = format!("-run file eval {TIMERS_FILE}");
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
@@ -97,12 +99,13 @@ pub(super) fn start(
         .stdout(output.try_clone()?)
         .stderr(output);
     let mut child = command.spawn().context("cannot start RabbitMQ")?;
-    // A run may outlive its broker, which would otherwise remain as a zombie.
+    // Reap the broker when it exits. This process may outlive the broker, which would otherwise remain as a zombie.
     let _ = spawn("broker exit", move || drop(child.wait()));
     Ok(())
 }
 
-/// Replaces the environment, so that no setting and no file of another RabbitMQ applies.
+/// Replaces the environment of `command` with that of the private broker, so that no setting and no file of another
+/// RabbitMQ applies.
 pub(super) fn set_environment(
     command: &mut Command,
     directory: &Directory,
@@ -132,19 +135,21 @@ pub(super) fn set_environment(
         .env("ERL_FLAGS", ERLANG_FLAGS)
         .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
         .env("RABBITMQ_NODENAME", NODE_NAME)
-        // With this variable, the script executes Erlang in the foreground, so that Erlang inherits the lock.
+        // With this variable, the server script runs Erlang in the foreground, so that Erlang inherits the lock on the
+        // PID file, which shows that the broker is running.
         .env("RUNNING_UNDER_SYSTEMD", "true");
     Ok(())
 }
 
-/// Waits until the broker accepts a login. Returns `false` if it does not run, or exits meanwhile.
+/// Waits until the broker accepts a login. Returns `false` if the broker is not running, or exits meanwhile.
 pub(super) fn wait_until_ready(
     directory: &Directory,
     state: &State,
     report: &Report,
 ) -> Result<bool, Fault> {
     let is_ready = wait_for_login(directory, state, report);
-    // The login has reset the broker's idle timer, so an idle stop has either begun already or will not happen soon.
+    // The broker stops itself when it has been idle, and the login above has reset that timer. So unless the flag shows
+    // that such a stop has already begun, the broker will keep running.
     if !Flag::Idle.is_set(directory.path()) {
         return is_ready;
     }
@@ -152,7 +157,8 @@ pub(super) fn wait_until_ready(
     while is_running(directory)? && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
     }
-    // If the broker is still running, an earlier release started it without clearing the flag.
+    // If the broker is still running, the flag is stale: an earlier release of this program started the broker without
+    // clearing the flag.
     Flag::Idle.clear(directory.path());
     wait_for_login(directory, state, report)
 }
@@ -188,9 +194,9 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
     Ok(false)
 }
 
-/// Stops the processes, and waits until they have exited.
+/// Stops RabbitMQ's processes, and waits until they have exited.
 pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> {
-    // A full disk must not prevent a stop.
+    // Ignore a failure to create the flag file, so that the broker can be stopped even on a full disk.
     let _ = Flag::Stopped.set(directory.path());
     if !is_running(directory)? {
         report.note("the broker is not running");
@@ -202,7 +208,8 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
         let deadline = Instant::now() + STOP_TIMEOUT;
         let mut is_sent = false;
         while Instant::now() < deadline {
-            // A broker that is just starting may not have written its ID yet.
+            // Read the file in each iteration, because a broker that is just starting may not have written its process
+            // ID yet.
             let text = fs::read_to_string(&pid_file).unwrap_or_default();
             let id = text.trim().parse().ok().filter(|id| *id > 1);
             if let Some(group) = id.and_then(Pid::from_raw).filter(|_| !is_sent) {

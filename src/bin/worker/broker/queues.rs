@@ -25,7 +25,7 @@ pub fn queue_names(report: &Report) -> Result<Vec<String>> {
     Ok(queues.into_iter().map(|queue| queue.name).collect())
 }
 
-/// Deletes the stream `name`, even if it has no process. Fails for a queue of another type.
+/// Deletes the stream queue `name`, even if RabbitMQ cannot start it. Fails for a queue of another type.
 pub fn delete_stream(name: &str, report: &Report) -> Result<()> {
     // The name is passed as a list of bytes, so that it cannot inject Erlang code.
     let expression = format!(

@@ -11,10 +11,10 @@ const MIN_FREE_BYTES: u64 = 50_000_000;
 /// threshold were below that size.
 pub(super) const MIN_ALARM_BYTES: u64 = 256 << 20;
 
-/// The least total memory with which the broker raises its alarm before the kernel's OOM killer acts.
+/// The minimum total memory with which the broker raises its memory alarm before the kernel's OOM killer acts.
 pub(super) const MIN_MEMORY_BYTES: u64 = 320 << 20;
 
-/// With at least this much memory, error messages do not advise the user to allow more.
+/// The amount of memory that is enough for the broker. On a machine with less, error messages advise allowing more.
 const AMPLE_MEMORY_BYTES: u64 = 500_000_000;
 
 /// The file of RabbitMQ settings in Erlang's syntax. The user may have set limits in this file.
@@ -35,7 +35,7 @@ pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
     Some(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
-/// Whether the user's files in the broker's `directory` set `name`.
+/// Whether the user's own configuration files in the broker's `directory` contain the RabbitMQ setting `name`.
 pub(super) fn has_own_setting(directory: &Path, name: &str) -> bool {
     let files = fs::read_dir(directory.join("conf.d")).into_iter().flatten();
     let files = files.flatten().map(|entry| entry.path());
@@ -79,7 +79,7 @@ pub(super) fn describe_memory_alarm() -> String {
     format!("the private broker accepts no tasks while it is low on memory; {remedy}")
 }
 
-/// Returns advice on how much memory to allow, or `None` if there is ample memory.
+/// Returns advice on how much memory to allow the broker, or `None` if the machine has ample memory.
 pub(super) fn lack_of_memory() -> Option<String> {
     let total = total_memory().filter(|total| *total < AMPLE_MEMORY_BYTES)?;
     Some(format!(

@@ -16,14 +16,14 @@ use std::io;
 use std::path::Path;
 use work_queue::base::{Fault, Kind};
 
-/// The broker's only user.
+/// The name of the only account on the private broker.
 pub(super) const USER: &str = "worker";
 
 #[derive(Deserialize, Serialize)]
 pub(super) struct State {
     pub address: Address,
     pub password: String,
-    /// The RabbitMQ that wrote the data.
+    /// The RabbitMQ installation that wrote the broker's data.
     pub installation: Installation,
 }
 
@@ -53,15 +53,15 @@ pub(super) fn secret() -> Result<String, Fault> {
     Ok(BASE64_URL_SAFE_NO_PAD.encode(random.expose()))
 }
 
-/// Reads the state in `directory`, or returns `None` if there is no state file. If the broker listens on all addresses,
-/// its URL gets `host`, which is the machine's current name.
+/// Reads the broker's saved state in `directory`, or returns `None` if there is no state file. If the broker listens on
+/// all addresses, the saved host name is replaced by `host`, the machine's current name.
 pub(super) fn load(directory: &Path, host: &str) -> Result<Option<State>, Fault> {
     let path = directory.join(STATE_FILE);
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(|error| cannot_use(&path, &error))?,
     };
-    // The parser's message might quote the password.
+    // The parser's error is discarded, because its message might quote the password.
     let mut state: State = serde_json::from_slice(&bytes).map_err(|_| {
         let text = format!(
             "cannot use {}: it is damaged; to start anew",

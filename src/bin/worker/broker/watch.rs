@@ -1,4 +1,5 @@
-//! Looks after the private broker during a run: starts it again if it dies, and explains its alarms.
+//! Looks after the private broker during `worker run`: restarts the broker if it dies, and explains its disk and memory
+//! alarms to the user.
 
 use super::directory::Directory;
 use super::flags::Flag;
@@ -14,18 +15,19 @@ use work_queue::output::{Report, Verbosity};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The number of consecutive failed restarts after which the watch gives up.
+/// The maximum number of consecutive failed attempts to restart the broker.
 const MAX_RESTARTS: u32 = 3;
 
-/// The wait after a failed start. Memory or a port may be free again soon.
+/// The wait after a failed restart of the broker, multiplied by the number of attempts so far. Memory or a port may
+/// become free meanwhile.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
 
-/// A restart has failed unless the broker then runs for this long.
+/// How long a restarted broker must keep running for the restart to count as successful.
 const RECOVERY_TIME: Duration = Duration::from_secs(30);
 
 const ALARMS: [Flag; 2] = [Flag::DiskAlarm, Flag::MemoryAlarm];
 
-/// Why the broker will not be started again during this run.
+/// Why the broker will not be started again during this `worker run`.
 #[derive(Debug)]
 enum Loss {
     Stopped,
@@ -64,7 +66,7 @@ impl Watch {
         Ok(watch)
     }
 
-    /// Whether no task can be sent until the user acts, because the broker is lost or its disk is full.
+    /// Whether no task can be sent until the user acts, because the broker has gone for good or its disk is full.
     pub fn needs_user(&self) -> bool {
         self.loss.get().is_some() || Flag::DiskAlarm.is_set(&self.directory)
     }
@@ -74,8 +76,8 @@ impl Watch {
         Flag::MemoryAlarm.is_set(&self.directory)
     }
 
-    /// If the broker is lost, replaces the transient faults in `errors` with the cause of the loss. If the user stopped
-    /// the broker, those faults are only removed.
+    /// If the broker has gone for good, removes the transient faults (such as a lost connection) from `errors`, since
+    /// they are only symptoms. Adds the real cause instead, unless the user stopped the broker.
     pub fn explain(&self, errors: &mut Vec<anyhow::Error>) {
         let Some(loss) = self.loss.get() else {
             return;
@@ -87,7 +89,8 @@ impl Watch {
     }
 }
 
-/// Watches and restarts the broker until it is lost, and returns the cause. Returns `None` if the run ends first.
+/// Restarts the broker whenever it dies, until the user stops it or too many restarts fail, and returns which of the
+/// two happened. Returns `None` if `interrupt` fires first.
 fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
     let (mut restarts, mut restarted_at) = (0, Instant::now());
     let mut last_error = None;
@@ -138,14 +141,15 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
     }
 }
 
-/// Starts the broker with the lifetime that it had, unless another command has started or stopped it meanwhile.
+/// Starts the broker again, unless another command has started or stopped it meanwhile. The new broker may stop itself
+/// when idle only if the previous broker could.
 fn restart(report: &Report) -> anyhow::Result<()> {
     let directory = Directory::lock(report)?;
     let path = directory.path();
     if Flag::Stopped.is_set(path) {
         return Ok(());
     }
-    // A new broker would have another URL, and none of the tasks.
+    // Without the saved state, a start would create a new broker, with another URL and none of the tasks.
     anyhow::ensure!(
         directory.load()?.is_some(),
         "{} was removed",
