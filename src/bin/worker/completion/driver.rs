@@ -1,4 +1,4 @@
-//! Executes the steps of the core until it has a verdict.
+//! Performs the I/O for the state machine `Completion`, until it has decided whether the job is finished.
 
 use super::core::{Answer, Completion, Outages, Question, Step};
 use crate::observe::{
@@ -13,9 +13,11 @@ use work_queue::base::{Fault, concurrently};
 use work_queue::control::stream;
 use work_queue::queues::{Auxiliary, QueueName};
 
-/// What differs between `worker wait` and a worker's watcher, apart from the core's role.
+/// The operations that differ between the two callers of `await_verdict`: `worker wait`, and a worker with
+/// `--until-done`.
 pub trait Caller {
-    /// Whether the caller feeds a sender's pipe, so that the sender must not be awaited.
+    /// Returns whether this process writes into the pipe that a given sender reads. Such a sender cannot finish before
+    /// this process does, so it must not be waited for.
     const FEEDS: fn(&str) -> bool = |_| false;
 
     fn warn(&self, text: &str);
@@ -34,7 +36,7 @@ pub trait Caller {
     fn stats(&self) -> Result<Option<QueueStats>, Fault>;
 
     /// Sleeps until `deadline` at most. Returns whether the caller has tasks of its own, or fails with
-    /// [`work_queue::base::Kind::Interrupted`] once the verdict is no longer wanted.
+    /// [`work_queue::base::Kind::Interrupted`] once the caller no longer waits for the end of the job.
     fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault>;
 }
 
@@ -74,7 +76,8 @@ pub fn await_verdict<C: Caller>(
             Step::Warn(text) => caller.warn(&text),
             Step::WarnAlways(text) => caller.warn_always(&text),
             Step::WarnOfSilentConsumer(text) => caller.warn_of_silent_consumer(&text),
-            // Workers that miss a verdict elect another watcher.
+            // A failure is ignored: workers that miss the news that the job is finished elect another worker to check
+            // again.
             Step::Notify(request) => drop(driver.observer.client().notify(&request)),
             Step::NoteHold(lifetime) => {
                 let properties = Properties::default().with_expiration(lifetime.as_millis());
@@ -85,7 +88,7 @@ pub fn await_verdict<C: Caller>(
                 driver.add_to_index(&format!("{MARKER_PREFIX}{random}"), Properties::default());
             }
             Step::End(verdict) => {
-                // Each closes a connection.
+                // Dropping either value closes a connection, which takes a round trip, so drop both at once.
                 concurrently(|| drop(driver.poller), || drop(driver.observer));
                 return verdict;
             }
@@ -93,8 +96,8 @@ pub fn await_verdict<C: Caller>(
     }
 }
 
-/// Takes a snapshot for a command that only displays the job. The snapshot marks the count of delayed tasks as
-/// uncertain whenever `worker wait` would wait for tasks that the broker may hold back.
+/// Takes a snapshot of the job for a command that only displays it. The count of delayed tasks is marked as uncertain
+/// if a restarted broker may be holding some back, by the same rules that `worker wait` uses.
 pub fn display_snapshot(
     observer: &mut Observer,
     outages: &mut Outages,
@@ -113,9 +116,11 @@ struct Driver<'a> {
     poller: Poller<'a>,
     observer: Observer,
     connects_together: bool,
-    /// False once the stream of cancellations and pauses exists, or the user may not ask.
+    /// Whether to keep checking if the stream of cancellations and pauses exists. False once it does, or once the
+    /// broker has refused the check.
     polls_stream: bool,
-    /// False if the user may not write to the index.
+    /// Whether to keep publishing to the queue that lists the delay queues. False once that has failed permanently, as
+    /// for lack of permission.
     may_write_index: bool,
 }
 
@@ -141,8 +146,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Opens both connections concurrently if the broker is far away. Errors are ignored here, because they occur
-    /// again when the connections are used.
+    /// Opens the connections for counting queues and for talking to workers concurrently, if the broker is far away.
+    /// Errors are ignored here, because they occur again when the connections are used.
     fn connect_together(&mut self) {
         if std::mem::take(&mut self.connects_together) {
             concurrently(
@@ -159,7 +164,8 @@ impl Driver<'_> {
             let mut snapshot = observer.observe(connection, plan)?;
             if plan.workers != Workers::Omitted {
                 snapshot.stats = caller.stats()?;
-                // A pause matters only if it keeps tasks from running.
+                // Look up whether the queue is paused only if a pause could be what keeps the remaining tasks from
+                // running.
                 let mut workers = snapshot.workers.iter();
                 let may_be_paused = snapshot.workers.is_empty()
                     || workers.any(|worker| worker.state == WorkerState::Paused);
@@ -179,14 +185,15 @@ impl Driver<'_> {
             return client.notify(request).map(|()| Answer::Busy(Vec::new()));
         };
         let survey = client.ask_any(request, timeout)?;
-        // A worker may exit before the next survey, and leave retries in its delay queues.
+        // Remember each worker's delay queues, because it may exit before it is asked again and leave retries in them.
         for worker in survey.workers() {
             self.observer.remember_queues(worker);
         }
         Ok(Answer::Busy(survey.workers().cloned().collect()))
     }
 
-    /// Whether the broker has just said that nothing was ever paused or cancelled.
+    /// Checks on the broker whether the stream of cancellations and pauses is missing, which means that nothing was
+    /// ever paused or cancelled. Returns `false` if that is unknown.
     fn lacks_stream(&mut self) -> Result<bool, Fault> {
         if !self.polls_stream {
             return Ok(false);
@@ -205,8 +212,8 @@ impl Driver<'_> {
         Ok(matches!(exists, Some(Ok(false))))
     }
 
-    /// Adds a non-persistent `entry` to the delay index. A failure is ignored: without the entry, a wait only takes
-    /// longer or is not shown by `worker status`.
+    /// Publishes a non-persistent `entry` to the delay index (the queue that lists the delay queues). A failure is
+    /// ignored: without the entry, a wait after an outage only takes longer, or is not shown by `worker status`.
     fn add_to_index(&mut self, entry: &str, properties: Properties) {
         if self.may_write_index {
             let index = Auxiliary::DelayIndex.name(self.work);

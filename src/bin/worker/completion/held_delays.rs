@@ -1,13 +1,14 @@
-//! What one process knows about the delayed tasks that a restarted broker may hold back.
+//! Records one process's broker outages, because after a restart the broker may hold back delayed tasks for a while.
 //!
-//! Each process keeps a [`ConnectionLog`], and `core::outages` weighs the reports of all.
+//! Each process keeps a [`ConnectionLog`], and `core::outages` combines the logs of all processes.
 
 use crate::observe::HOLD_TIME;
 use crate::requests::{ConnectionReport, InterruptionReport};
 use std::time::{Duration, Instant};
 use work_queue::base::milliseconds;
 
-/// A period without a connection. An outage and further outages within its hold time are merged into one period.
+/// A period without a connection to the broker. Outages that follow each other within `HOLD_TIME` are merged into one
+/// period.
 #[derive(Clone, Copy, Debug)]
 struct Interruption {
     number: u64,
@@ -18,16 +19,17 @@ struct Interruption {
     marker: Option<u64>,
 }
 
-/// The connections of one process.
+/// When one process was connected to the broker, and when it was not.
 #[derive(Clone, Debug)]
 pub struct ConnectionLog {
-    /// When the current connection was opened or lost; at first, when the process started.
+    /// When the current connection was opened or lost. Before the first connection, this is when the process started.
     since: Instant,
     is_connected: bool,
     has_connected: bool,
     is_unreachable: bool,
     indexed_delays: Option<Vec<u64>>,
-    /// The marker that the broker was last known to have.
+    /// The last marker that was seen on the broker. A marker is a non-persistent message with a random number, so it
+    /// disappears if the broker restarts.
     marker: Option<u64>,
     latest: Option<Interruption>,
 }
@@ -45,12 +47,13 @@ impl ConnectionLog {
         }
     }
 
-    /// When the current connection was opened.
+    /// Returns when the current connection was opened, or `None` while disconnected.
     pub fn connected_at(&self) -> Option<Instant> {
         self.is_connected.then_some(self.since)
     }
 
-    /// Whether an outage has just ended, or is recent enough to matter.
+    /// Whether the broker was unreachable since the last connection, or so recently that it may still hold back delayed
+    /// tasks.
     pub fn has_outage(&self, now: Instant) -> bool {
         self.is_unreachable || self.recent_outage(now).is_some()
     }
@@ -62,13 +65,13 @@ impl ConnectionLog {
         }
     }
 
-    /// Records that no node has accepted a connection. A failover is no outage.
+    /// Records an outage: no node of the broker has accepted a connection. Switching to another node is not an outage.
     pub fn on_unreachable(&mut self) {
         self.is_unreachable = true;
     }
 
-    /// Records a connection, and returns whether it ends an outage. The last pending retry of this
-    /// process is due at `retry_due`.
+    /// Records that a connection was opened, and returns whether that ends an outage. `retry_due` is when the last
+    /// pending retry of this process is due.
     pub fn on_connected(&mut self, now: Instant, retry_due: Option<Instant>) -> bool {
         let was_outage = std::mem::take(&mut self.is_unreachable);
         let earlier = self.recent_outage(now);
@@ -86,20 +89,24 @@ impl ConnectionLog {
         was_outage
     }
 
-    /// Records which delay queues the index has listed at the start of this connection.
+    /// Records the `delays`, in milliseconds, for which the broker listed a delay queue. Only the first list on each
+    /// connection is kept.
     pub fn on_index(&mut self, delays: Vec<u64>) {
         self.indexed_delays.get_or_insert(delays);
     }
 
-    /// Records a marker, if one was seen over the current connection.
+    /// Remembers `marker`, unless it is `None`. A marker is the number in a non-persistent message on the broker, whose
+    /// survival shows that the broker has not restarted.
     pub fn on_marker(&mut self, marker: Option<u64>) {
         self.marker = marker.or(self.marker);
     }
 
-    /// Returns for how much longer tasks may be held back, judging only by the outages that this process has seen.
+    /// Returns for how much longer a restarted broker may hold back delayed tasks, judging only by the outages that
+    /// this process has seen.
     pub fn held_for(&self, now: Instant) -> Duration {
         match self.recent_outage(now) {
-            // A worker can reply to a status request before its main connection is back.
+            // The outage is not over, so the whole hold time remains. This case occurs because a worker can reply to a
+            // status request before its main connection is back.
             _ if self.is_unreachable => HOLD_TIME,
             Some(outage) => (outage.ended + HOLD_TIME).saturating_duration_since(now),
             None => Duration::ZERO,

@@ -5,7 +5,8 @@ use work_queue::base::refusal::is_missing;
 use work_queue::base::{Fault, Kind};
 use work_queue::queues::{Auxiliary, QueueName};
 
-/// Fails unless the queue exists, and the user may watch it and reply to a watcher. Changes nothing.
+/// Fails unless `queue` exists and the account has the permissions for `--until-done`: to send status requests, to
+/// reply to them, and to read the list of delay queues. Changes nothing on the broker.
 pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result<(), Fault> {
     let control = Auxiliary::ControlExchange.name(queue);
     let requests = Auxiliary::Requests(0).name(queue);
@@ -18,7 +19,8 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
     ] {
         channel.probe_nowait(writable, readable).map_err(explain)?;
     }
-    // The worker would create the queue, and a mistyped name would pass for a finished job.
+    // Require the queue to exist. Otherwise the worker would create it, and a mistyped name would look like a finished
+    // job.
     let Err(fault) = channel.inspect(queue.as_str()) else {
         connection.spare = Some(channel);
         return Ok(());

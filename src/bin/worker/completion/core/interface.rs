@@ -1,4 +1,5 @@
-//! The core's interface: [`Step`]s come out, and each [`Question`] gets an [`Answer`].
+//! The interface of the state machine that decides whether a job is finished. The state machine emits [`Step`]s for its
+//! caller to execute, and receives an [`Answer`] to each [`Question`].
 
 use super::OnUnknown;
 use crate::observe::{Plan, Snapshot};
@@ -6,16 +7,16 @@ use crate::requests::{Request, WorkerStatus};
 use std::time::{Duration, Instant};
 use work_queue::base::Fault;
 
-/// On whose behalf the job is observed.
+/// Who is waiting for the job to finish.
 #[derive(Clone, Debug)]
 pub enum Role {
-    /// `worker wait`.
+    /// The command `worker wait`.
     Wait(OnUnknown),
-    /// The elected worker, for all workers with `--until-done`.
+    /// The worker that was elected to detect the end of the job on behalf of all workers with `--until-done`.
     Watcher {
-        /// The worker's ID in the election.
+        /// The ID under which this worker takes part in the election of the watcher.
         id: u64,
-        /// The worker's ID in replies.
+        /// The ID that this worker gives in its replies to status requests.
         worker: String,
     },
 }
@@ -28,7 +29,8 @@ impl Role {
         }
     }
 
-    /// Returns when the watcher's worker last reconnected, which may be before the watcher started.
+    /// Returns when the worker that runs this watcher last reconnected to the broker, according to its reply in `seen`.
+    /// Returns `None` for `worker wait`, or if the worker has never reconnected.
     pub(super) fn reconnected_at(&self, seen: &Snapshot, now: Instant) -> Option<Instant> {
         let Self::Watcher { worker, .. } = self else {
             return None;
@@ -40,35 +42,37 @@ impl Role {
     }
 }
 
-/// Something that the driver must do.
+/// An action that the state machine asks its caller to perform, since it does no I/O itself.
 #[derive(Debug)]
 pub enum Step {
     Ask(Question),
-    /// A watcher's sleep ends early when its worker becomes idle.
+    /// Sleep until this time. Inside a worker, the sleep ends early when the worker becomes idle.
     Sleep {
         until: Instant,
     },
     Warn(String),
-    /// Announce a wait of minutes, even to a user who wants no warnings.
+    /// Print this warning even under `--quiet`, because it explains a wait of minutes.
     WarnAlways(String),
-    /// A warning about a consumer that does not reply. The caller may know whose that is.
+    /// Print this warning about a consumer of the queue that does not reply to status requests. It is a separate step
+    /// because the caller may know whose consumer that is.
     WarnOfSilentConsumer(String),
-    /// Add a marker to the index of delays.
+    /// Add a marker (a non-persistent message with a random number) to the queue that lists the delay queues. If the
+    /// marker is still there after an outage, the broker has not restarted.
     Mark,
-    /// Send this to all workers, and expect no reply.
+    /// Send this request to all workers, and expect no reply.
     Notify(Request),
-    /// Tell `worker status` that the broker may be holding back delayed tasks. The notice expires after this
-    /// duration.
+    /// Leave a notice for `worker status` that a restarted broker may be holding back delayed tasks. The notice expires
+    /// after this duration.
     NoteHold(Duration),
-    /// The snapshot that shows the job finished, or why the end cannot be seen.
+    /// Stop, with the snapshot that shows that the job is finished, or with the reason why that cannot be determined.
     End(Result<Box<Snapshot>, Fault>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
     Observe(Plan),
-    /// Announces the watcher to the workers, whose number is `workers`. With a `timeout`, waits for a reply from a
-    /// worker that has tasks.
+    /// Tell all workers that the worker `watcher` is watching for the end of the job, so that they need not. `workers`
+    /// is their number. With a `timeout`, also wait that long for a reply from any worker that has tasks.
     Announce {
         watcher: u64,
         workers: u16,
@@ -80,6 +84,6 @@ pub enum Question {
 #[derive(Debug)]
 pub enum Answer {
     Snapshot(Box<Snapshot>),
-    /// The workers that have replied to an announcement.
+    /// The workers that have replied to a `Question::Announce`, which only workers with tasks do.
     Busy(Vec<WorkerStatus>),
 }

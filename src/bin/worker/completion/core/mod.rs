@@ -1,4 +1,4 @@
-//! Decides what to ask next, how long to wait for the reply, and what follows from it.
+//! Decides which request to send next in order to find out whether a job is finished, and what follows from the reply.
 //!
 //! [`Completion`] is a state machine without I/O or clock:
 //!
@@ -12,13 +12,14 @@
 //! }
 //! ```
 //!
-//! A job may wait hours for one task, so each round stops at the first of these stages that finds a task. The first
-//! two stages avoid asking for queues that are likely to be missing.
+//! A job may wait hours for one task, so each round of checks stops at the first of these stages that finds a task.
+//! The first two stages avoid asking for queues that are likely to be missing.
 //!
 //! 1. *Count* the queues that are known to exist.
-//! 2. *Survey* the workers. In a large fleet, a watcher first asks only those that have tasks.
+//! 2. *Survey* the workers: ask each for its status. If there are many, the *watcher* (the worker that is elected to
+//!    observe the job for `--until-done`) first asks only the workers that have tasks.
 //! 3. *Search*: survey again, and look for further delay queues and for senders that are still sending.
-//! 4. If there are delay queues, *recount* them towards the end of the settle time.
+//! 4. If there are delay queues, *recount* them towards the end of the *settle time*, for which no task must be seen.
 //! 5. After the settle time, search again to *confirm* the end.
 //!
 //! A job is often finished when an observer starts, or when the workers that a watcher knew to be busy become idle.
@@ -57,15 +58,17 @@ use warnings::Warnings;
 use work_queue::base::{Fault, Kind};
 use work_queue::queues::QueueName;
 
-/// What the pending question is for.
+/// The purpose of the question that is waiting for its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Count,
-    /// The watcher announces itself at the start of a round, and expects no reply.
+    /// The watcher (the worker elected to detect the end of the job) tells the other workers that it is active, and
+    /// expects no reply.
     Announce,
     AskBusy,
     Look(Depth),
-    /// A count before the confirmation, which is due at this time.
+    /// An extra count of the queues, shortly before the final check that the job is finished. That check is due at the
+    /// given time.
     Recount(Instant),
 }
 
@@ -80,20 +83,23 @@ pub struct Completion {
     started: Instant,
     round_started: Instant,
     latest: Latest,
-    /// The workers on the roster, when it was last counted.
+    /// The number of workers that should reply to status requests, as last counted by the broker.
     workers: u16,
-    /// The watcher's own worker has tasks, or no connection.
+    /// Whether the worker that runs this state machine has tasks or is disconnected. Always false for `worker wait`.
     is_worker_busy: bool,
-    /// No survey has been made since the observer started, or since a worker last reported that it was busy.
+    /// Whether the job may well be finished, so that the next check should be a full search. This holds at the start
+    /// and after a worker was seen to be busy, until the workers are next asked for their status.
     expects_end: bool,
-    /// The latest counts have shown no waiting or delayed task.
+    /// Whether the latest count of the queues found no waiting or delayed task.
     was_queue_empty: bool,
-    /// The marker that the delay index held at the latest count. A broker restart removes markers.
+    /// The marker that the latest count found in the list of delay queues. A marker is a non-persistent message with a
+    /// random number, so it disappears if the broker restarts.
     marker: Option<u64>,
-    /// A marker was written over this connection.
+    /// Whether a marker (a non-persistent message that reveals a broker restart by vanishing) has been published since
+    /// the connection was last lost.
     has_marked: bool,
-    /// The next round reads or announces a new marker. That is urgent, because a marker helps only the workers that
-    /// receive it before they lose their connection.
+    /// Whether the next round should start at once, to read a new marker or pass it to the workers. A marker is a
+    /// message that vanishes if the broker restarts. It helps only the workers that learn of it before an outage.
     spreads_marker: bool,
     steps: VecDeque<Step>,
 }
@@ -102,7 +108,8 @@ impl Completion {
     pub fn new(role: Role, queue: QueueName, now: Instant) -> Self {
         Self {
             settling: Settling::new(role.on_unknown()),
-            // `worker wait` begins with a survey in any case.
+            // `worker wait` begins by asking the workers for their status in any case. `true` skips a needless count
+            // before that.
             was_queue_empty: matches!(role, Role::Wait(_)),
             role,
             queue,
@@ -123,7 +130,7 @@ impl Completion {
         }
     }
 
-    /// Removes and returns the next step. If the current round has no steps left, starts the next round.
+    /// Removes and returns the next step to execute. If no step is queued, first starts a new round of checks.
     pub fn next_step(&mut self, now: Instant) -> Step {
         loop {
             match self.steps.pop_front() {
@@ -133,14 +140,14 @@ impl Completion {
         }
     }
 
-    /// Records whether the watcher's own worker is busy. While it is, the watcher only counts the queues, so that
-    /// the counts can serve as evidence if the broker restarts.
+    /// Records whether the worker that runs this state machine is busy. The job cannot be finished then, so the queues
+    /// are only counted. These counts show later which delay queues were empty, if the broker restarts.
     pub fn set_worker_busy(&mut self, is_busy: bool) {
         self.is_worker_busy = is_busy;
         self.expects_end |= is_busy;
     }
 
-    /// Applies the `answer` to the last question. `during` is the time from asking to receiving the answer.
+    /// Applies the `answer` to the last `Step::Ask`. `during` is the time from asking to receiving the answer.
     pub fn handle(
         &mut self,
         during: Range<Instant>,
@@ -181,8 +188,8 @@ impl Completion {
         }
     }
 
-    /// Counts the known queues. If a survey would follow anyway, starts the survey instead, since it includes the
-    /// counts.
+    /// Counts the tasks in the known queues. If a survey (a status request to all workers) would follow anyway, starts
+    /// the survey instead, since its result includes the counts.
     fn count(&mut self) {
         if self.was_queue_empty && !self.is_worker_busy && !self.asks_busy_first() {
             return self.look(Depth::Survey);
@@ -295,7 +302,7 @@ impl Completion {
         Ok(())
     }
 
-    /// Ends a round that has found tasks without a survey.
+    /// Ends a round of checks that has found unfinished tasks without having to ask all workers for their status.
     fn on_tasks(&mut self) {
         self.settling.record_tasks();
         self.visibility.on_tasks();
@@ -319,7 +326,8 @@ impl Completion {
             ..seen.observation()
         };
         let state = self.settling.handle(during, depth, &observation);
-        // The workers that would lift the doubt may still be reconnecting.
+        // Just after a reconnect, do not yet report that delayed tasks may be held back: the workers whose replies
+        // could rule that out may still be reconnecting.
         seen.may_hold_delays = held_until.is_some() && !self.settling.is_recovering(now);
         self.steps
             .extend(self.warnings.update(&self.queue, &seen, &self.role));
@@ -355,14 +363,16 @@ impl Completion {
         Ok(())
     }
 
-    /// Handles a failed question. `worker wait` fails, because it has already retried for `--retry-for`. A watcher
-    /// tries again in the next round, unless waiting cannot fix the fault.
+    /// Handles a failed request to the broker. `worker wait` fails, because it has already retried for `--retry-for`. A
+    /// worker with `--until-done` tries again in the next round, unless waiting cannot fix the fault.
     fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
         match self.role {
             Role::Wait(_) => return Err(fault),
-            // The tasks that are running do not depend on the watcher.
+            // Ignore the fault while this worker is busy: its running tasks do not depend on watching for the end of
+            // the job.
             Role::Watcher { .. } if self.is_worker_busy => {}
-            // The broker nacks an announcement while the node of some worker is down.
+            // Tolerate a rejected announcement to the workers. The broker nacks it while the cluster node of any worker
+            // is down.
             Role::Watcher { .. }
                 if self.stage == Stage::Announce
                     && fault.kind == Kind::NotAccepted
@@ -379,8 +389,9 @@ impl Completion {
         Ok(())
     }
 
-    /// Schedules the sleep until the next round. While the job is settling, `settling` holds the current time and
-    /// the end of the settle time. If the settle time ends soon, the sleep lasts until then.
+    /// Schedules the sleep until the next round of checks. If the job looks finished but that is not confirmed yet,
+    /// `settling` holds the current time and the time of the confirming check. If that check is due soon, the sleep
+    /// lasts until then.
     fn end_round(&mut self, settling: Option<(Instant, Instant)>) {
         let spreads_marker = take(&mut self.spreads_marker);
         let interval = match self.role {

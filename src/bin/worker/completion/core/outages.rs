@@ -1,13 +1,14 @@
 //! Weighs the evidence on whether a restarted broker may be holding back delayed tasks.
 //!
-//! An outage that this observer or a worker has seen casts doubt on every delay queue for
-//! the broker's hold time. These rules lift the doubt, in this order:
+//! After a restart, due tasks may be missing from all counts for some minutes (the *hold time*). Any outage that this
+//! process or a worker has seen may have been a restart. These rules, in this order, show that a delay queue is
+//! unaffected:
 //!
-//! 1. A marker or some connection has survived the outage, so the broker did not restart.
-//! 2. The queue was not in the index when somebody had reconnected, so it was created afterwards.
-//! 3. This observer has counted the queue as empty just before the outage, and
+//! 1. A marker (a non-persistent message) or some connection has survived the outage, so the broker did not restart.
+//! 2. The queue was not yet in the list of delay queues when a process had reconnected, so it was created afterwards.
+//! 3. This process has counted the queue as empty just before the outage, and
 //!    - its delay is so long that a task which arrived after that count was not due yet, or
-//!    - it is a queue for retries, and all workers of that time are back and had none pending.
+//!    - it is a queue for retries, and all workers of that time have reconnected and had no retry pending.
 
 use crate::completion::held_delays::ConnectionLog;
 use crate::observe::{DelayQueues, Snapshot};
@@ -17,23 +18,28 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 use work_queue::base::milliseconds;
 
-/// A count is "just before" a worker's interruption if they are at most this far apart.
+/// The maximum time between a count of the delay queues and a worker's loss of its connection, for the count to be
+/// taken as the state of the queues at that loss.
 const MAX_COUNT_AGE: Duration = Duration::from_secs(5);
 
-/// A retry that was due this long before a count had left its delay queue for good.
+/// The time that a due retry is allowed for leaving its delay queue. A retry that was due at least this long before a
+/// count of the queue is assumed to have left.
 const TRANSIT_TIME: Duration = Duration::from_millis(500);
 
-/// The hold time that release 0.2.0 assumes. Its workers report only how much of this time remains.
+/// How long release 0.2.0 assumes that a restarted broker holds back delayed tasks. Workers of that release report only
+/// how much of this time remains.
 const EARLIER_HOLD_TIME: Duration = Duration::from_secs(185);
 
-/// This observer's key among the witnesses. No worker has an empty ID.
+/// The key of this process's own entry in `Outages::witnesses`, whose other keys are worker IDs. No worker has an empty
+/// ID.
 const OWN: &str = "";
 
-/// The latest report of one process (a worker or this observer), with times converted to this observer's clock.
+/// What one process (a worker or this process) last reported about its connection to the broker, with the times
+/// converted to this process's clock.
 #[derive(Debug)]
 struct Witness {
     seen_at: Instant,
-    /// The latest time at which the worker's process can have started, or `None` for this observer.
+    /// The latest time at which the reporting worker can have started, or `None` if the report is this process's own.
     started_at: Option<Instant>,
     connected_at: Option<Instant>,
     indexed_delays: Option<Vec<u64>>,
@@ -43,18 +49,20 @@ struct Witness {
 
 #[derive(Clone, Copy, Debug)]
 struct Interruption {
-    /// The interruption's serial number, or `None` if the witness did not report a number.
+    /// The serial number that the reporting process gave to this loss of its connection, or `None` if it reported none.
     number: Option<u64>,
     began: Instant,
     ended: Instant,
-    /// The interruption was an outage, and no surviving connection has shown that the broker kept running (rule 1).
+    /// Whether the broker may have restarted during this interruption: it was unreachable, and no other connection is
+    /// known to have survived.
     may_be_restart: bool,
     retry_due: Option<Instant>,
-    /// A marker that was in the delay index before the connection broke.
+    /// The marker that was on the broker before the connection broke. A marker is a non-persistent message with a
+    /// random number, so if it is still there, the broker has not restarted.
     marker: Option<u64>,
 }
 
-/// A count of the delay queues.
+/// Which delay queues were empty at one moment, and how many workers there were.
 #[derive(Clone, Debug)]
 struct Count {
     at: Instant,
@@ -69,7 +77,7 @@ pub struct Outages {
     own: ConnectionLog,
     witnesses: BTreeMap<String, Witness>,
     latest_count: Option<Count>,
-    /// The last count on the previous connection.
+    /// The last count of the delay queues before the connection was lost.
     count_before: Option<Count>,
 }
 
@@ -94,7 +102,7 @@ impl Outages {
         self.own.on_unreachable();
     }
 
-    /// Applies the counts in `snapshot`, which were made `during` this time.
+    /// Records the queue counts in `snapshot`. `during` is the period in which they were read.
     pub fn on_counts(&mut self, during: &Range<Instant>, snapshot: &Snapshot) {
         let now = during.end;
         let is_first = self.own.connected_at().is_none();
@@ -110,7 +118,8 @@ impl Outages {
         }
         let found = snapshot.delays.found.iter();
         let empty = found.filter(|(_, counts)| counts.ready == 0);
-        // The first count on a connection may have begun before the outage that it has waited out.
+        // Do not keep the first count on a connection. It may have begun before an outage and waited for the reconnect,
+        // so its start time would be misleading.
         let connected_at = self.own.connected_at().filter(|_| !is_first);
         if let Some((connected_at, workers)) = connected_at.zip(snapshot.roster) {
             self.latest_count = Some(Count {
@@ -122,7 +131,8 @@ impl Outages {
         }
     }
 
-    /// Applies what `workers` have replied `during` this time. They may exit before the next survey.
+    /// Records what `workers` have reported about their connections, because they may exit before they are asked again.
+    /// `during` is the time from the request to the replies.
     pub fn on_replies(&mut self, during: &Range<Instant>, workers: &[WorkerStatus]) {
         for worker in workers.iter().filter(|worker| worker.id != OWN) {
             let mut witness = match &worker.connection {
@@ -134,8 +144,8 @@ impl Outages {
         }
     }
 
-    /// Returns the time until which the broker may hold back tasks of the delay `queues`, or `None` if no outage
-    /// casts doubt on them.
+    /// Returns the time until which a restarted broker may hold back tasks in the delay `queues`, or `None` if no known
+    /// outage can have had that effect.
     pub fn held_until(&mut self, queues: &DelayQueues, now: Instant) -> Option<Instant> {
         self.witnesses
             .retain(|_, witness| now < witness.seen_at + queues.hold_time());
@@ -162,8 +172,8 @@ impl Outages {
         let earlier = self.witnesses.get(id).and_then(|it| it.interruption);
         if let (Some(earlier), Some(latest)) = (earlier, &mut witness.interruption) {
             if latest.number.is_some() && earlier.number == latest.number {
-                // Both reports describe the same interruption. A report that was delayed by a reconnect gives
-                // looser bounds, so the tighter times are kept.
+                // The earlier and the latest report describe the same interruption. A report that was delayed by a
+                // reconnect gives less precise times, so keep the more precise times.
                 *latest = Interruption {
                     began: earlier.began.max(latest.began),
                     ..earlier
@@ -173,7 +183,8 @@ impl Outages {
         self.witnesses.insert(id.to_owned(), witness);
     }
 
-    /// Returns the outages that may have been restarts, and whose hold time has not passed.
+    /// Returns the outages during which the broker may have restarted, and which are so recent that it may still be
+    /// holding back delayed tasks.
     fn restarts(&self, queues: &DelayQueues, now: Instant) -> impl Iterator<Item = Interruption> {
         let all = self.witnesses.values().filter_map(|it| it.interruption);
         let has_survived = |marker| queues.markers.contains(&marker);
@@ -181,13 +192,13 @@ impl Outages {
             .filter(move |it| now < it.ended + queues.hold_time())
     }
 
-    /// Returns the witnesses whose connection was alive at `time` or later.
+    /// Returns the reports of the processes whose connection was alive at `time` or later.
     fn seen_after(&self, time: Instant) -> impl Iterator<Item = &Witness> {
         self.witnesses.values().filter(move |it| it.seen_at >= time)
     }
 
-    /// Applies rule 1: an outage was not a restart if a connection that was opened before the outage was still
-    /// alive at `ended`.
+    /// Clears `may_be_restart` for each outage that some connection has survived (rule 1 of this module). Such a
+    /// connection was opened before the outage began, and was still alive at `ended`.
     fn refute_by_survivors(&mut self, ended: Instant) {
         let Some(oldest) = self
             .seen_after(ended)
@@ -202,8 +213,9 @@ impl Outages {
         }
     }
 
-    /// Whether the queue for `delay` was created after the outage that `ended` (rule 2). A delay queue that is in
-    /// the index was added there before it was created.
+    /// Whether the queue for `delay` was created after the outage that `ended`, and so is unaffected (rule 2 of this
+    /// module). Delay queues are added to a list on the broker before they are created. So a queue is newer if it is
+    /// listed, but was missing from the list that some process read after the outage.
     fn is_newer(&self, delay: Duration, queues: &DelayQueues, ended: Instant) -> bool {
         let ms = milliseconds(delay);
         let mut earlier = self.seen_after(ended).flat_map(|it| &it.indexed_delays);
@@ -211,7 +223,8 @@ impl Outages {
             && earlier.any(|delays| !delays.contains(&ms))
     }
 
-    /// Whether the queue for `delay` had no task that was due, if the broker restarted during `outage` (rule 3).
+    /// Whether the queue for `delay` is known to have had no due task during `outage`, so that a restart of the broker
+    /// cannot have held any back (rule 3 of this module).
     fn was_empty(&self, delay: Duration, outage: &Range<Instant>) -> bool {
         let Some(count) = &self.count_before else {
             return false;
@@ -246,7 +259,8 @@ impl Outages {
                     back += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
                     is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
                 }
-                // This worker is not back.
+                // This worker was connected when the queues were counted, and has not been heard from since the outage.
+                // It may have had pending retries.
                 None if id != OWN && was_there(worker) => {
                     return false;
                 }
@@ -258,8 +272,9 @@ impl Outages {
 }
 
 impl Witness {
-    /// Builds a witness from a `report` that was written at an unknown moment `during` the survey. Each time is
-    /// rounded in the direction that gives the weaker evidence.
+    /// Converts a process's `report` about its connection, which was written at an unknown moment within `during`.
+    /// Because of that uncertainty, each time is rounded in the direction that makes a broker restart harder to rule
+    /// out.
     fn of(report: &ConnectionReport, retry_delays: Vec<u64>, during: &Range<Instant>) -> Self {
         Self {
             seen_at: during.start,
@@ -278,8 +293,8 @@ impl Witness {
         }
     }
 
-    /// Builds a witness for a worker that is disconnected or runs an earlier release. Such a worker reports only
-    /// that it has seen an outage at some time since it started.
+    /// Builds the entry for a worker whose reply has no connection report, because it is disconnected or runs an
+    /// earlier release. Such a worker reports only whether it has seen an outage at some time since it started.
     fn without_report(worker: &WorkerStatus, during: &Range<Instant>) -> Self {
         let since_end = milliseconds(EARLIER_HOLD_TIME).saturating_sub(worker.delays_held_ms);
         Self {

@@ -1,11 +1,11 @@
-//! Judges repeated observations: is no task waiting, running or delayed on any worker?
+//! Decides from repeated observations whether a job is finished: no task is waiting, delayed, or running on any worker.
 //!
 //! [`crate::completion`] says why these rules suffice.
 //!
-//! `--exit-when-empty` (`worker/core/exit`) asks a narrower question: is anything left for this
-//! worker? It ignores the tasks and retries of other workers, and rules out a delivery in transit by
-//! cancelling its own consumer. An observer can do neither, so the two share only their distrust of
-//! counts (`amqp/count.rs`).
+//! `--exit-when-empty` (`worker/core/exit`) asks a narrower question: is anything left for this worker? It ignores the
+//! tasks and retries of other workers, and rules out a delivery in transit by cancelling its own consumer. An outside
+//! observer can do neither, so the only code that the two share checks whether a count can be trusted
+//! (`amqp/count.rs`).
 
 use crate::observe::Observation;
 use crate::observe::history::SENDER_TIMEOUT;
@@ -15,61 +15,64 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 use work_queue::amqp::ELECTION_TIME;
 
-/// How long a queue must stay idle, unless an election could hide tasks.
+/// How long no task must be seen before the job counts as finished. A longer time applies if a leader election in the
+/// broker could be hiding tasks.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
 
-/// How long a queue must stay idle if the management API is used, whose counts lag by up to 5 s.
+/// How long no task must be seen before the job counts as finished, if the counts come from RabbitMQ's management API.
+/// Those counts lag by up to 5 s.
 const SETTLE_TIME_WITH_STATS: Duration = Duration::from_millis(7500);
 
 /// How long after a reconnect the broker may still be recovering its queues.
 const RECOVERY_TIME: Duration = Duration::from_millis(7500);
 
-/// How long to wait for a client that reads the dead letters, and may be replaying them. Another
-/// program may consume them for ever.
+/// How long to delay the end of the job while some client consumes the dead letters, since it may be sending them back
+/// to the work queue. The wait is limited because an unrelated program may consume them for ever.
 const DEAD_READER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long tasks stay hidden after a node has died: RabbitMQ 4.3 requeues its deliveries after a
-/// minute (`consumer_disconnected_timeout`).
+/// How long tasks may stay invisible after a node of the cluster has died. RabbitMQ 4.3 requeues the tasks that the
+/// node had delivered only after a minute (`consumer_disconnected_timeout`).
 const DEAD_NODE_TIME: Duration = Duration::from_secs(75);
 
-/// What to do about consumers and queues that cannot be observed.
+/// Whether to keep waiting when tasks may be hidden in a consumer or queue that cannot be observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnUnknown {
     KeepWaiting,
     Ignore,
 }
 
-/// Returns how long the job must stay idle after the observation `seen`.
+/// Returns how long no task must be seen, after the observation `seen`, before the job counts as finished.
 fn settle_time(seen: &Observation) -> Duration {
     if seen.has_dead_reader {
         DEAD_READER_TIMEOUT
     } else if seen.unacknowledged.is_some() {
         SETTLE_TIME_WITH_STATS
     } else if seen.has_no_consumers || seen.delay_queues > 0 {
-        // Only a consumer in its count proves that a queue has a leader, and delay queues have none.
+        // A quorum queue reports zero tasks while it elects a leader. Only a nonzero consumer count rules out an
+        // election, and delay queues never have consumers.
         ELECTION_TIME
     } else {
         SETTLE_TIME
     }
 }
 
-/// How much an observation covers.
+/// How thoroughly an observation looks for unfinished tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// The workers, and the queues that are known to exist.
+    /// Ask the workers for their status, and count the queues that are known to exist.
     Survey,
-    /// The workers, the senders and all queues.
+    /// Ask the workers for their status, look for all delay queues, and check for senders that are still sending.
     Search,
 }
 
-/// What follows from the observations so far.
+/// Whether the job is finished, according to the observations so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobState {
     /// Tasks are left, or may be.
     Unfinished,
-    /// No task was seen, but not every queue was looked for.
+    /// No task was seen, but only the known queues were counted, so a full search must follow.
     NeedsSearch,
-    /// No task was found. A search that starts at `until` or later can end the wait.
+    /// No task was found, but that must be confirmed by another search that starts at `until` or later.
     Settling {
         until: Instant,
     },
@@ -80,30 +83,33 @@ pub enum JobState {
 pub struct Settling {
     on_unknown: OnUnknown,
     idle: Option<Idle>,
-    /// Maps a number of consumers on a lost node to the time since which every observation has shown at least that
-    /// number. A worker whose reply is late counts as such a consumer, but only for one observation.
+    /// How long consumers have been unreachable on a lost cluster node. Maps a number of such consumers to the time
+    /// since which every observation has shown at least that many. A worker whose reply is merely late raises the
+    /// number too, but only for one observation.
     lost_since: BTreeMap<u64, Instant>,
-    /// The connection was lost, and nothing has been observed since.
+    /// Whether the connection to the broker was lost, and nothing has been observed since.
     is_disconnected: bool,
     reconnected_at: Option<Instant>,
     has_senders: bool,
-    /// Since when the history has been unreadable.
+    /// Since when the job's history stream, which shows the active senders, has been unreadable.
     misses_senders_since: Option<Instant>,
 }
 
-/// Consecutive observations without any task, of which the first was a search.
+/// An unbroken series of observations that found no task. It starts with a full search (`Depth::Search`).
 struct Idle {
     counters: Counters,
     settled_at: Instant,
-    /// The later of `settled_at` and the time by which any hidden tasks must be visible again.
+    /// The earliest time for the search that confirms the end of the job: `settled_at`, or later if a broker fault may
+    /// hide tasks for longer.
     until: Instant,
-    /// The previous observation has shown no consumers.
+    /// Whether the previous observation found no consumers on the work queue.
     had_no_consumers: bool,
 }
 
-/// What must not change while the queue settles.
+/// The numbers that must stay the same between observations for the job to count as finished.
 struct Counters {
-    /// The delivery counters by worker ID. Workers that never had a task may come and go.
+    /// The number of tasks that each worker has received, by worker ID. Workers that never had a task are left out, so
+    /// that their arrival or exit is not a change.
     deliveries: BTreeMap<String, u64>,
     delay_queues: usize,
     dead: Option<u64>,
@@ -121,7 +127,7 @@ impl Counters {
         }
     }
 
-    /// Whether nothing has changed since `earlier`, except that workers may have left.
+    /// Whether these counters equal the `earlier` counters, except that workers may have left.
     fn follow(&self, earlier: &Self) -> bool {
         let is_same = |(id, count)| earlier.deliveries.get(id) == Some(count);
         self.deliveries.iter().all(is_same)
@@ -146,8 +152,8 @@ impl Settling {
         self.idle.is_none()
     }
 
-    /// Whether the job is waiting for a sender or for an unreadable history. If so, every survey must read the
-    /// senders again.
+    /// Whether the end of the job is delayed because a sender is still sending, or because the history stream that
+    /// lists the senders is unreadable. If so, every check must read that stream again.
     pub fn awaits_senders(&self) -> bool {
         self.has_senders || self.misses_senders_since.is_some()
     }
@@ -161,8 +167,8 @@ impl Settling {
         self.idle.as_ref().is_some_and(|idle| idle.until <= now)
     }
 
-    /// Records that tasks are left, which was found without a full observation. This resets the wait for a lost
-    /// node, because the node may return unnoticed and be lost again while it holds these tasks.
+    /// Records that a quick check has found unfinished tasks. This also restarts the wait for a lost cluster node,
+    /// because the node may return unnoticed and be lost again while it holds these tasks.
     pub fn record_tasks(&mut self) {
         self.idle = None;
         self.lost_since.clear();
@@ -174,14 +180,14 @@ impl Settling {
         self.is_disconnected = true;
     }
 
-    /// Records that the broker has answered a question.
+    /// Records that the broker has replied. If the connection had been lost, `now` becomes the time of the reconnect.
     pub fn on_answer(&mut self, now: Instant) {
         if std::mem::take(&mut self.is_disconnected) {
             self.reconnected_at = Some(now);
         }
     }
 
-    /// Applies an observation that was made `during` this time.
+    /// Applies the observation `seen`, which was made within `during`, and returns whether the job is finished.
     pub fn handle(
         &mut self,
         during: &Range<Instant>,
@@ -193,7 +199,8 @@ impl Settling {
         let waits_for_unknown = self.on_unknown == OnUnknown::KeepWaiting;
         let hidden_until = [
             self.hidden_until(seen.lost_node, now),
-            // The management API counts the tasks that are held back.
+            // With the management API, there is no need to wait for delayed tasks that a restarted broker holds back,
+            // because the API counts them.
             seen.held_until
                 .filter(|_| waits_for_unknown && seen.unacknowledged.is_none()),
             self.senders_hidden_until(seen, now),
@@ -207,8 +214,8 @@ impl Settling {
         self.idle.take_if(|idle| !counters.follow(&idle.counters));
         let idle = match &mut self.idle {
             Some(idle) => {
-                // A worker that has left may have passed on a task. If no worker or consumer remains to take the
-                // task, the queue counts show it.
+                // A worker that has exited may have requeued a task for another worker, so the wait starts again. That
+                // is needless if no worker or consumer remains, because the task would then show in the queue's count.
                 let has_left = counters.deliveries.len() < idle.counters.deliveries.len();
                 let is_deserted =
                     idle.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
@@ -238,7 +245,8 @@ impl Settling {
         }
     }
 
-    /// Returns until when to wait because the history is unreadable. The wait is as long as for a silent sender.
+    /// Returns until when to wait if the history stream, which lists the active senders, is unreadable. The wait is as
+    /// long as for a sender that has stopped reporting.
     fn senders_hidden_until(&mut self, seen: &Observation, now: Instant) -> Option<Instant> {
         self.has_senders = seen.has_senders;
         let since = self.misses_senders_since.unwrap_or(now);
@@ -246,15 +254,16 @@ impl Settling {
         Some(self.misses_senders_since? + SENDER_TIMEOUT)
     }
 
-    /// Returns the time until which a lost `node` may hide tasks, or `None` if no node is lost or hidden tasks are
-    /// ignored.
+    /// Returns the time until which the lost cluster `node` may hide tasks, or `None` if no node is lost or hidden
+    /// tasks are ignored.
     fn hidden_until(&mut self, node: Option<LostNode>, now: Instant) -> Option<Instant> {
         let Some(node) = node.filter(|_| self.on_unknown == OnUnknown::KeepWaiting) else {
             self.lost_since.clear();
             return None;
         };
         if !node.is_certain {
-            // The broker's one-minute timeout starts only when the cluster declares the node dead.
+            // Keep extending the wait: the broker requeues the node's tasks a minute after the cluster declares the
+            // node dead, which may not have happened yet.
             return Some(now + DEAD_NODE_TIME);
         }
         let at_least_as_many = self.lost_since.split_off(&node.consumers);

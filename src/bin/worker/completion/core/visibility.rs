@@ -5,17 +5,17 @@ use crate::observe::Snapshot;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 
-/// How long an idle watcher keeps trying while it cannot observe the job. The wait is bounded because the watcher's
-/// own worker may be what exhausts a broker limit.
+/// How long an idle worker with `--until-done` keeps trying while it cannot see whether the job is finished. The wait
+/// is bounded because the worker itself may be using up the broker limit that blocks the check.
 const BLIND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The minimum number of failed rounds before the watcher gives up. With a frozen broker, two rounds alone can
+/// The minimum number of failed checks before `--until-done` gives up. With a frozen broker, two checks alone can
 /// exceed `BLIND_TIMEOUT`.
 const MIN_BLIND_ROUNDS: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct Visibility {
-    /// Since when, and in how many rounds, the watcher has been unable to see the job.
+    /// Since when the checks on whether the job is finished have been failing, and how many have failed.
     blind: Option<(Instant, u32)>,
 }
 
@@ -25,7 +25,8 @@ impl Visibility {
         self.blind = None;
     }
 
-    /// Judges a snapshot that includes a survey.
+    /// Fails if `seen`, a snapshot with the workers' status replies, shows that the end of the job cannot be detected:
+    /// a permission is missing, or the watching worker's own reply has been missing for too long.
     pub fn on_snapshot(&mut self, role: &Role, seen: &Snapshot, now: Instant) -> Result<(), Fault> {
         match role {
             Role::Wait(OnUnknown::KeepWaiting) if seen.observation().has_blind_spot() => {
@@ -48,8 +49,8 @@ impl Visibility {
         }
     }
 
-    /// Decides whether a watcher can continue after a failed question. An outage or a deleted queue is tolerated,
-    /// because the watcher's worker reports the outage and declares the queue again.
+    /// Decides whether `--until-done` can keep watching the job after a failed request. An outage or a deleted queue is
+    /// tolerated, because the rest of the worker reports the outage and declares the queue again.
     pub fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
         if fault.is_limit() {
             self.keep_trying(&fault.to_string(), now)

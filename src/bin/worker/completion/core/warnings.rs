@@ -10,20 +10,21 @@ const HINT: &str = " (see --management and --ignore-unknown)";
 
 const AWAITS_NODE: &str = "waiting a minute or two for hidden tasks, then going by what is visible";
 
-/// Ends the warning about a sender that is still sending.
+/// The advice that is appended to the warning about a sender that is still sending.
 pub const ENDLESS_SENDER_HINT: &str =
     "; if its input never ends, run it without a history, or use `worker wait --ignore-unknown`";
 
-/// Yields each warning only once, until a snapshot without warnings resets the list. Remembering only the previous
-/// snapshot would not suffice, because a frozen node changes the warnings with every poll.
+/// The warnings about why a job is not finished. Each is returned only once, until a snapshot of the job has no
+/// warnings at all. Comparing with the previous snapshot would not suffice, because a frozen broker node changes the
+/// warnings with every poll.
 #[derive(Default)]
 pub(super) struct Warnings {
     printed: BTreeSet<String>,
-    /// The silent consumers and the replying workers of the previous snapshot.
+    /// The number of consumers that did not reply, and of workers that did, in the previous snapshot of the job.
     previous: (u64, usize),
-    /// In the previous snapshot, the work queue seemed to lack a leader.
+    /// Whether the work queue seemed to have no leader (no broker node serving it) in the previous snapshot.
     lacked_leader: bool,
-    /// In the previous snapshot, the history was unreadable.
+    /// Whether the history stream, which lists the active senders, was unreadable in the previous snapshot.
     missed_senders: bool,
     was_backing_off: bool,
 }
@@ -36,13 +37,14 @@ impl Warnings {
             Role::Watcher { .. } => "",
         };
         let (mut warnings, mut about_silent) = warnings_for(queue, now, role.on_unknown(), hint);
-        // A history that is just being created can be unreadable once, so warn only the second time.
+        // The history stream can be unreadable once while it is being created, so warn only the second time in a row.
         let misses_senders = matches!(now.senders, Senders::Unknown(_));
         if !replace(&mut self.missed_senders, misses_senders) && misses_senders {
             let text = now.senders.describe();
             warnings.retain(|warning| Some(warning) != text.as_ref());
         }
-        // The queue can seem to lack a leader once when workers exit during a survey, so warn only the second time.
+        // The queue can falsely seem to have no leader node when workers exit while they are being asked for their
+        // status, so warn only the second time in a row.
         if replace(&mut self.lacked_leader, now.may_lack_leader) && now.may_lack_leader {
             warnings.extend(
                 now.work_fault
@@ -64,7 +66,8 @@ impl Warnings {
         warnings.extend(now.lost_sender.iter().map(|name| {
             format!("new_task {name} has fallen silent before the end of its input; tasks may be missing")
         }));
-        // The text of this warning changes with each snapshot, so it is printed only when the backoff begins.
+        // The warning that all workers are backing off has a different text in each snapshot, so `printed` cannot
+        // filter the repeats. Add it only when the backoff begins.
         if !replace(&mut self.was_backing_off, now.is_backing_off()) {
             warnings.extend(now.describe_backoff());
         }
