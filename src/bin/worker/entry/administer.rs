@@ -36,8 +36,8 @@ pub(super) fn administer(
     Ok(on_job(action, &job, args, &common, report)?)
 }
 
-/// Runs `action` on a queue. If the broker or the queue is not found and the user has jobs, suggests `--job`.
-/// `has_hint` means that such a suggestion was already printed.
+/// Runs `action` on a queue. If the broker or the queue is not found and the user has jobs of `worker run`, suggests
+/// `--job`, unless `has_hint` says that this was already suggested.
 fn on_queue(
     action: Action,
     args: &EntryArgs,
@@ -47,7 +47,8 @@ fn on_queue(
     let common = &args.worker.common;
     let config = config(args, common, &action, report)?;
     let may_mean_job = || !has_hint && run::has_jobs();
-    // A command that retries for ever never reaches the error below, so the note is printed in advance.
+    // Suggest `--job` now if the subcommand will retry for ever, because it would never reach the suggestion after the
+    // error below.
     let never_fails = matches!(config.connector.retry_for, RetryFor::Forever);
     let lacks_broker = || Presence::of(&config.queue.name, &config.connector) == Presence::NoBroker;
     if never_fails && !common.has_url() && may_mean_job() && lacks_broker() {
@@ -74,7 +75,7 @@ fn on_job(
 ) -> Result<ExitCode, Fault> {
     let mut config = config(args, common, &action, report)?;
     config.instead_of_log = Some(run::instead_of_log(job));
-    // A hint must not change the exit code.
+    // Prints advice on what to do next with the job. Errors are ignored, because advice must not change the exit code.
     let next_step = |report: &Report| {
         let connector = config.connector.without_retries();
         let _ = run::note_next_step(job, common, &args.given, &connector, report);

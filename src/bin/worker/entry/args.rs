@@ -26,7 +26,8 @@ const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
 #[derive(Debug, Parser)]
 #[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
 #[command(mut_group("what_to_run", |group| group.arg("job")))]
-// The `--job` option also satisfies this requirement, so that `job_mistake` can report that `--output` cannot change.
+// Let `--job` satisfy the requirement of `--output` for a command. `job_mistake` can then give a clearer error than
+// clap: that a job's `--output` cannot change.
 #[command(mut_arg("output", |arg| arg.requires(Resettable::Reset).requires("what_to_run")))]
 #[command(
     disable_help_subcommand = true,
@@ -131,7 +132,8 @@ impl CommandLine for EntryArgs {
     }
 
     fn tip(word: &str, subcommand: Option<&str>, arguments: &[OsString]) -> Option<String> {
-        // With a later `--`, the word after the value of -S is not meant as the command.
+        // Detect a second host after `-S HOST`. If the line has a `--`, the command follows that, so `word` is probably
+        // meant as a host.
         let mut options = arguments.split(|it| it == "--").next()?.windows(3);
         let follows_hosts =
             options.any(|it| (it[0] == "-S" || it[0] == "--sshlogin") && it[2] == word);
@@ -140,7 +142,7 @@ impl CommandLine for EntryArgs {
         let is_job = || word == "last" || word.parse().is_ok_and(|name| run::is_job(&name));
         let tip = match subcommand {
             Some("run") => run::tip(word, arguments),
-            // clap would only suggest --job.
+            // clap would suggest the similar `--job`, but a user who writes `--jobs` wants `-j`.
             None if word == "--jobs" => Some("for N tasks at once, write -j N"),
             Some("resume") if is_job() => {
                 return Some(format!(
@@ -156,7 +158,7 @@ impl CommandLine for EntryArgs {
 
     fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
         let mut given = options();
-        // `entry` resolves --job, so no program gets it as an option.
+        // `--job` is resolved before a subcommand or worker runs, so it is not among the options that are passed on.
         given.retain(|option| option.name != "job");
         self.given.clone_from(&given);
         match &mut self.subcommand {

@@ -1,11 +1,12 @@
-//! Runs this executable as a helper process, if it was started as one.
+//! Runs this executable as one of its own helper processes, if it was started in such a role.
 
 use crate::helper::{self, Role};
 use crate::ssh;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-/// Acts as a helper process if this process was started as one, and returns its exit code.
+/// If this process was started as a helper of another `worker` process, performs that role and returns the exit code.
+/// Otherwise returns `None`.
 pub fn run_if_helper() -> Option<ExitCode> {
     let (role, arguments) = Role::of_this_process()?;
     let result = match role {

@@ -10,13 +10,13 @@ use work_queue::base::{Kind, interrupt_handle, quoted};
 use work_queue::output::{Report, is_stdout_piped};
 use work_queue::queues::{QueueName, inspect_briefly};
 
-/// The options that show that the user means a queue and not a job.
+/// The options that show that the user means a plain queue, and not a job of `worker run`.
 const QUEUE_OPTIONS: [&str; 3] = ["queue", "dead-letter-queue", "management"];
 
 #[derive(PartialEq, Eq)]
 pub(super) enum Guess {
     Job(QueueName),
-    /// No job is chosen, but the user has been told how to address the likely job.
+    /// No job is chosen, but a note has told the user how to select the job that was probably meant.
     Hinted,
     None,
 }
@@ -39,7 +39,7 @@ impl Presence {
             Err(fault) if fault.kind == Kind::Refused => return Self::NoLogin,
             Err(_) => return Self::Possible,
         };
-        // Dead letters may have outlived their work queue.
+        // Check the dead-letter queue too, because it may still exist after its work queue was deleted.
         let is_missing =
             |name: &QueueName| matches!(inspect_briefly(&connection, name.as_str()), Ok(None));
         let has_none = is_missing(queue) && is_missing(&queue.dead_letters());
@@ -52,20 +52,21 @@ impl Presence {
     }
 }
 
-/// Decides whether `action` applies to the latest job of the current directory. Only an action that displays
-/// information is applied to that job. For any other action, prints the command line that would address the job.
+/// Decides whether `action`, given without `--job`, should apply to the latest job of the current directory. It does so
+/// only if it just displays information. Otherwise prints the command line that would select that job.
 pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess {
     let Some((name, is_private)) = likely_job(args, report) else {
         return Guess::None;
     };
-    // The private broker may have another job of that name.
+    // Do not select a job that is on another broker: `--job` without a URL means the private broker, which may have a
+    // different job of that name.
     if !is_private {
         report.note(&format!(
             "the latest job in this directory, {name}, is on another broker; give its URL and --job"
         ));
         return Guess::Hinted;
     }
-    // A script may use `status` to probe the default queue, and must not get the status of a job instead.
+    // A script may pipe `worker status` to check the default queue, and must not get the status of a job instead.
     let is_probe = matches!(action, Action::Status(_));
     if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !is_probe)) {
         report.note(&format!("showing job {name}, the latest in this directory"));

@@ -1,4 +1,4 @@
-//! The entry point of the `worker` command, which chooses the program for a command line.
+//! The entry point of the `worker` command, which dispatches a command line to a subcommand or to the worker itself.
 
 mod administer;
 mod args;
@@ -21,8 +21,8 @@ use work_queue::base::{ExitCode, interrupt_handle, keep_hangup_ignored};
 use work_queue::output::Report;
 use work_queue::{cli, new_task};
 
-/// Acts as `new_task` if this process was started under that name, and returns its exit code. The hosts of `-S`
-/// thus need only one executable.
+/// Acts as `new_task` if this process was started under that name, and returns its exit code. This way, `worker -S` has
+/// to copy only one executable to a remote host.
 pub fn run_if_new_task() -> Option<std::process::ExitCode> {
     let name = PathBuf::from(env::args_os().next()?);
     name.ends_with("new_task").then(|| cli::main(new_task::run))
@@ -56,8 +56,8 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Starts the progress display for `-S`, whose workers cannot show their own progress. Returns `None` if the options
-/// are invalid, because the launcher reports such errors.
+/// Starts the progress display for `-S`, whose remote workers cannot show their own progress. Returns `None` if the
+/// options are invalid, because that error is reported when the remote workers are started.
 fn progress_of_hosts(args: &WorkerArgs, report: &Report) -> Option<ProgressDisplay> {
     if !args.has_hosts() || !io::stderr().is_terminal() {
         return None;
