@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-/// Displays as `5` if exact, as `5+` if there may be more, and as `?` instead of `0+`.
+/// A count that is exact or a lower bound. It displays as `5` if exact, as `5+` if there may be more, and as `?`
+/// instead of `0+`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Count {
     Exactly(u64),

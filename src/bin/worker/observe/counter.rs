@@ -14,7 +14,7 @@ use work_queue::amqp::{Connection, Declared};
 use work_queue::base::{Fault, Kind};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly, verify_zeros};
 
-/// The most dead-letter queues that are counted.
+/// The maximum number of different dead-letter queues that are counted. Each worker may report its own.
 const MAX_DEAD_LETTER_QUEUES: usize = 32;
 
 /// The queues of a job, as far as the command line names them.
@@ -26,12 +26,14 @@ pub struct JobQueues {
     pub retry_delays: Vec<Duration>,
 }
 
-/// Remembers the auxiliary queues that workers have reported, also after those workers exit.
+/// Counts the messages in a work queue and its auxiliary queues. It remembers the queues that workers have reported,
+/// even after those workers exit.
 pub(super) struct Counter {
     work: QueueName,
     pub delays: DelayFinder,
     dead_letter_queues: BTreeSet<String>,
-    /// The queues that list workers.
+    /// Which of the queues that list workers exist. Such a queue has no messages, and workers register as its
+    /// consumers.
     lists: Presence,
     dead: Presence,
     has_counted: bool,
@@ -49,7 +51,7 @@ impl Counter {
         }
     }
 
-    /// Adds the delay queues and the dead-letter queue that `worker` uses.
+    /// Adds the delay queues and the dead-letter queue that `worker` uses to the queues that are counted.
     pub fn remember_queues(&mut self, worker: &WorkerStatus) {
         self.lists.expect(&Auxiliary::Roster.name(&self.work));
         self.delays.hint(worker);
@@ -61,16 +63,17 @@ impl Counter {
         }
     }
 
-    /// Returns the number of queues that the command line and the workers have named.
+    /// Returns the number of delay queues and dead-letter queues that are known from the command line and the workers'
+    /// replies.
     pub fn named_queues(&self) -> usize {
         self.dead_letter_queues.len() + self.delays.hinted()
     }
 
-    /// Counts the workers, then the delay queues, then the work queue and its dead letters: the order in
-    /// which a failed task passes through them. The snapshot has no replies.
+    /// Counts the workers, then the delay queues, then the work queue and its dead letters: the order in which a failed
+    /// task passes through them. The returned snapshot has no status replies from workers.
     ///
-    /// If the broker is far away, the tasks are counted while the index is read again. They are counted a second
-    /// time if the index lists a new delay.
+    /// If the broker is far away, the tasks are counted concurrently with rereading the list of delay queues. They are
+    /// counted a second time if that list has a new delay.
     pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let scope = plan.scope;
         let knows_index =
@@ -114,8 +117,8 @@ impl Counter {
         let (counts, counted) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
-                // No verdict depends on these counts. If they are zero, a survey follows and verifies its own
-                // counts.
+                // Skip the check for false zeros. Without the workers' replies, these counts never decide that a job is
+                // finished. If they are zero, a full observation follows, which does check.
                 Workers::Omitted => unverified_work_queue(connection, work),
             },
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
@@ -132,7 +135,9 @@ impl Counter {
     }
 }
 
-/// Counts the consumers of the queues that list workers, as far as permissions and nodes allow.
+/// Counts the workers that reply to requests, the paused workers and the workers that may not reply, into `snapshot`.
+/// Each group is counted as the consumers of a queue of its own. A count that the broker refuses or cannot provide is
+/// left out.
 fn count_workers(
     connection: &Connection,
     work: &QueueName,
@@ -148,7 +153,8 @@ fn count_workers(
     let roster = Auxiliary::Roster.name(work);
     if scope == Scope::Known && presence.is_due(&roster, scope) {
         snapshot.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
-        // Without a roster, only the queues of paused and unlisted workers show whether any worker exists.
+        // If no worker has registered to reply to requests, also look for the two other queues on which workers
+        // register. Only they can then show that a worker exists.
         if snapshot.roster.is_none_or(|workers| workers == 0) {
             scope = Scope::Listed;
         }

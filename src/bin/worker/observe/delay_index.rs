@@ -1,4 +1,4 @@
-//! Follows the index of a work queue's delay queues.
+//! Reads the delay index: the queue whose messages list the delay queues of a work queue.
 
 use super::delay_queues::DelayQueues;
 use super::presence::{Presence, Scope};
@@ -7,12 +7,12 @@ use work_queue::base::Fault;
 use work_queue::history::CutShort;
 use work_queue::queues::{Auxiliary, Index, QueueName};
 
-/// The entry of the index by which `worker wait` shows `worker status` that it waits for delayed tasks
-/// which may be held back. It expires within seconds.
+/// The message that `worker wait` puts in the delay index (the queue that lists the delay queues) while it waits for
+/// tasks that a restarted broker may hold back. `worker status` reads it. It expires within seconds.
 pub const HOLD_NOTICE: &str = "held";
 
-/// The prefix of a marker, which is followed by a random number. A marker is a non-persistent entry of the index,
-/// so a marker that is still present proves that the broker has not restarted.
+/// The prefix of a marker, which is followed by a random number. A marker is a non-persistent message in the queue that
+/// lists the delay queues. If it is still there after an outage, the broker has not restarted.
 pub const MARKER_PREFIX: &str = "up ";
 
 #[derive(Clone)]
@@ -20,7 +20,7 @@ pub(super) struct DelayIndex {
     work: QueueName,
     /// The content of the index when it was last read, without task counts.
     pub content: DelayQueues,
-    /// The number of messages in the index at that time.
+    /// The number of messages in the index queue when it was last read. `None` forces the next update to read it again.
     entries: Option<u32>,
     presence: Presence,
 }
@@ -35,7 +35,8 @@ impl DelayIndex {
         }
     }
 
-    /// Makes the next update look for the index, because it is likely to exist by now.
+    /// Makes the next `update` check at once whether the index queue exists, because it has probably been created by
+    /// now.
     pub fn expect(&mut self) {
         self.presence
             .expect(&Auxiliary::DelayIndex.name(&self.work));
@@ -62,7 +63,7 @@ impl DelayIndex {
         }
     }
 
-    /// Reads the index, unless its length shows that nothing was added.
+    /// Reads the index queue into `content`, unless its message count shows that nothing was added.
     fn read(&mut self, connection: &mut Connection, scope: Scope) -> Result<(), Fault> {
         let name = Auxiliary::DelayIndex.name(&self.work);
         if !self.presence.is_due(&name, scope) {
@@ -89,8 +90,8 @@ impl DelayIndex {
             cut_short: texts.filter_map(|it| CutShort::from_entry(it)).collect(),
             ..DelayQueues::default()
         };
-        // If a hold notice expired while an entry was added, the length would not change and the new entry would be
-        // missed.
+        // The message count can reveal a change only if no entry expires. `HOLD_NOTICE` does expire, which could cancel
+        // out an added entry.
         let is_stable = counts.consumers == 0 && !self.content.has_hold_notice;
         self.entries = is_stable.then_some(counts.ready);
         Ok(())

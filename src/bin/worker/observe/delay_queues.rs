@@ -1,4 +1,4 @@
-//! What a search has found out about the delay queues.
+//! What is known about the delay queues of a work queue.
 
 use super::hold::HOLD_TIME;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,24 +7,26 @@ use work_queue::amqp::Declared;
 use work_queue::base::Fault;
 use work_queue::history::CutShort;
 
-/// The result of one search.
+/// The result of one search for the delay queues of a work queue.
 #[derive(Clone, Debug, Default)]
 pub struct DelayQueues {
     pub found: BTreeMap<Duration, Declared>,
     pub has_index: bool,
-    /// The delays in the index, in milliseconds.
+    /// The delays, in milliseconds, that the delay index (the queue that lists the delay queues) contains.
     pub listed: BTreeSet<u64>,
-    /// The index has a [`super::HOLD_NOTICE`].
+    /// Whether `worker wait` has left a [`super::HOLD_NOTICE`], which says that a restarted broker may be holding back
+    /// delayed tasks.
     pub has_hold_notice: bool,
-    /// The numbers of the markers in the index. Observers that start together each write one.
+    /// The random numbers of the markers on the broker. A marker is a non-persistent message, so it disappears if the
+    /// broker restarts. There may be several, because processes that start together each write their own.
     pub markers: BTreeSet<u64>,
-    /// How long this broker may hold back tasks after a restart, if it was asked.
+    /// How long this broker may hold back delayed tasks after a restart, or `None` if that was not determined.
     pub broker_hold_time: Option<Duration>,
-    /// The lists that the index names as cut short.
+    /// The input lists that a sender has recorded as incomplete, because it stopped before their end.
     pub cut_short: BTreeSet<CutShort>,
-    /// Why the index could not be read.
+    /// Why the queue that lists the delay queues could not be read.
     pub index_fault: Option<Fault>,
-    /// Why a queue could not be counted that is known to exist, or that workers are configured to use.
+    /// Why a delay queue could not be counted, if it is known to exist or workers are configured to use it.
     pub count_fault: Option<Fault>,
 }
 
@@ -34,7 +36,7 @@ impl DelayQueues {
         self.count_fault.as_ref().or(self.index_fault.as_ref())
     }
 
-    /// Returns these counts combined with the entries of `index`, which was read later.
+    /// Returns these queue counts combined with `index`, a more recent reading of the list of delay queues.
     pub(super) fn with_index(self, index: &Self) -> Self {
         Self {
             found: self.found,
@@ -44,7 +46,8 @@ impl DelayQueues {
         }
     }
 
-    /// Returns the delays in the index, or `None` if reading failed. A missing index counts as empty.
+    /// Returns the delays, in milliseconds, in the broker's list of delay queues, or `None` if that list could not be
+    /// read. A missing list counts as empty.
     pub fn indexed(&self) -> Option<&BTreeSet<u64>> {
         self.index_fault.is_none().then_some(&self.listed)
     }
@@ -53,7 +56,7 @@ impl DelayQueues {
         self.broker_hold_time.unwrap_or(HOLD_TIME)
     }
 
-    /// Whether the index is on a cluster node that is down.
+    /// Whether the queue that lists the delay queues is on a cluster node that is down.
     pub fn has_lost_index(&self) -> bool {
         self.index_fault.as_ref().is_some_and(Fault::is_unavailable)
     }

@@ -11,17 +11,18 @@ use work_queue::amqp::Connection;
 use work_queue::base::{Fault, Kind, milliseconds};
 use work_queue::queues::{Destination, GUESSED_DELAYS, QueueName, inspect_all};
 
-/// How often a repeated search guesses delays. Each wrong guess leaves a line in the broker's log.
+/// How often a repeated search for delay queues also tries guessed names. Each wrong guess leaves a line in the
+/// broker's log.
 const GUESS_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The most delays that workers can suggest.
+/// The maximum number of delays that are remembered from the workers' replies, as delay queues to look for.
 const MAX_HINTS: usize = 1000;
 
-/// Finds delay queues from the index, the command line, the workers' reports and guesses. All delays are in
-/// milliseconds.
+/// Finds the delay queues, which AMQP cannot list. It takes their delays from a list on the broker, the command line,
+/// the workers' replies, and guesses. All delays are in milliseconds.
 pub struct DelayFinder {
     work: QueueName,
-    /// Delays whose queues are indexed or have been seen.
+    /// The delays whose queues are in the broker's list of delay queues, or have been found before.
     known: BTreeSet<u64>,
     /// Delays that workers are configured with, whose queues may appear at any time.
     hints: BTreeSet<u64>,
@@ -29,7 +30,8 @@ pub struct DelayFinder {
     pub(super) index: DelayIndex,
     has_seen_failure: bool,
     may_sweep: bool,
-    /// [`round_delays`] were tried since tasks were last seen, because the index was unavailable.
+    /// Whether the queues of all [`round_delays`] have been looked for since tasks were last seen. That is done when
+    /// the broker's list of delay queues is unavailable.
     has_swept: bool,
 }
 
@@ -47,7 +49,8 @@ impl DelayFinder {
         }
     }
 
-    /// Adds the delays that a worker has reported. After the first failure, the index is likely to exist.
+    /// Adds the retry delays that `worker` has reported to those that are looked for. When a worker first reports a
+    /// failed task, also checks again for the list of delay queues, which the retry has probably created.
     pub fn hint(&mut self, worker: &WorkerStatus) {
         if worker.holds_tasks() {
             self.on_tasks();
@@ -62,7 +65,7 @@ impl DelayFinder {
         }
     }
 
-    /// Records that the job goes on, so that further delay queues may appear.
+    /// Records that tasks are left, so that further delay queues may still appear and must be looked for again.
     pub(super) fn on_tasks(&mut self) {
         self.has_swept = false;
     }
@@ -71,8 +74,8 @@ impl DelayFinder {
         self.hints.len()
     }
 
-    /// Returns the scope for a command that shows the counts repeatedly. It includes guesses once per
-    /// `GUESS_INTERVAL`.
+    /// Returns which delay queues to look for in a command that shows the counts repeatedly. Guessed delays are
+    /// included once per `GUESS_INTERVAL`.
     pub fn usual_scope(&self) -> Scope {
         match self.guessed_at {
             Some(at) if at.elapsed() < GUESS_INTERVAL => Scope::Listed,
@@ -85,8 +88,8 @@ impl DelayFinder {
         self.search_in(connection, self.usual_scope())
     }
 
-    /// Allows a search that guesses delays to try all of `round_delays` as well, if the index is unavailable. This
-    /// sweep is too slow for a status display, but a verdict depends on it.
+    /// Lets a search try all of `round_delays` if the broker's list of delay queues is unavailable. That is too slow
+    /// for a status display, but necessary for deciding that a job is finished.
     pub fn allow_sweep(&mut self) {
         self.may_sweep = true;
     }
@@ -100,7 +103,7 @@ impl DelayFinder {
         self.count(connection, scope)
     }
 
-    /// Counts the queues, with the index as it was last read.
+    /// Counts the tasks in the delay queues, without rereading the broker's list of these queues.
     pub(super) fn count(
         &mut self,
         connection: &Connection,
@@ -165,8 +168,8 @@ impl DelayFinder {
     }
 }
 
-/// Returns the delays that may follow the delay `ms`. Backoff doubles a delay. Each delay has its own queue, so a
-/// publisher that cannot use a delay queue adds 1 ms to get another queue.
+/// Returns the delays whose queues may exist because the queue for `ms` does. One is twice `ms`, as in exponential
+/// backoff. The other is 1 ms longer, which a publisher switches to if it cannot use the queue for `ms`.
 fn successors(ms: u64) -> impl Iterator<Item = u64> {
     [ms.checked_mul(2), ms.checked_add(1)].into_iter().flatten()
 }

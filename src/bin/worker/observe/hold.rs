@@ -6,7 +6,8 @@
 use std::time::Duration;
 use work_queue::amqp::Connection;
 
-/// The broker's setting, in milliseconds. A broker can announce it among its server properties.
+/// The RabbitMQ setting for how many milliseconds pass before a due task is sent again from its delay queue. A broker
+/// can announce the value among its server properties.
 const SETTING: &str = "dead_letter_worker_publisher_confirm_timeout";
 
 const MARGIN: Duration = Duration::from_secs(5);
@@ -15,10 +16,11 @@ const MARGIN: Duration = Duration::from_secs(5);
 /// minutes.
 pub const HOLD_TIME: Duration = Duration::from_secs(365);
 
-/// Why delayed tasks may be in no count.
+/// The explanation for users of why the counts may miss delayed tasks.
 pub const HOLD_REASON: &str = "after an outage, the broker may hold back delayed tasks";
 
-/// Returns the hold time for the setting that this broker announces, or else [`HOLD_TIME`].
+/// Returns how long this broker may hold back delayed tasks after a restart. Returns [`HOLD_TIME`] if the broker does
+/// not announce its `SETTING`.
 pub fn hold_time(connection: &Connection) -> Duration {
     let period = connection.server_property(SETTING);
     let period = period.and_then(|text| text.parse::<u32>().ok());
@@ -27,7 +29,7 @@ pub fn hold_time(connection: &Connection) -> Duration {
     })
 }
 
-/// Returns [`HOLD_REASON`] followed by the hold `time`.
+/// Returns the message that the broker may hold back delayed tasks ([`HOLD_REASON`]) for `time`.
 pub fn describe_hold(time: Duration) -> String {
     if time == HOLD_TIME {
         format!("{HOLD_REASON} for six minutes")

@@ -8,17 +8,18 @@ use work_queue::queues::{QueueName, inspect_briefly, inspect_work_queue};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
-    /// The waiting tasks, and those in the delay queues of the index.
+    /// The number of tasks that wait in the work queue or in a delay queue.
     pub tasks: u64,
     /// The delayed tasks, which are included in `tasks`.
     pub delayed: u64,
     pub dead: u64,
-    /// The consumers, which may hold further tasks.
+    /// The number of consumers of the work queue, which may hold further tasks.
     pub consumers: u32,
 }
 
 impl Leftovers {
-    /// Counts the leftovers of the queue `work`. Returns `None` if the queue does not exist.
+    /// Counts the tasks, dead letters and consumers that the queue `work` has left. Returns `None` if the queue does
+    /// not exist.
     pub fn count(connection: &mut Connection, work: &QueueName) -> Result<Option<Self>, Fault> {
         // The queues are counted in the order in which a retry moves through them, so that no retry is missed.
         let delays = DelayFinder::new(work, &[]).search_in(connection, Scope::Listed)?;

@@ -1,6 +1,7 @@
 //! Finds out what a queue and its workers are doing, for `status`, `wait` and `--until-done`.
 //!
-//! The `observer` combines a survey of the workers with the counts of the `counter` into a `snapshot`.
+//! `observer` asks all workers for their status (a *survey*), and combines the replies with the queue counts from
+//! `counter` into a `snapshot`.
 
 mod count;
 mod counter;

@@ -3,46 +3,47 @@
 use crate::requests::{LostNode, WorkerStatus};
 use std::time::Instant;
 
-/// The observed state of a queue. The fields are read in the order listed, which is the order in which a failing
-/// task moves.
+/// The observed state of a queue and its workers. The values are fetched in the order listed, which is the order in
+/// which a failing task moves, so that a moving task is not missed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Observation<'a> {
-    /// The workers that replied.
+    /// The workers that replied to the status request.
     pub workers: &'a [WorkerStatus],
-    /// Some consumer did not reply, or could not be asked.
+    /// Whether some consumer of the queue did not reply to the status request, or could not be asked.
     pub misses_workers: bool,
     /// A cluster node that is down, and hides consumers or queues.
     pub lost_node: Option<LostNode>,
-    /// Tasks in the delay queues that were found.
+    /// The number of tasks in the delay queues that were found.
     pub delayed: u64,
     /// How many delay queues were found.
     pub delay_queues: usize,
-    /// There may be further delay queues.
+    /// Whether there may be delay queues that were not found.
     pub misses_delay_queues: bool,
-    /// Tasks that are ready in the work queue.
+    /// The number of tasks that wait in the work queue.
     pub ready: u64,
-    /// The work queue has reported no consumers, as it also does while it has no leader.
+    /// Whether the work queue has reported no consumers. A queue falsely reports that while it elects a leader node.
     pub has_no_consumers: bool,
-    /// The work queue reported no consumers, although a worker had a consumer just before. That worker may also
-    /// have exited in the meantime.
+    /// Whether the work queue may be without a leader node: it reported no consumers although a worker was consuming
+    /// just before. That worker may also just have exited.
     pub may_lack_leader: bool,
-    /// A consumer has come or gone during the observation, and its tasks may be in no count.
+    /// Whether a consumer has come or gone during the observation, so that its tasks may be missing from all counts.
     pub has_unsurveyed_consumers: bool,
-    /// The work queue or a delay queue could not be counted.
+    /// Whether the work queue or a delay queue could not be counted.
     pub has_unknown_count: bool,
     /// The number of dead letters, if it is known.
     pub dead: Option<u64>,
-    /// Another client consumes dead letters.
+    /// Whether another client is consuming the dead letters.
     pub has_dead_reader: bool,
-    /// Unacknowledged deliveries to all consumers, if the management API is used.
+    /// The number of tasks that all consumers have received but not acknowledged. `None` unless the management API is
+    /// used.
     pub unacknowledged: Option<u64>,
-    /// A sender that records a history has not reached the end of its input.
+    /// Whether the job's history shows a sender that has not reached the end of its input.
     pub has_senders: bool,
-    /// The history could not be read.
+    /// Whether the job's history, which shows the active senders, could not be read.
     pub misses_senders: bool,
     /// Until when a restarted broker may hold back delayed tasks.
     pub held_until: Option<Instant>,
-    /// When the watcher's worker has reconnected.
+    /// When the worker that makes this observation for `--until-done` last reconnected to the broker.
     pub reconnected_at: Option<Instant>,
 }
 
@@ -53,8 +54,8 @@ impl Observation<'_> {
         (misses_workers && self.unacknowledged.is_none()) || self.misses_delay_queues
     }
 
-    /// Whether the request may have reached no worker, because of a frozen node that the cluster has
-    /// not given up yet.
+    /// Whether the status request may have reached no worker, because a broker node is frozen and the cluster has not
+    /// yet declared it dead.
     pub fn is_request_stuck(&self) -> bool {
         self.lost_node.is_some_and(|node| !node.is_certain)
     }

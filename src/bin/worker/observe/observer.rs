@@ -13,7 +13,7 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::{Fault, Kind, concurrently};
 use work_queue::queues::QueueName;
 
-/// How long after the last reply from any worker a consumer counts as silent, if the broker is nearby.
+/// How long to wait for further replies to a status request after the latest reply, if the broker is nearby.
 pub const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
 
 pub struct Observer {
@@ -21,12 +21,13 @@ pub struct Observer {
     client: Client,
     counter: Counter,
     pause: PauseReader,
-    /// False once the broker has refused the user access to the history.
+    /// Whether to read the job's history. False once the broker has refused access to it.
     may_read_history: bool,
-    /// When the senders were last read, and which were still sending.
+    /// When the job's history was last checked for senders, and which senders were still sending then.
     active_senders: Option<(Instant, Vec<String>)>,
     lost_sender: Option<String>,
-    /// Whether this process feeds a sender's pipe, so that the sender must not be awaited.
+    /// Returns whether this process writes into the pipe that a given sender reads. Such a sender cannot finish before
+    /// this process does, so it must not be waited for.
     pub feeds: fn(&str) -> bool,
 }
 
@@ -46,7 +47,7 @@ impl Observer {
         }
     }
 
-    /// Makes searches as thorough as a verdict needs them.
+    /// Makes the search for delay queues thorough enough for deciding that a job is finished, at the cost of speed.
     pub fn prepare_for_verdict(&mut self) {
         self.counter.delays.allow_sweep();
     }
@@ -56,7 +57,7 @@ impl Observer {
         &mut self.client
     }
 
-    /// Adds the delay queues and the dead-letter queue that `worker` uses.
+    /// Adds the delay queues and the dead-letter queue that `worker` uses to the queues that later snapshots count.
     pub fn remember_queues(&mut self, worker: &WorkerStatus) {
         self.counter.remember_queues(worker);
     }
@@ -73,8 +74,9 @@ impl Observer {
         Ok(snapshot)
     }
 
-    /// Reads the senders, surveys the workers and counts the queues, as far as `plan` asks. If the broker is
-    /// nearby, the steps run in this order and use one channel at a time. Otherwise they run concurrently.
+    /// Looks for active senders, asks the workers for their status and counts the queues, as far as `plan` requires. If
+    /// the broker is nearby, the steps run in this order and use one channel at a time. Otherwise they run
+    /// concurrently.
     pub fn observe(&mut self, connection: &mut Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let overlaps = connection.hide_latency();
         let reads_senders = plan.reads_senders && self.may_read_history;
@@ -86,7 +88,8 @@ impl Observer {
             ..
         } = self;
         let mut read_and_ask = || {
-            // RabbitMQ 4.3 closes the connection of a client that reads a stream too soon after a restart.
+            // Read the history over the client's connection and not the main one, because RabbitMQ 4.3 closes a
+            // connection that reads a stream too soon after a restart.
             let for_history = reads_senders.then(|| client.connection().map(|it| it.share()));
             let read = || for_history.map(|it| recent_senders(&mut it?, work, *feeds));
             let mut ask = || match plan.workers {
@@ -109,7 +112,7 @@ impl Observer {
         for worker in survey.iter().flatten().flat_map(Survey::workers) {
             self.counter.remember_queues(worker);
         }
-        // The counts must cover the queues that a worker has named for the first time.
+        // Count again if a worker's reply has named a queue that the counts did not cover.
         if counted.is_ok()
             && plan.scope > Scope::Known
             && self.counter.named_queues() > named_queues
@@ -149,7 +152,8 @@ impl Observer {
                 let earlier = self
                     .active_senders
                     .replace((Instant::now(), active.clone()));
-                // After a longer gap, a sender's last message may be too old to have been read.
+                // Compare with the previous read only if it is recent. Otherwise a sender may have finished normally so
+                // long ago that its closing message was not read, and it would be reported as lost.
                 let earlier = earlier.filter(|(at, _)| at.elapsed() < SENDER_TIMEOUT / 2);
                 let mut earlier = earlier.into_iter().flat_map(|(_, names)| names);
                 self.lost_sender =

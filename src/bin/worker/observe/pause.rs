@@ -7,7 +7,8 @@ use work_queue::amqp::Connection;
 use work_queue::control::stream;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-/// How long the pause state is cached, because reading it replays all cancellations.
+/// How long to cache whether the queue is paused. Finding out is slow, because it means reading a stream that also
+/// holds all cancellations.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -16,7 +17,7 @@ pub(super) struct PauseReader(Option<CachedPause>);
 struct CachedPause {
     state: PauseState,
     read_at: Instant,
-    /// Whether a worker was paused at the time. A change invalidates the cache.
+    /// Whether any worker was paused when `state` was read. If that changes, `state` is read again.
     any_paused: bool,
 }
 
@@ -42,8 +43,8 @@ impl PauseReader {
     }
 }
 
-/// Reads the pause state from the control stream. Reading may take long, so a short timeout applies only while a
-/// cluster node does not respond.
+/// Reads from the stream of pauses and cancellations whether the queue is paused. Reading may take long, so a short
+/// timeout applies only while a cluster node does not respond.
 fn read_pause(connection: &mut Connection, work: &QueueName) -> PauseState {
     let stream = Auxiliary::Stream.name(work);
     let work = work.clone();

@@ -1,9 +1,9 @@
-//! What a caller asks an observer for.
+//! The choice of what a snapshot of a queue should include.
 
 use super::presence::Scope;
 use std::time::Duration;
 
-/// What a snapshot covers.
+/// What to include in a snapshot of a queue and its workers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plan {
     pub workers: Workers,
@@ -11,10 +11,10 @@ pub struct Plan {
     pub reads_senders: bool,
 }
 
-/// Where the workers' replies in a snapshot come from.
+/// Whether a snapshot includes the workers' replies to a status request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workers {
     Omitted,
-    /// A new survey, with this timeout for a consumer near the broker.
+    /// Ask all workers for their status. The duration is how long to wait for a reply if the broker is nearby.
     Surveyed(Duration),
 }

@@ -1,14 +1,14 @@
-//! Repeats an observation across lost connections.
+//! Retries reading the state of a queue when the connection to the broker is lost.
 
 use work_queue::amqp::connector::Connector;
 use work_queue::amqp::{Connection, OptionalConnection};
 use work_queue::base::{Fault, Kind, is_interrupted};
 
-/// What has happened to the connection.
+/// The problems that the connection to the broker has had.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Disruption {
     pub was_lost: bool,
-    /// No node has accepted a connection.
+    /// Whether an attempt to connect has failed on every node of the broker.
     pub was_unreachable: bool,
 }
 
@@ -40,8 +40,8 @@ impl<'a> Poller<'a> {
         mut observe: impl FnMut(&mut Connection) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let route = &self.connector.options.route;
-        // Any connection of this process may have hit the broker's channel limit, which would leave the observation
-        // incomplete.
+        // Discard the observation if any connection of this process hits the broker's channel limit meanwhile, because
+        // it may then be incomplete.
         let mut observe = |connection: &mut Connection| {
             connection.hide_latency();
             route.within_channel_limit(|| observe(connection))

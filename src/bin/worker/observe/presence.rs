@@ -10,27 +10,30 @@ use work_queue::queues::inspect_briefly;
 const MIN_BACKOFF: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// Which auxiliary queues are looked for.
+/// Which auxiliary queues to look for on the broker. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// The queues that were found before, and occasionally the roster and the index.
+    /// The queues that were found before. The queues that list the workers and the delays are also looked for
+    /// occasionally.
     Known,
-    /// Also the queues that the command line, the index or a worker names.
+    /// Every queue that was found before, or that the command line, a worker or the broker's list of delay queues
+    /// names.
     Listed,
-    /// Also delay queues with common delays.
+    /// Every known or named queue, and also the delay queues for commonly used delays, in case they exist.
     Guessed,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Presence {
-    /// The queues that were found, or did not respond.
+    /// The queues that were found. A queue that did not respond is assumed to exist too.
     present: BTreeSet<String>,
-    /// When to look again for a queue that was missing or refused.
+    /// When to check again for each queue that was missing, or to which the broker refused access.
     next_look: BTreeMap<String, (Instant, Backoff)>,
 }
 
 impl Presence {
-    /// Counts `queue`. With [`Scope::Known`], a queue that was not found before is assumed to be missing.
+    /// Returns the message and consumer counts of `queue`, or `None` if it is missing. With [`Scope::Known`], a queue
+    /// that was not found before is assumed to be missing, without a request.
     pub fn count(
         &mut self,
         connection: &Connection,
@@ -41,7 +44,7 @@ impl Presence {
         counts.pop().unwrap_or(Ok(None))
     }
 
-    /// Like [`Self::count`], for queues whose order does not matter.
+    /// Like [`Self::count`] for several queues, which the broker may count in any order.
     pub fn count_all<'a>(
         &mut self,
         connection: &Connection,
@@ -84,7 +87,7 @@ impl Presence {
         scope > Scope::Known || next_look.is_none_or(|(at, _)| *at <= Instant::now())
     }
 
-    /// Cancels the backoff for `queue`, because the queue is likely to exist by now.
+    /// Makes the next check for the missing `queue` due at once, because it has probably been created by now.
     pub fn expect(&mut self, queue: &str) {
         self.next_look.remove(queue);
     }

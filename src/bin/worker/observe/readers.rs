@@ -1,7 +1,8 @@
-//! Detects commands that hold dead letters, which no count of the broker includes meanwhile.
+//! Detects commands that have received dead letters without acknowledging them. The broker's count of the dead-letter
+//! queue omits such messages.
 //!
-//! Such a command always has a consumer on the queue. That needs no permission beyond reading the
-//! letters, and no further object in the broker.
+//! Such a command always has a consumer on that queue. Detecting the consumer needs no permission beyond reading the
+//! dead letters, and no further object in the broker.
 
 use work_queue::amqp::{Connection, Declared};
 use work_queue::queues::{Auxiliary, inspect_briefly};
@@ -18,7 +19,7 @@ pub fn readers(connection: &Connection, queue: &str, counts: Declared) -> u32 {
     };
     let workers = match consumers_of(Auxiliary::Roster) {
         0 => 0,
-        // Paused workers do not consume.
+        // Subtract the paused workers, because they are registered but are not consumers of `queue`.
         all => all.saturating_sub(consumers_of(Auxiliary::Paused)),
     };
     counts.consumers.saturating_sub(workers)

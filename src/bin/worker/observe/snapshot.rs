@@ -20,19 +20,20 @@ pub enum PauseState {
     Paused(Pause),
 }
 
-/// The task counts that the API reports for a work queue.
+/// The task counts that RabbitMQ's management API reports for a work queue.
 #[derive(Clone, Copy, Debug)]
 pub struct QueueStats {
-    /// Tasks delivered to workers but not yet acknowledged.
+    /// The number of tasks that were delivered to workers but are not yet acknowledged.
     pub unacknowledged: u64,
-    /// Tasks in delay queues, or `None` if the API does not list queues.
+    /// The number of tasks in delay queues, or `None` if the management API does not list queues.
     pub delayed: Option<u64>,
 }
 
-/// The senders that record a history, and have not reached the end of their input.
+/// The senders, such as `new_task`, that have not reached the end of their input. Only senders that write to the job's
+/// history are seen.
 #[derive(Clone, Debug)]
 pub enum Senders {
-    /// Each as `HOST:PID`. There are none if the history is missing, or was not read.
+    /// The senders that are still sending, each as `HOST:PID`. Empty if the job's history is missing, or was not read.
     Active(Vec<String>),
     Unknown(Fault),
 }
@@ -44,12 +45,12 @@ impl Default for Senders {
 }
 
 impl Senders {
-    /// Whether more tasks may be coming.
+    /// Whether a sender is still sending tasks, or that cannot be ruled out.
     pub fn may_send(&self) -> bool {
         !matches!(self, Self::Active(names) if names.is_empty())
     }
 
-    /// Returns a sentence about the senders that are awaited, or `None` if there are none.
+    /// Returns a sentence for the user about the senders that may still be sending, or `None` if there are none.
     pub fn describe(&self) -> Option<String> {
         Some(match self {
             Self::Unknown(fault) => {
@@ -69,55 +70,61 @@ impl Senders {
     }
 }
 
-/// The state of a queue and its workers. The counts are read one after another, so a task that moves may be missed
-/// or counted twice. No text is escaped.
+/// The state of a queue and its workers. The counts are read one after another, so a task that moves may be missed or
+/// counted twice. The texts in it are not escaped for printing.
 #[derive(Debug, Default)]
 pub struct Snapshot {
-    /// The counts of the work queue; zero if they are unknown.
+    /// The message and consumer counts of the work queue, or zeros if it could not be counted.
     pub work: Declared,
     /// Why the work queue could not be counted.
     pub work_fault: Option<Fault>,
-    /// `work_fault` is set only because the queue reported no tasks and no consumers while a worker reported a
-    /// consumer.
+    /// Whether the work queue may be electing a leader node: it reported no tasks and no consumers, although a worker
+    /// reported that it consumes. `work_fault` is then set for that reason alone.
     pub may_lack_leader: bool,
     pub delays: DelayQueues,
-    /// The broker may have restarted recently, and be holding back delayed tasks.
+    /// Whether the broker may have restarted recently, and may therefore be holding back delayed tasks.
     pub may_hold_delays: bool,
     pub dead: Count,
     /// Why a dead-letter queue could not be counted.
     pub dead_fault: Option<Fault>,
-    /// Whether another client consumes dead letters, and hides those that it holds.
+    /// Whether another client is consuming dead letters. The messages that it holds are missing from `dead`.
     pub has_dead_reader: bool,
-    /// The workers that replied, ordered by host and pid.
+    /// The workers that replied to the status request, ordered by host and process ID.
     pub workers: Vec<WorkerStatus>,
-    /// The workers on the roster, if they were counted.
+    /// The number of workers that have registered on the broker to reply to requests, or `None` if they were not
+    /// counted.
     pub roster: Option<u32>,
-    /// The workers that have registered as paused.
+    /// The number of workers that have registered on the broker as paused.
     pub paused: u64,
-    /// The workers that neither consume nor listen.
+    /// The number of workers that lack the permission to reply to requests and are not consuming tasks at present, so
+    /// that no other count includes them.
     pub unlisted: u64,
-    /// Consumers that did not reply.
+    /// The number of consumers that did not reply to the status request.
     pub silent: u64,
-    /// A cluster node that is down, with the further silent consumers that were probably connected to it.
+    /// A cluster node that is down, with the number of consumers that probably did not reply for that reason. They are
+    /// not included in `silent`.
     pub lost_node: Option<LostNode>,
-    /// The number of consumers was unknown when the workers were asked.
+    /// Whether the number of consumers was unknown during the status request, so that missing replies cannot be
+    /// noticed.
     pub has_uncounted_consumers: bool,
-    /// A task was waiting, or a worker or consumer left, while the workers were asked.
+    /// Whether a task was waiting, or a worker or consumer left, during the status request. A task may then be missing
+    /// from both the replies and the counts.
     pub saw_movement: bool,
-    /// Why no request could be sent to the workers.
+    /// Why the status request could not be sent to the workers.
     pub survey_fault: Option<Fault>,
     /// The broker's memory or disk alarm.
     pub alarm: Option<String>,
     pub pause: PauseState,
     pub senders: Senders,
-    /// A sender that has fallen silent since the previous snapshot, without its last message.
+    /// A sender that has stopped writing to the job's history since the previous snapshot, without having finished its
+    /// input.
     pub lost_sender: Option<String>,
     /// The counts of the management API, which lag by seconds.
     pub stats: Option<QueueStats>,
 }
 
 impl Snapshot {
-    /// Adds the replies of the workers to the counts of `queue`.
+    /// Adds `survey`, the workers' replies to a status request, to this snapshot of `queue`.
     pub fn add_survey(&mut self, survey: Result<Survey, Fault>, queue: &QueueName) {
         match survey {
             Ok(survey) => {
@@ -134,13 +141,15 @@ impl Snapshot {
             }
             Err(fault) => self.survey_fault = Some(fault),
         }
-        // An earlier release that pauses for its host's load consumes only from `Q.paused`.
+        // Count the paused workers that did not reply as silent too. A worker of an earlier release that pauses because
+        // of its host's load shows only as a consumer of `QUEUE.paused`.
         let inactive = self.total(|worker| u64::from(worker.state != WorkerState::Active));
         self.silent = self.silent.max(self.paused.saturating_sub(inactive));
         if self.survey_fault.is_some() {
             self.silent += u64::from(self.work.consumers);
         }
-        // A quorum queue without a leader reports its zeros promptly.
+        // A quorum queue that has no leader node reports zero tasks and zero consumers instead of an error. A worker
+        // that says it is consuming exposes those zeros as false.
         self.may_lack_leader = self.work_fault.is_none()
             && self.work.is_blank()
             && self.total(|worker| worker.consumers) > 0;
@@ -158,17 +167,17 @@ impl Snapshot {
             .fold(0, u64::saturating_add)
     }
 
-    /// Whether every worker has replied.
+    /// Whether every worker is known to have replied to the status request.
     pub fn is_complete(&self) -> bool {
         !self.misses_workers() && self.lost_node.is_none() && !self.has_uncounted_consumers
     }
 
-    /// Whether workers that are connected have not replied.
+    /// Whether some connected worker has not replied to the status request, or the request could not be sent.
     fn misses_workers(&self) -> bool {
         self.silent > 0 || self.survey_fault.is_some()
     }
 
-    /// Returns the number of tasks that are ready or prefetched.
+    /// Returns the number of tasks that wait in the work queue, or that a worker has prefetched but not started.
     pub fn waiting(&self) -> Count {
         let prefetched = self.total(|worker| worker.prefetched);
         let waiting = prefetched.saturating_add(self.work.ready.into());
@@ -194,7 +203,8 @@ impl Snapshot {
         }
     }
 
-    /// Whether delayed tasks may be missing from all counts for a while.
+    /// Whether a restarted broker may be holding back delayed tasks, which are then missing from all counts for a
+    /// while.
     pub fn hides_held_delays(&self) -> bool {
         self.may_hold_delays && !self.delays.found.is_empty() && self.stats.is_none()
     }
@@ -202,7 +212,8 @@ impl Snapshot {
     /// Returns the number of delayed tasks that the broker counts.
     fn in_delay_queues(&self) -> Count {
         let found = self.delays.tasks();
-        // Silent consumers may be workers that do not maintain the index.
+        // If the broker has no list of delay queues, the count is exact only if all consumers have replied. The others
+        // may be workers that create delay queues without listing them.
         let all_found =
             self.delays.fault().is_none() && (self.delays.has_index || !self.misses_workers());
         match self.stats.and_then(|stats| stats.delayed) {
@@ -222,7 +233,8 @@ impl Snapshot {
 
     /// Returns the facts in this snapshot that decide whether the job is finished.
     pub fn observation(&self) -> Observation<'_> {
-        // A queue on a lost node may never return, so it is waited for only as long as that node.
+        // Report an unreachable auxiliary queue as a lost cluster node. The queue may never return, and the wait for a
+        // lost node is limited.
         let delayed = self.in_delay_queues();
         let has_lost_index =
             delayed.exact().is_none() && self.delays.fault().is_some_and(Fault::is_unavailable);
@@ -269,8 +281,8 @@ impl Snapshot {
         }
     }
 
-    /// Returns the most tasks per second that `--rate` allows. A short measurement can show more, since a worker
-    /// starts its first task without waiting.
+    /// Returns the maximum number of tasks per second that `--rate` allows. A short measurement can show a higher rate,
+    /// since a worker starts its first task without waiting.
     pub fn max_throughput(&self) -> f64 {
         let intervals = self.workers.iter().map(|worker| worker.start_interval);
         // A worker without `--rate` has `None`, which sorts first and so removes the limit.
@@ -278,7 +290,7 @@ impl Snapshot {
         shortest.map_or(f64::INFINITY, |interval| interval.as_secs_f64().recip())
     }
 
-    /// Returns the reason why a worker cannot take turns under `--rate`, if any worker reports such a reason.
+    /// Returns the reason why the rate limit of `--rate` is blocked, if any worker reports such a reason.
     pub fn rate_outage(&self) -> Option<&str> {
         let mut outages = self.workers.iter().map(|worker| &*worker.rate_outage);
         outages.find(|outage| !outage.is_empty())
@@ -315,7 +327,7 @@ impl Snapshot {
         obstacles
     }
 
-    /// Whether tasks are left, and the circuit breakers of all workers are open.
+    /// Whether tasks are left, and all workers are pausing after repeated failures (`--circuit-breaker`).
     pub fn is_backing_off(&self) -> bool {
         let mut states = self.workers.iter().map(|worker| worker.state);
         self.remaining() > 0
@@ -323,7 +335,8 @@ impl Snapshot {
             && states.all(|state| state == WorkerState::BackingOff)
     }
 
-    /// Returns a message with the cause and the end of the backoff, if all workers are backing off.
+    /// If all workers are pausing after repeated failures, returns a message with the last error and with the time at
+    /// which failures count again.
     pub fn describe_backoff(&self) -> Option<String> {
         let waiting = self.workers.iter().filter(|_| self.is_backing_off());
         let worker = waiting.max_by_key(|worker| (worker.outage_left_ms, &worker.id))?;
@@ -342,7 +355,7 @@ impl Snapshot {
         ))
     }
 
-    /// Returns a sentence for each blind spot, which is a part of the job that could not be observed.
+    /// Returns a sentence for each part of the job that could not be observed.
     pub fn blind_spots(&self) -> Vec<String> {
         let silent = self.describe_silent_consumers().into_iter();
         silent.chain(self.other_blind_spots()).collect()
@@ -359,7 +372,7 @@ impl Snapshot {
             .then(|| format!("no reply from {consumers}{causes}"))
     }
 
-    /// Returns a sentence for each part of the job that could not be observed, except for silent consumers.
+    /// Returns a sentence for each part of the job that could not be observed, except for consumers that did not reply.
     pub fn other_blind_spots(&self) -> Vec<String> {
         let mut spots: Vec<_> = self.work_fault.iter().map(Fault::to_string).collect();
         if let Some(fault) = &self.survey_fault {

@@ -1,4 +1,4 @@
-//! Counts each task of a history once. `account` computes the totals from these counts.
+//! Tallies the records of a job's history (`--history`) so that each task counts once. `account` computes the totals.
 
 mod account;
 
@@ -13,13 +13,14 @@ use std::collections::hash_map::Entry;
 use std::ops::ControlFlow;
 use work_queue::history::{Attempt, Header, Outcome, batch_of};
 
-/// What is known of one worker or sender.
+/// What is known about one process, a worker or a sender, that writes to the job's history.
 struct WriterState {
-    /// The writer's latest header.
+    /// The header of the latest message that this process wrote to the history.
     header: Header,
-    /// The time of its first message; for a sender, of the first that counts a task.
+    /// The time of this process's first message in the history. For a sender, it is the first message that reports a
+    /// published task.
     first_ms: u64,
-    /// The number of the writer's next attempt.
+    /// The sequence number that this process's next attempt record is expected to have.
     next: u64,
     lost: u64,
     done: u64,
@@ -28,17 +29,19 @@ struct WriterState {
 
 #[derive(Clone, Copy)]
 struct TaskState {
-    /// The outcome that counts, and the number of replays before it.
+    /// The outcome that counts for the task. `replays` is how often the task had been replayed from the dead letters
+    /// before that outcome.
     outcome: Outcome,
     replays: u32,
     was_retried: bool,
-    /// One of its attempts is in the scope of the accounts.
+    /// Whether any attempt at the task is in the batches and the period that the user has asked about.
     is_in_scope: bool,
 }
 
 impl TaskState {
-    /// Returns the rank that decides which outcome of a task counts, since records of different workers arrive in
-    /// any order. A success ranks highest, followed by the most final outcome since the last replay.
+    /// Returns a rank for choosing which of a task's outcomes counts, since the records of different workers arrive in
+    /// any order. A success ranks highest. Otherwise the latest replay of the task wins, and within it the most final
+    /// outcome.
     fn rank(self) -> (bool, u32, Outcome) {
         (self.outcome == Outcome::Done, self.replays, self.outcome)
     }
@@ -54,9 +57,9 @@ pub struct Accounts {
     tasks: HashMap<u128, TaskState>,
     failures: LatestFailures,
     scope: Scope,
-    /// The start of the first attempt in the scope.
+    /// When the first attempt that matches `scope` started, in milliseconds since 1970.
     earliest_attempt_ms: Option<u64>,
-    /// The time of the first message.
+    /// The time of the first message that was read from the history, in milliseconds since 1970.
     oldest_ms: Option<u64>,
     is_trimmed: bool,
     unreadable: u64,
@@ -76,7 +79,7 @@ impl Accounts {
         *self = Self::new(std::mem::take(&mut self.scope));
     }
 
-    /// The latest failures of the whole history.
+    /// Returns the latest failed attempts of the whole history, regardless of the selected batches and period.
     pub fn failures(&self) -> &LatestFailures {
         &self.failures
     }
@@ -104,7 +107,8 @@ impl Accounts {
         let mut writer = self.writers.remove(&header.writer).unwrap_or(WriterState {
             header: header.clone(),
             first_ms: header.time_ms,
-            // `Gap::Trimmed` stands for what came before the first message.
+            // If the broker has trimmed the oldest messages, do not count this writer's earlier records as lost.
+            // `Gap::Trimmed` already reports them.
             next: if self.is_trimmed { header.first } else { 0 },
             lost: 0,
             done: 0,
@@ -136,7 +140,7 @@ impl Accounts {
             self.add_attempt(&attempt);
             on_attempt(&header, &attempt)
         });
-        // A copy of an earlier message may arrive late.
+        // Keep the most advanced header, because a duplicate of an earlier message may arrive late.
         if progress(&header) >= progress(&writer.header) {
             writer.header = header;
         }
@@ -185,7 +189,7 @@ fn failure(header: &Header, attempt: &Attempt<'_>) -> FailedAttempt {
     }
 }
 
-/// Returns a key that orders the headers of one writer from earliest to latest.
+/// Returns a key that orders the history messages of one process from earliest to latest.
 fn progress(header: &Header) -> (bool, Option<(u64, u64)>) {
     let batch = header.batch.as_ref();
     let counts = batch.map(|batch| (batch.confirmed, batch.published));

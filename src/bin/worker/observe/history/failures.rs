@@ -2,13 +2,13 @@
 
 use crate::requests::FailedAttempt;
 
-/// The latest failure of each of the last few tasks that failed, latest first. Each has its time in
+/// The latest failure of each of the last few tasks that failed, latest first. Each is paired with its time in
 /// milliseconds since 1970.
 #[derive(Clone, Default)]
 pub struct LatestFailures(Vec<(u64, FailedAttempt)>);
 
 impl LatestFailures {
-    /// Adds a failure that was `failure.age_ms` old at `at_ms`.
+    /// Adds a failure that happened `failure.age_ms` before the time `at_ms`.
     pub fn add(&mut self, failure: FailedAttempt, at_ms: u64) {
         let at_ms = at_ms.saturating_sub(failure.age_ms);
         let is_same = |other: &FailedAttempt| other.id == failure.id && other.body == failure.body;

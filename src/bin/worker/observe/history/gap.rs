@@ -4,25 +4,25 @@ use std::fmt;
 use work_queue::base::counted;
 use work_queue::history::CutShort;
 
-/// A reason why the history is incomplete. Names are not escaped.
+/// A reason why a job's history is incomplete. The names of workers and senders in it are not escaped for printing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gap {
     CutShort(CutShort),
     Trimmed,
     Unreadable(u64),
-    /// A worker has not written its last message, and has not replied to the status request.
+    /// This worker has not written its closing message to the history, and does not reply to status requests.
     WorkerGone(String),
-    /// This many records of a worker were dropped or lost.
+    /// This many records of the named worker were dropped or lost.
     Lost(String, u64),
-    /// This many records of a running worker have not arrived.
+    /// This many records of the named worker, which is still running, have not reached the history yet.
     Late(String, u64),
     NotRecording(String),
     SenderUnfinished(String),
-    /// A sender was sending at the time of `--since`.
+    /// This sender began before the time of `--since`, so the number of tasks that it sent since then is unknown.
     SenderBeganEarlier(String),
     /// This many tasks have no record from their sender.
     NoSender(u64),
-    /// This many tasks were published, but neither confirmed nor seen by a worker.
+    /// This many tasks were published, but neither confirmed by the broker nor seen by a worker.
     Unconfirmed(u64),
     /// This many outcomes were not counted, because their tasks have no unique ID and an equal task already had an
     /// outcome.
@@ -30,7 +30,7 @@ pub enum Gap {
 }
 
 impl Gap {
-    /// Whether outcomes may be missing. Otherwise only the number of sent tasks is in doubt.
+    /// Whether this gap may hide the outcomes of tasks. Otherwise only the number of sent tasks is in doubt.
     pub fn hides_outcomes(&self) -> bool {
         !matches!(
             self,

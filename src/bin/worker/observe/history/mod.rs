@@ -1,7 +1,7 @@
-//! Reads the history of a job.
+//! Reads the history of a job: the stream in which workers and senders record their work under `--history`.
 //!
 //! - `reader` reads the stream, and later only what is new.
-//! - `senders` reads only its end, to find out who is still sending.
+//! - `senders` reads only the end of the stream, to find out which senders are still sending tasks.
 //! - `accounts` counts the tasks in a `scope`, finds each `gap`, and keeps the latest `failures`.
 
 mod accounts;

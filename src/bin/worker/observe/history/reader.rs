@@ -1,4 +1,4 @@
-//! Reads the history into accounts. Reading removes nothing from a stream.
+//! Reads a job's history stream and tallies its records. Reading removes nothing from a stream.
 
 use super::accounts::Accounts;
 use super::scope::Scope;
@@ -10,8 +10,8 @@ use work_queue::control::stream::{find_latest, read_from};
 use work_queue::history::{Attempt, Header};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-/// If the accounts grow beyond this many tasks, the reader clears them and reads the stream again from the start. The
-/// stream itself holds far fewer tasks.
+/// The maximum number of tasks that the reader keeps in memory. Beyond it, the reader forgets them all and rereads the
+/// history from the start. The broker trims the history, so it holds far fewer tasks.
 const MAX_TASKS: usize = 3_000_000;
 
 /// Identifies the last message that was read. The first line distinguishes that message from a message at the same
@@ -26,7 +26,8 @@ pub struct Reader {
     stream: String,
     accounts: Accounts,
     position: Option<Position>,
-    /// The input lists of a job. If this is set, the first read may skip the records that precede the latest list.
+    /// The input lists of a job of `worker run`. If this is set, the first read may skip the records that precede the
+    /// latest list.
     lists: Option<Batches>,
 }
 
@@ -40,8 +41,9 @@ impl Reader {
         }
     }
 
-    /// Makes the first read skip the job's replaced input `lists`. The read starts at the last message from the sender
-    /// of a replaced list, because all records of the latest list follow that message.
+    /// Makes the first read skip the records of those input `lists` that a later list of the job has replaced. The read
+    /// starts at the last message from the sender of a replaced list, because all records of the latest list follow
+    /// that message.
     pub fn skipping_replaced(self, lists: Option<Batches>) -> Self {
         Self { lists, ..self }
     }
@@ -119,7 +121,7 @@ impl Reader {
     }
 }
 
-/// Whether `message` is from the sender of a list that a later list has replaced.
+/// Whether the history `message` is from the sender of an input list that a later list of the job has replaced.
 fn is_replaced(message: &[u8], lists: &Batches) -> bool {
     let first_line = message.split(|byte| *byte == b'\n').next();
     let batch = first_line.and_then(|line| Header::decode(line)?.batch);

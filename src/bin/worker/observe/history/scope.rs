@@ -1,12 +1,13 @@
-//! The part of a history that a command is asked about.
+//! The part of a job's history that the user has asked about.
 
 use work_queue::history::Attempt;
 
-/// All tasks, or those that meet each criterion that is given.
+/// A selection of tasks in a job's history. A task must meet each criterion that is set, so the default selects all
+/// tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scope {
     pub batches: Vec<String>,
-    /// In milliseconds since 1970.
+    /// The start of the selected period (`--since`), in milliseconds since 1970.
     pub since_ms: Option<u64>,
 }
 

@@ -1,5 +1,5 @@
-//! Finds the senders that are still sending. Each writes a message every few seconds until its input
-//! ends, so only the end of the history must be read, and the broker's clock says what is recent.
+//! Finds the senders (such as `new_task`) that are still sending tasks. Each writes to the job's history every few
+//! seconds until its input ends. So it suffices to read the recent messages, as judged by the broker's clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,23 +9,24 @@ use work_queue::control::stream::read_recent;
 use work_queue::history::Header;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-/// A sender without a message for this long is taken for dead.
+/// A sender that has written nothing to the job's history for this long is assumed to have died.
 pub const SENDER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum number of senders that are tracked. The limit is needed because anyone who may send tasks can write
 /// to the history.
 const MAX_SENDERS: usize = 10_000;
 
-/// The senders that have written lately, each as `HOST:PID`, not escaped.
+/// The senders that have recently written to the job's history, each as `HOST:PID`, not escaped for printing.
 #[derive(Debug, Default)]
 pub struct RecentSenders {
     pub active: Vec<String>,
-    /// The senders that have written their last message.
+    /// The senders that have finished sending, or that need not be waited for.
     pub finished: Vec<String>,
 }
 
-/// Returns the senders that have recently written to the history, or no senders if there is no history. A sender
-/// counts as finished if `is_fed` says that the caller writes to the sender's input pipe.
+/// Returns the senders that have recently written to the history, or no senders if there is no history. If `is_fed`
+/// says that this process writes to a sender's input pipe, that sender counts as finished, since it cannot end before
+/// this process does.
 pub fn recent_senders(
     connection: &mut Connection,
     work: &QueueName,

@@ -1,4 +1,4 @@
-//! Compares the tasks in the scope of the accounts with what was sent, and finds the gaps.
+//! Compares the outcomes in a job's history with the tasks that were sent, and finds where the history is incomplete.
 
 use super::{Accounts, WriterState};
 use crate::observe::history::gap::Gap;
@@ -6,24 +6,25 @@ use crate::requests::WorkerStatus;
 use std::collections::{HashMap, HashSet};
 use work_queue::history::{Batch, CutShort, Outcome, batch_of};
 
-/// A batch or period that began this long after the oldest message has lost no records to trimming. The margin
-/// allows for the intervals between a writer's messages, and for differences between clocks.
+/// The broker trims the oldest messages of the history. A batch or period that began at least this long after the
+/// oldest remaining message has lost no records. The margin allows for the intervals between a process's messages, and
+/// for differences between clocks.
 const TRIM_MARGIN_MS: u64 = 60_000;
 
 /// The numbers of tasks, by their last outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// The tasks that a sender recorded as confirmed, or that a worker has seen.
+    /// The number of tasks that a sender has recorded as confirmed by the broker, or that a worker has seen.
     pub sent: u64,
-    /// Whether `sent` is complete, because every task has a sender that has finished.
+    /// Whether `sent` is complete, because the sender of every task has recorded the end of its input.
     pub knows_all_sent: bool,
     pub done: u64,
     pub dead: u64,
     pub dropped: u64,
     pub cancelled: u64,
-    /// The tasks that have had a failed attempt with a retry.
+    /// The number of tasks that have failed at least once and were scheduled for a retry.
     pub retried: u64,
-    /// The tasks whose retry has no outcome yet.
+    /// The number of tasks whose retry has no outcome yet.
     pub retrying: u64,
 }
 
@@ -35,10 +36,11 @@ impl Totals {
 }
 
 impl Accounts {
-    /// Returns the totals and all gaps in the history. `workers` are the workers that are running now.
+    /// Returns the task totals, and every reason why the history is incomplete. `workers` are the workers that are
+    /// running now.
     ///
-    /// With `--since`, the totals cover the batches that began since then, and every other task that
-    /// has had an attempt since.
+    /// With `--since`, the totals cover the batches that began since then, and every other task that has had an attempt
+    /// since.
     pub fn account(&self, workers: &[WorkerStatus]) -> (Totals, Vec<Gap>) {
         let (mut totals, mut seen) = self.count_tasks();
         let start_ms = self.scope_start_ms();
@@ -72,7 +74,8 @@ impl Accounts {
         let without_sender: u64 = seen.into_values().sum();
         totals.sent = totals.sent.saturating_add(without_sender);
         let counted_gaps = [
-            // The trimmed records may have named the sender.
+            // Do not report a missing sender if the broker has trimmed old records, which may have included the
+            // sender's.
             (without_sender > 0 && !is_trimmed).then_some(Gap::NoSender(without_sender)),
             (unconfirmed > 0).then_some(Gap::Unconfirmed(unconfirmed)),
             (self.ambiguous > 0).then_some(Gap::Ambiguous(self.ambiguous)),
@@ -90,7 +93,7 @@ impl Accounts {
         (totals, gaps)
     }
 
-    /// Returns the totals of the tasks in the scope, and the number of these tasks in each batch.
+    /// Returns the totals of the tasks that the user has asked about, and the number of these tasks in each batch.
     fn count_tasks(&self) -> (Totals, HashMap<u64, u64>) {
         let covered: HashSet<u64> = self
             .senders()
@@ -117,20 +120,20 @@ impl Accounts {
         (totals, seen)
     }
 
-    /// Returns the senders of the scope's batches, regardless of `--since`.
+    /// Returns the senders of the batches that the user has asked about, regardless of `--since`.
     fn senders(&self) -> impl Iterator<Item = (&WriterState, &Batch)> {
         let writers = self.writers.values();
         let senders = writers.filter_map(|writer| Some((writer, writer.header.batch.as_ref()?)));
         senders.filter(|(_, batch)| self.scope.has_batch(&batch.id))
     }
 
-    /// Whether all tasks of this sender are in the scope.
+    /// Whether all tasks of this sender are in the period that `--since` selects.
     fn covers_batch_of(&self, sender: &WriterState) -> bool {
         self.scope.since_ms.is_none()
             || (self.scope.has_time(sender.first_ms) && !self.may_be_trimmed(sender.first_ms))
     }
 
-    /// Returns the time before which nothing in the scope has happened.
+    /// Returns the earliest time, in milliseconds since 1970, that matters for the selected batches and period.
     fn scope_start_ms(&self) -> u64 {
         let start_of = |id: &String| {
             let sender = self.senders().find(|(_, batch)| batch.id == *id);
@@ -141,7 +144,8 @@ impl Accounts {
         batches.max(self.scope.since_ms).unwrap_or(0)
     }
 
-    /// Whether records from `time_ms` or later may be gone.
+    /// Whether records from `time_ms` or later may be gone, because the broker has trimmed the oldest messages of the
+    /// history.
     fn may_be_trimmed(&self, time_ms: u64) -> bool {
         self.is_trimmed
             && self
@@ -149,7 +153,8 @@ impl Accounts {
                 .is_none_or(|oldest| time_ms <= oldest + TRIM_MARGIN_MS)
     }
 
-    /// Returns the gaps in the workers' records. Skips recorded workers whose last message precedes `start_ms`.
+    /// Returns the reasons why the workers' records in the history are incomplete. Ignores a worker whose last message
+    /// precedes `start_ms`.
     fn worker_gaps(&self, workers: &[WorkerStatus], start_ms: u64) -> Vec<Gap> {
         let mut gaps = Vec::new();
         for (id, WriterState { header, lost, .. }) in &self.writers {
@@ -181,7 +186,8 @@ impl Accounts {
         let recorded = worker.history_records?;
         Some(match self.writers.get(&worker.id) {
             Some(writer) => recorded.saturating_sub(writer.next),
-            // An idle worker writes nothing, so all its records may have been trimmed.
+            // The worker has no record in the history. If it has been idle for long, the broker may have trimmed all
+            // its records, so none count as late.
             None if self.is_trimmed => 0,
             None => recorded,
         })
