@@ -6,13 +6,13 @@ use std::ffi::OsString;
 use work_queue::base::quoted;
 
 pub struct CommandDisplay {
-    /// The program's name, or `None` for a shell line, whose shell is not shown.
+    /// The program's name, or `None` if the command is a shell command line, which is shown without the shell's name.
     pub program: Option<OsString>,
     pub arguments: Arguments,
 }
 
 impl CommandDisplay {
-    /// Whether the command has the body or a part of it.
+    /// Whether the command's arguments contain the task's body or a part of it.
     pub fn contains_body(&self) -> bool {
         self.arguments.contain_body()
     }

@@ -1,4 +1,5 @@
-//! Fills the placeholders of a command's arguments. A value is never split or expanded again.
+//! Fills the placeholders of a command's arguments. A value that was filled in is never split into words or searched
+//! for placeholders.
 
 use super::line::{Line, quoted_value};
 use super::parse::{Segment, Syntax};
@@ -21,9 +22,9 @@ pub struct Arguments {
 }
 
 enum Form {
-    /// The arguments of a program.
+    /// The arguments of a program that is run without a shell, each split into text and placeholders.
     Words(Vec<Vec<Segment>>),
-    /// The arguments of a shell, after `-c`.
+    /// A command line that a shell runs with `-c`.
     Line(Line),
 }
 
@@ -43,13 +44,13 @@ impl Arguments {
         }
     }
 
-    /// Whether any argument contains the body or a part of it.
+    /// Whether any argument has a placeholder for the task's body or a part of it.
     pub fn contain_body(&self) -> bool {
         self.has_segment(Segment::is_body)
     }
 
     /// Returns the arguments for a task, or the reason why a placeholder cannot be filled. `{out}` is replaced by
-    /// `staged`, or by the output's final name if `staged` is `None`.
+    /// `staged`, the temporary path of the output file, or by its final path if `staged` is `None`.
     pub fn expand(&self, input: Input<'_>, staged: Option<&[u8]>) -> Result<Vec<CString>, String> {
         let values = Values::new(input, &self.syntax)?.with_staged(staged);
         let arguments = match &self.form {
@@ -79,7 +80,8 @@ impl Arguments {
         }
     }
 
-    /// Returns the arguments for a task as one text, in which the values are escaped.
+    /// Returns the arguments for a task joined into one line, with control characters escaped in the placeholders'
+    /// values.
     pub(super) fn as_text(&self, input: Input<'_>) -> Result<String, String> {
         let Form::Words(words) = &self.form else {
             return Ok(line(&self.display(input)?));
@@ -92,8 +94,8 @@ impl Arguments {
         Ok(String::from_utf8_lossy(&words.join(&b' ')).into_owned())
     }
 
-    /// Whether the command could take a value for an option: the value begins with a dash, and starts an argument
-    /// that does not follow `--`.
+    /// Whether the command could mistake a placeholder's value for an option: the value begins with a dash, and starts
+    /// an argument that does not follow `--`.
     pub fn have_value_as_option(&self, input: Input<'_>) -> bool {
         let leading: Vec<&Segment> = match &self.form {
             Form::Words(words) => {
@@ -118,8 +120,8 @@ impl Arguments {
         separator.is_some() && from_quote.any(|column| column.ends_with(b"\""))
     }
 
-    /// Returns a warning if `body` consists of terminated lines, and fills a placeholder that is meant for one value.
-    /// A placeholder of `--fields` is exempt, because one JSON document may span lines.
+    /// Returns a warning if `body` ends with a newline or holds several terminated lines, and fills a placeholder that
+    /// is meant for one value. A placeholder of `--fields` is exempt, because one JSON document may span lines.
     pub fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
         if !self.has_segment(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..))) {
             return None;
@@ -139,8 +141,8 @@ impl Arguments {
     }
 }
 
-/// Builds the arguments from `words`, and passes each value of each segment through `render`. If a segment has
-/// several values, each further value starts a new argument.
+/// Builds the arguments by filling the placeholders in `words` from `values`. All text and all values pass through
+/// `render`. If a placeholder has several values, each further value starts a new argument.
 fn fill(
     words: &[Vec<Segment>],
     values: &Values<'_>,

@@ -9,14 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 use work_queue::base::escape;
 
-/// How many field names an error lists, and how many characters of each.
+/// The maximum number of field names that an error message lists, and also the maximum number of characters of each.
 const MAX_LISTED: usize = 40;
 
-/// The deepest level of nesting that [`Fields::any_text`] visits. Each level scans its text again.
+/// The deepest level of JSON nesting that [`Fields::any_text`] visits. It is limited because each level parses the
+/// nested text again.
 const MAX_DEPTH: usize = 8;
 
-/// A valid JSON object or array. Values stay unparsed, so numbers keep their spelling. Each lookup
-/// scans the text, because an index of many small members would be many times its size.
+/// The text of a valid JSON object or array, in which fields are looked up. Values stay unparsed, so numbers keep their
+/// spelling. Each lookup scans the text, because an index of many small members would be many times the text's size.
 pub struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -26,7 +27,7 @@ impl<'a> Fields<'a> {
         let parsed = parser.deserialize_map(EachMember(|_: &str, _| {}));
         parsed.and_then(|()| parser.end()).map_err(|error| {
             let text = "the body is not a JSON object, which --fields needs";
-            // A type error would quote the whole body.
+            // Omit serde's message for valid JSON of the wrong type, because it would quote the whole body.
             if error.is_data() {
                 text.to_owned()
             } else {
@@ -36,7 +37,8 @@ impl<'a> Fields<'a> {
         Ok(Self(body))
     }
 
-    /// Returns `value` as a set of fields if it is an object or an array. The fields of an array are named by index.
+    /// Wraps `value` for looking up fields in it, if it is a JSON object or array. The fields of an array are named by
+    /// index.
     fn nested(value: &'a RawValue) -> Option<Self> {
         let json = value.get();
         json.starts_with(['{', '['])
@@ -44,17 +46,18 @@ impl<'a> Fields<'a> {
     }
 
     fn for_each(&self, visit: impl FnMut(&str, &'a RawValue)) {
-        // Only a nested key that is not valid text can fail. The members after it count as missing.
+        // The JSON was validated, so this can fail only on a nested key that is not valid text. The members after such
+        // a key count as missing.
         let _ = Deserializer::from_slice(self.0).deserialize_any(EachMember(visit));
     }
 
-    /// Whether `{placeholder}` names a field.
+    /// Whether `placeholder`, the text between a pair of braces, names a field of this JSON object.
     pub fn contains(&self, placeholder: &str) -> bool {
         let names = [placeholder, split_modifier(placeholder).0];
         names.iter().any(|name| self.find("", name).is_ok())
     }
 
-    /// Whether a member has exactly this name.
+    /// Whether this JSON object has a key that is exactly `name`.
     pub fn has_key(&self, name: &str) -> bool {
         let mut is_found = false;
         self.for_each(|key, _| is_found |= key == name);
@@ -79,7 +82,7 @@ impl<'a> Fields<'a> {
         is_found
     }
 
-    /// Returns the text that replaces `{placeholder}`.
+    /// Returns the value of the JSON field that `placeholder` names, with any path modifier applied.
     pub fn value(&self, placeholder: &str) -> Result<Vec<u8>, String> {
         let (name, modifier) = match self.member(placeholder)? {
             Some(_) => (placeholder, WHOLE),
@@ -87,7 +90,7 @@ impl<'a> Fields<'a> {
         };
         let json = self.find("", name)?.get();
         let text: String = match json {
-            // An empty string could turn `{directory}/` into the root directory.
+            // Refuse `null` instead of treating it as empty, which would turn `{directory}/` into the root directory.
             "null" => return Err(format!("the field `{name}` is null")),
             _ if json.starts_with('"') => serde_json::from_str(json)
                 .map_err(|error| format!("the field `{name}` is not valid text: {error}"))?,
@@ -96,7 +99,8 @@ impl<'a> Fields<'a> {
         Ok(modifier(text.as_bytes()).to_vec())
     }
 
-    /// Resolves a dotted `path` below `prefix`. A key that contains the dots takes precedence.
+    /// Looks up a field by a dotted `path`, such as `a.b`. A key that itself contains the dots takes precedence over
+    /// nested objects. `prefix` is the path of this object, for the error message.
     fn find(&self, prefix: &str, path: &str) -> Result<&'a RawValue, String> {
         if let Some(value) = self.member(path)? {
             return Ok(value);
@@ -149,7 +153,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Calls a function with each key of an object, or each index of an array, and its value.
+/// A serde visitor that calls its function with each key of an object, or each index of an array, and the value there.
 struct EachMember<F>(F);
 
 impl<'a, F: FnMut(&str, &'a RawValue)> Visitor<'a> for EachMember<F> {

@@ -65,7 +65,7 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
 /// Returns a warning if `directory`, the value of `--log-dir`, seems to contain a placeholder.
 pub fn log_dir_hint(directory: &Path, syntax: &Syntax) -> Option<&'static str> {
     let name = directory.as_os_str().as_encoded_bytes();
-    // With `--fields`, anything in braces is a placeholder.
+    // Test with the syntax of `--fields` too, which takes anything in braces for a placeholder.
     (Syntax::Fields.has_placeholder(name) || syntax.has_placeholder(name)).then_some(LOG_DIR_HINT)
 }
 
@@ -79,8 +79,8 @@ fn has_unclosed_field(argument: &OsString) -> bool {
         })
 }
 
-/// Returns each text in braces in `argument`, together with the bytes that precede it. Leaves out shell parameters
-/// and the usual repeat counts of regular expressions.
+/// Returns each text in braces in `argument`, together with the bytes that precede it. Leaves out shell parameters such
+/// as `${name}`, and repeat counts of regular expressions such as `[0-9]{2}`.
 pub(super) fn braced_texts(argument: &[u8]) -> impl Iterator<Item = (&[u8], &str)> {
     memchr::memchr_iter(b'{', argument).filter_map(|at| match argument.split_at(at) {
         ([.., b'$' | b']' | b')'] | [.., b'\\', _], _) => None,

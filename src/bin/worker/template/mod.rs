@@ -1,9 +1,9 @@
 //! Placeholders in a command's arguments.
 //!
-//! `parse` finds them once, and `expand` fills them for each task with its `values`, which `fields` and
-//! `path` help to select. `line` compiles a line for the shell, and `display` shows the result to users.
-//! `tag` fills the tag of printed output, and `output` the file name of `--output`. `shell`, `hints` and `unfilled`
-//! catch command lines that would not do what the user means, and `surprises` such inputs.
+//! `parse` finds the placeholders once, and `expand` fills them for each task with its `values`, which `fields` and
+//! `path` help to select. `line` compiles a shell command line, and `display` shows the result to users. `tag` fills
+//! the tag of printed output, and `output` the file name of `--output`. `shell`, `hints` and `unfilled` catch command
+//! lines that would not do what the user means, and `surprises` catches inputs that the command would misread.
 
 mod display;
 mod expand;

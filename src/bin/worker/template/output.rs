@@ -18,7 +18,8 @@ impl OutputTemplate {
         Self { text, syntax }
     }
 
-    /// Returns a usage error unless the template gives each input a name of its own that is the same in every call.
+    /// Returns a usage error unless the `--output` template gives each input a file name of its own, which stays the
+    /// same when the command is run again.
     pub fn mistake(&self) -> Option<String> {
         let has = |text: &&str| memmem::find(&self.text, text.as_bytes()).is_some();
         if let Some(placeholder) = ["{#}", "{%}"].into_iter().find(has) {
@@ -55,8 +56,8 @@ impl OutputTemplate {
             .is_ok_and(|values| values.fields().is_some_and(|fields| fields.has_key(OUT)))
     }
 
-    /// Whether `test` holds for `body`, or for any of its columns or fields. Only values that could be a path are
-    /// tested.
+    /// Whether `test` holds for `body`, or for any of its columns or JSON fields. Values that are empty or too long for
+    /// a path are skipped.
     pub fn any_value(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
         self.syntax.any_path(body, test)
     }

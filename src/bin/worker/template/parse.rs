@@ -2,12 +2,12 @@
 
 use super::path::{Modifier, WHOLE, split_modifier};
 
-/// The placeholders that are recognised.
+/// Which placeholders are recognised in a command's arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Syntax {
-    /// No placeholders, as for a persistent command.
+    /// No placeholders: braces are plain text, as in the arguments of a persistent command.
     Literal,
-    /// `{}` with its path modifiers, and `{#}`.
+    /// `{}` for the task's body, its path variants such as `{.}` and `{/}`, and `{#}` for the task's number.
     Standard,
     /// `--colsep`: the standard placeholders and `{1}`, `{2}` and so on.
     Columns { separator: String },
@@ -15,39 +15,41 @@ pub enum Syntax {
     Fields,
     /// `-I`: this non-empty string is the only placeholder.
     Custom(String),
-    /// The syntax of `worker run`: the standard placeholders, `{%}`, and `{1}`, `{2}` and so on for the values
-    /// from `count` lists. `{}` is all values, each as a word of its own.
+    /// The syntax of `worker run`, where a task has one value from each of `count` input lists. It has the standard
+    /// placeholders, `{%}`, and `{1}`, `{2}` and so on for the values. `{}` is all values, each as a word of its own.
     Lists {
         count: usize,
-        /// `--colsep`, which splits each value into several.
+        /// The value of `--colsep`, at which each input is split into columns.
         separator: Option<String>,
-        /// `-I`, which is then the only placeholder.
+        /// The value of `-I`, which is then the only placeholder.
         custom: Option<String>,
     },
-    /// `--output`: the placeholders of the template's syntax, and `{out}`.
+    /// `--output`: `{out}` is recognised in addition to the placeholders of `OutputTemplate::syntax`.
     WithOutput(Box<OutputTemplate>),
 }
 
-/// A part of an argument.
+/// A piece of a command's argument: literal text or a placeholder.
 pub(super) enum Segment {
     Text(Vec<u8>),
     Body(Modifier),
     /// A column of the body, counted from 1.
     Column(usize, Modifier),
-    /// A field of a JSON body. The name includes any modifier, since a key may itself end in a dot.
+    /// A field of a JSON body, as in `{name}`. The name still includes any path modifier, such as a final dot, since a
+    /// JSON key may itself end in a dot.
     Field(String),
-    /// The task's position in its list.
+    /// `{#}`: the task's position in the input list.
     Number,
-    /// The number of the slot, from 1.
+    /// `{%}`: the number of the slot that runs the task, counted from 1.
     Slot,
-    /// The file that the command writes under `--output`.
+    /// `{out}`: the file that the command writes under `--output`.
     Out(Modifier),
 }
 
 /// The name of the placeholder for the file that the command writes.
 pub(super) const OUT: &str = "out";
 
-/// The value of `--output`, with the syntax of its placeholders. The module `output` fills it.
+/// The value of `--output`, which is a file name with placeholders, and the syntax of these placeholders. The module
+/// `output` fills them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutputTemplate {
     pub(super) text: Vec<u8>,
@@ -55,12 +57,12 @@ pub struct OutputTemplate {
 }
 
 impl Segment {
-    /// Whether the sender of the task chooses the text.
+    /// Whether this is a placeholder whose value the task's sender controls, unlike `{#}` and `{%}`.
     pub fn is_input(&self) -> bool {
         self.is_body() || matches!(self, Self::Out(_))
     }
 
-    /// Whether the segment gives the command its body or a part of the body.
+    /// Whether this is a placeholder for the task's body or a part of the body.
     pub fn is_body(&self) -> bool {
         matches!(self, Self::Body(_) | Self::Column(..) | Self::Field(_))
     }
@@ -160,7 +162,7 @@ impl Syntax {
         }
         let content = braced(rest)?;
         let segment = self.interpret(content)?;
-        // `${1}`, `${#}` and `${HOME}` are shell parameters.
+        // After a `$`, the braces are a shell parameter such as `${1}`, `${#}` or `${HOME}`, and not a placeholder.
         let is_parameter = before.ends_with(b"$") && !matches!(segment, Segment::Body(_));
         (!is_parameter).then_some((segment, content.len() + 2))
     }

@@ -1,11 +1,12 @@
 //! The path modifiers of placeholders, which behave as in GNU parallel.
 
-/// Selects a part of a path.
+/// A function that selects a part of a path, such as the file name for `{/}`.
 pub type Modifier = for<'a> fn(&'a [u8]) -> &'a [u8];
 
 pub const WHOLE: Modifier = |path| path;
 
-/// The modifiers by suffix, longest first.
+/// The path modifiers, by the suffix that selects them in a placeholder. A longer suffix comes first, so that it takes
+/// precedence.
 const MODIFIERS: [(&str, Modifier); 4] = [
     ("//", directory),
     ("/.", |path| without_extension(file_name(path))),
@@ -13,7 +14,7 @@ const MODIFIERS: [(&str, Modifier); 4] = [
     (".", without_extension),
 ];
 
-/// Splits the text between a placeholder's braces into a name and a modifier.
+/// Splits the text between a placeholder's braces into a name and a path modifier, such as the `/` of `{1/}`.
 pub fn split_modifier(text: &str) -> (&str, Modifier) {
     let split = |(suffix, modifier)| Some((text.strip_suffix(suffix)?, modifier));
     MODIFIERS

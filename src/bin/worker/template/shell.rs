@@ -21,7 +21,7 @@ const WRAPPERS: [&[u8]; 10] = [
 pub enum ScriptMistake {
     /// The script contains a placeholder, so any sender could run arbitrary code.
     RunsTask,
-    /// The body would become `$0`, but the script reads `$1`.
+    /// The task's body directly follows the script and so becomes `$0`, but the script reads `$1`.
     LacksName,
 }
 
@@ -40,7 +40,8 @@ pub fn script_mistake(words: &[OsString], syntax: &Syntax) -> Option<ScriptMista
     shell_mistakes(arguments, syntax).next()
 }
 
-/// Whether `words` have a shell that runs the task as code, whichever program starts that shell.
+/// Whether the command `words` starts a shell with a placeholder in its script, which would run the task as code. The
+/// shell may be started through any other program.
 pub(super) fn runs_task_anywhere(words: &[OsString], syntax: &Syntax) -> bool {
     let env = words.iter().position(|word| is_one_of(word, &[b"env"]));
     env.is_some_and(|at| has_task_in_split_string(&words[at..], syntax))
@@ -79,7 +80,8 @@ fn has_task_in_split_string(arguments: &[OsString], syntax: &Syntax) -> bool {
     })
 }
 
-/// Checks a shell's arguments. The script is the first one after `-c` that is not an option.
+/// Checks a shell's `arguments` for a mistake in its script. The script is the first argument after `-c` that is not an
+/// option.
 fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<ScriptMistake> {
     let mut is_script_next = false;
     let mut words = arguments.iter().map(|word| word.as_bytes());
@@ -91,14 +93,15 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
                 }
                 is_script_next = true;
             }
-            // These options take a file name.
+            // Skip the file name that follows these options.
             b"--rcfile" | b"--init-file" => {
                 words.next();
             }
             [b'-', b'-', ..] => {}
             [b'-' | b'+', letters @ ..] if !letters.is_empty() => {
                 is_script_next |= word[0] == b'-' && letters.contains(&b'c');
-                // `-o pipefail`: the name of an option follows. `-C CODE` of fish is code as well.
+                // These options take a value, as in `-o pipefail`. The value of fish's `-C` is code, so it must not
+                // contain a placeholder either.
                 if letters.iter().any(|letter| b"oOC".contains(letter)) {
                     let value = words.next().unwrap_or_default();
                     if letters.contains(&b'C') && syntax.has_placeholder(value) {
@@ -121,7 +124,8 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
     None
 }
 
-/// Whether a script followed by `count` words reads one parameter too many and ignores `$0`.
+/// Whether `script`, which is followed by `count` arguments, seems to assume that they start at `$1`. In fact the first
+/// becomes `$0`, so the script would read one parameter too many.
 fn is_off_by_one(script: &[u8], count: usize) -> bool {
     let uses = |parameter: &str| {
         let forms = [format!("${parameter}"), format!("${{{parameter}}}")];

@@ -1,4 +1,4 @@
-//! Warnings for an input that a command of `worker run` will not take as GNU parallel's users expect.
+//! Warnings for an input that a command of `worker run` will treat differently from what users of GNU parallel expect.
 
 use super::line::{Evaluation, Line, Reader};
 use super::parse::{Segment, Syntax};
@@ -24,8 +24,8 @@ pub struct Surprises {
 }
 
 impl Surprises {
-    /// Prepares the checks for the command `words`. `is_line` says whether the words are a line for a shell. Returns
-    /// `None` if no input could cause a warning.
+    /// Prepares to warn about inputs that the command `words` would misread. `is_line` says whether the words are a
+    /// shell command line. Returns `None` if no input could cause a warning.
     pub fn new(words: &[OsString], is_line: bool, syntax: &Syntax) -> Option<Self> {
         let word = |it: &OsString| match it.as_encoded_bytes() {
             bytes if is_line => bytes.to_vec(),

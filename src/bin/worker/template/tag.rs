@@ -20,7 +20,8 @@ impl TagTemplate {
             other => other,
         };
         Self(match (tag, syntax) {
-            // With several lists, the body holds the values in quotes, which the tag must not show.
+            // With several input lists, the task's body holds its values in quotes. Fill `{}` instead of using the
+            // body, so that the tag shows no quotes.
             (
                 Tag::Input,
                 &Syntax::Lists {

@@ -1,4 +1,5 @@
-//! Recognises arguments that were meant as placeholders, in a command that did not get its task.
+//! Recognises arguments that were meant as placeholders but were passed literally, so that the command did not get its
+//! task.
 //!
 //! A match may stop the worker, so braces that have a meaning in other languages do not count.
 
@@ -18,7 +19,7 @@ pub struct Invocation<'a> {
     pub allows_body_as_code: bool,
 }
 
-/// The text of a placeholder that the worker passed literally.
+/// A text in braces that was probably meant as a placeholder, but that the worker passed literally.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unfilled {
     pub placeholder: String,
@@ -26,7 +27,7 @@ pub struct Unfilled {
     pub option: Option<&'static str>,
 }
 
-/// The texts in braces that `--fields` or `--colsep` would fill.
+/// The texts in braces in a command that are passed literally, but would be placeholders with `--fields` or `--colsep`.
 #[derive(Default)]
 pub struct Suspects {
     names: Vec<String>,
@@ -36,9 +37,9 @@ pub struct Suspects {
 }
 
 impl Suspects {
-    /// Finds the suspects in the arguments of `command`. There are none if a placeholder or a variable such as
-    /// `$TASK_ID` gives the command its task, if the user has said how to treat braces, or if `{0}` or `{{` reveals a
-    /// format string.
+    /// Finds the texts in braces in `command` that may be meant as placeholders. Finds none if a placeholder or a
+    /// variable such as `$TASK_ID` already gives the command its task, if the user has said how to treat braces, or if
+    /// `{0}` or `{{` reveals a format string.
     pub fn find(command: &Invocation) -> Self {
         let syntax = command.syntax;
         let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());
@@ -68,7 +69,8 @@ impl Suspects {
                 continue;
             }
             suspects.names.push(text.to_owned());
-            // Within a word, a higher number is more likely a repeat count, as in `a{2}`.
+            // In the middle of a word, only `{1}` is taken for a column. A higher number there is more likely a regular
+            // expression's repeat count, as in `a{2}`.
             let number = column_number(split_modifier(text).0);
             if number.is_some_and(|number| number == 1 || before.is_empty()) {
                 suspects.column.get_or_insert_with(|| text.to_owned());
@@ -77,8 +79,8 @@ impl Suspects {
         suspects
     }
 
-    /// Returns the first suspect that names a field of `body`, or else the first suspect that looks like a column
-    /// number.
+    /// Returns the first literal text in braces that names a JSON field of `body`, or else the first that looks like a
+    /// column number.
     pub fn unfilled(&self, body: &[u8]) -> Option<Unfilled> {
         let is_field =
             |name: &&String| Fields::parse(body).is_ok_and(|fields| fields.contains(name));
@@ -93,20 +95,22 @@ impl Suspects {
     }
 }
 
-/// Whether the worker would run `command` with the placeholders of `syntax`.
+/// Whether the worker would accept `command` if it used the placeholders of `syntax`, instead of refusing it for a
+/// mistake in a shell script.
 fn is_accepted(command: &Invocation, syntax: &Syntax) -> bool {
     let words = [std::slice::from_ref(command.program), command.arguments].concat();
     script_mistake(&words, syntax)
         .is_none_or(|mistake| mistake == ScriptMistake::RunsTask && command.allows_body_as_code)
 }
 
-/// Whether a name in `argument` begins with `TASK_`.
+/// Whether `argument` mentions an environment variable that describes the task, such as `TASK_ID`.
 fn has_task_variable(argument: &[u8]) -> bool {
     let mut names = argument.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
     names.any(|name| name.starts_with(b"TASK_"))
 }
 
-/// Whether the braces belong to Git (`HEAD@{1}`), curl (`%{url}`) or Ruby (`#{name}`).
+/// Whether the braces around `text`, which follow `before`, are the syntax of Git (`HEAD@{1}`), curl (`%{url}`) or Ruby
+/// (`#{name}`).
 fn is_foreign(before: &[u8], text: &str) -> bool {
     match before.last() {
         Some(b'@') => text.starts_with(|c: char| c.is_ascii_digit()),

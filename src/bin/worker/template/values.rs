@@ -11,19 +11,19 @@ use work_queue::task::split_values;
 
 const NO_NUMBER: &str = "the task does not say its number, for {#}";
 
-/// The maximum number of columns for `{}`. More columns would never fit into the arguments of a process.
+/// The maximum number of columns that `{}` may expand to. More would never fit into the arguments of a process.
 const MAX_COLUMNS: usize = 1_000_000;
 
 /// The limit on the length of a path, in bytes. No system takes a longer path.
 pub(super) const MAX_PATH: usize = 4096;
 
-/// What placeholders can refer to.
+/// The values of one task that placeholders can refer to.
 #[derive(Clone, Copy)]
 pub struct Input<'a> {
     pub body: &'a [u8],
-    /// The task's position in its list, from 1.
+    /// The task's position in the input list, counted from 1, for `{#}`.
     pub number: Option<u64>,
-    /// The slot, from 0.
+    /// The index of the slot that runs the task, counted from 0.
     pub slot: usize,
 }
 
@@ -31,10 +31,10 @@ pub(super) struct Values<'a> {
     input: Input<'a>,
     syntax: &'a Syntax,
     output: Option<&'a OutputTemplate>,
-    /// The staging path that replaces `{out}` when the command runs. If it is `None`, as in a command that is only
+    /// The temporary path that replaces `{out}` when the command runs. If it is `None`, as in a command that is only
     /// shown, `{out}` is the output's final name.
     staged: Option<&'a [u8]>,
-    /// One value from each list if there are several lists, and otherwise only the body.
+    /// The task's values: one from each input list if `worker run` has several lists, and otherwise only the body.
     items: Vec<Cow<'a, [u8]>>,
     fields: OnceCell<Result<Fields<'a>, String>>,
 }
@@ -65,8 +65,8 @@ impl<'a> Values<'a> {
         Self { staged, ..self }
     }
 
-    /// Returns the values that replace `segment`. Only `{}` of [`Syntax::Lists`] has several values, which are
-    /// separate words.
+    /// Returns the text for `segment`, a piece of an argument. There is one value, except that `{}` under
+    /// [`Syntax::Lists`] may have several, which become separate words.
     pub fn of(&self, segment: &Segment) -> Result<Vec<Vec<u8>>, String> {
         let value = match segment {
             Segment::Body(modifier) if matches!(self.syntax, Syntax::Lists { .. }) => {
@@ -95,14 +95,14 @@ impl<'a> Values<'a> {
         Ok(vec![value])
     }
 
-    /// Returns the body's fields, if the syntax has fields and the body is a valid JSON object.
+    /// Returns the body's JSON fields, if `--fields` is given and the body is a valid JSON object.
     pub fn fields(&self) -> Option<&Fields<'a>> {
         let parse = || self.fields.get_or_init(|| Fields::parse(self.input.body));
         (*self.syntax == Syntax::Fields).then(parse)?.as_ref().ok()
     }
 
-    /// Fills `template` with these values, and fails unless the result is a file name. If `{}` stands for several
-    /// columns, their values are joined by spaces.
+    /// Fills the `--output` `template` with the task's values, and fails unless the result is a file name. If `{}`
+    /// stands for several columns, their values are joined by spaces.
     pub(super) fn output_name(&self, template: &OutputTemplate) -> Result<Vec<u8>, String> {
         let mut name = Vec::new();
         for segment in template.syntax.parse(&template.text) {
@@ -111,7 +111,8 @@ impl<'a> Values<'a> {
         if name.len() >= MAX_PATH {
             return Err(format!("the name of its output has {} bytes", name.len()));
         }
-        // A slash in the template may mark a directory. An empty value must not name the directory before it.
+        // Drop a final slash only if the template has it, to mark a directory. In `dir/{}` with an empty value, the
+        // slash must stay, so that the name is refused instead of meaning `dir`.
         if template.text.ends_with(b"/") {
             name.pop();
         }
@@ -129,8 +130,8 @@ impl<'a> Values<'a> {
 }
 
 impl Syntax {
-    /// Whether `test` holds for `body`, or for any of its columns or fields. Only values that could be a path are
-    /// tested.
+    /// Whether `test` holds for `body`, or for any of its columns or JSON fields. Values that are empty or too long for
+    /// a path are skipped.
     pub fn any_path(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
         let test = |value: &[u8]| (1..MAX_PATH).contains(&value.len()) && test(value);
         let input = Input {

@@ -1,49 +1,52 @@
-//! What the scan of a line finds out.
+//! What scanning a shell command line reveals about its placeholders, and about where their values go.
 
 use super::MARK;
 use super::hole::{Hole, Number};
 use std::collections::{HashMap, HashSet};
 
-/// The variables that the shell itself may fill with a part of the task.
+/// The shell variables that may receive a part of the task's input without an assignment in the command line.
 const IMPLICIT: &str = "_ OPTARG BASH_REMATCH";
 
-/// What is known about the line so far.
+/// What the scan of a shell command line has found so far.
 #[derive(Default)]
 pub(super) struct Findings {
     pub holes: Vec<Hole>,
-    /// The first command that would evaluate a value.
+    /// The first construct in the command line that would run a placeholder's value as code.
     pub evaluator: Option<Evaluator>,
-    /// The first program that does the line's work, with its nesting `depth`. A program that is nested less deeply
-    /// replaces it.
+    /// The nesting depth and name of the command line's main program. That is the first of the least deeply nested
+    /// programs, apart from preparations such as `cd`.
     pub program: Option<(usize, Vec<u8>)>,
-    /// Where a part of the task may reach the shell's arithmetic, even if it is edited or printed on the way.
+    /// How a part of the task's input may reach the shell's arithmetic, even if it is edited or printed on the way.
+    /// `None` if it cannot.
     pub exposure: Option<Exposure>,
-    /// The associative arrays that the line has declared.
+    /// The names of the associative arrays that the command line declares.
     pub maps: HashSet<Vec<u8>>,
     /// For each placeholder, whether its value comes from the task's sender, unlike the numbers of `{#}` and `{%}`.
     pub are_inputs: Vec<bool>,
-    /// The variables that the line has assigned.
+    /// The shell variables that the command line assigns, each with what its value may contain.
     pub variables: HashMap<Vec<u8>, Word>,
-    /// The functions that the line has defined.
+    /// The names of the shell functions that the command line defines.
     pub functions: HashSet<Vec<u8>>,
-    /// Whether some command gets a part of the task on its stdin, where `read` may find it.
+    /// Whether some command gets a part of the task's input on its stdin, from where `read` may put it into a variable.
     pub has_input_on_stdin: bool,
-    /// How often a word has received a part of the task.
+    /// How many times the scan has seen a part of the task's input being used. If this grows within a substitution, the
+    /// substitution's result may contain input.
     pub uses: usize,
-    /// Whether `[[` is open.
+    /// Whether the scan is between `[[` and `]]`.
     pub is_in_test: bool,
-    /// Whether the command before a `|` prints a part of the task.
+    /// Whether the current command follows a `|`, and the command before the `|` prints a part of the task's input.
     pub is_input_piped: bool,
-    /// How many pairs of backquotes are open.
+    /// How many pairs of backquotes enclose the current position of the scan.
     pub backquotes: usize,
     pub depth: usize,
 }
 
-/// Where in the shell's arithmetic a value may end up. This matters because bash carries out the command
-/// substitutions in an array subscript, as in `a[$(command)]`.
+/// Where in a shell's arithmetic expression a placeholder's value may end up. This matters because bash runs the
+/// command substitutions in an array subscript, as in `a[$(command)]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exposure {
-    /// The value is an operand, so it can run a command only if it contains a subscript of its own.
+    /// The value is an operand of the arithmetic, so it can run a command only if it contains an array subscript of its
+    /// own.
     Operand,
     Subscript,
 }
@@ -60,8 +63,9 @@ impl Findings {
         found
     }
 
-    /// Returns the initial findings for another pass over the line. They keep the functions, the associative arrays,
-    /// and which variables get a part of the task, so that the pass knows these before it reaches their definitions.
+    /// Returns the initial findings for the next pass over the command line. They keep the functions, the associative
+    /// arrays, and which variables get a part of the task's input, so that the pass knows these before it reaches their
+    /// definitions.
     pub fn next_pass(self) -> Self {
         let mut next = Self {
             are_inputs: self.are_inputs,
@@ -79,21 +83,22 @@ impl Findings {
         self.exposure = self.exposure.max(exposure);
     }
 
-    /// Records that the variable may get a part of the task in a way that the scan does not follow.
+    /// Records that the shell variable `name` may contain a part of the task's input, from an unknown placeholder.
     pub fn suspect(&mut self, name: &[u8]) {
         let value = self.variables.entry(name.to_vec()).or_default();
         value.text.push(MARK);
     }
 }
 
-/// A word without its quotes.
+/// A word of a shell command line, with its quotes removed.
 #[derive(Clone, Default)]
 pub(super) struct Word {
-    /// [`MARK`] stands for text that may contain a part of the task, and `$` for other substitutions.
+    /// The word's text. [`MARK`] stands for a part that may contain the task's input, and `$` for any other
+    /// substitution.
     pub text: Vec<u8>,
-    /// The holes whose values are in the word unchanged.
+    /// The placeholders whose values are in the word unchanged, as indexes into `Findings::holes`.
     pub holes: Vec<usize>,
-    /// The hole with which the word begins.
+    /// The placeholder with which the word begins, as an index into `Findings::holes`.
     pub leading: Option<usize>,
 }
 
@@ -102,10 +107,11 @@ impl Word {
         self.text.contains(&MARK)
     }
 
-    /// Records that the shell evaluates this word as arithmetic.
+    /// Records that the shell evaluates this word as arithmetic, so that the placeholders in it must be filled with
+    /// numbers.
     pub fn require_numbers(&self, found: &mut Findings) {
         let names = self.text.split(|byte| !is_name(*byte));
-        // Here `1` is a number, and not the parameter `$1`.
+        // Skip names that start with a digit. In arithmetic, `1` is a number and not the parameter `$1`.
         let names = names.filter(|name| name.first().is_some_and(|it| !it.is_ascii_digit()));
         let variables = names.filter_map(|name| found.variables.get(name));
         let has_input = self.has_input() || variables.clone().any(Self::has_input);
@@ -136,7 +142,7 @@ impl Word {
 
     pub fn add_holes(&mut self, holes: &[usize]) {
         self.holes.extend(holes);
-        // Without this, each `a=$a$a` would double the list.
+        // Remove duplicates. Otherwise each assignment such as `a=$a$a` would double the list.
         self.holes.sort_unstable();
         self.holes.dedup();
     }
@@ -147,16 +153,16 @@ pub(super) fn is_name(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
-/// A construct that would evaluate a value as code.
+/// A shell construct that would run a placeholder's value as code.
 #[derive(Clone, Copy)]
 pub(super) enum Evaluator {
     /// `eval` or `trap`.
     Eval,
-    /// An inner shell.
+    /// The script of another shell that the command line starts, as with `sh -c`.
     Shell,
-    /// The shell of `flock FILE -c`, which takes no arguments.
+    /// The script of `flock FILE -c`, to which no arguments can be passed.
     Flock,
-    /// The name of a variable, whose subscript bash evaluates.
+    /// A placeholder that is used as a variable's name, in which bash would evaluate an array subscript.
     Name,
 }
 

@@ -1,18 +1,19 @@
-//! The place of a placeholder in a line, and what must be written there.
+//! A *hole* is the position of a placeholder in a shell command line. Its quoting determines how a value must be
+//! referred to there.
 
 use work_queue::base::quoted;
 
 const UNSET: &str = "this shell lacks the input - pass it as an argument";
 
-/// The innermost construct around a placeholder.
+/// The innermost shell quotes or other construct around a placeholder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Quoting {
     None,
-    /// `"…"`
+    /// Double quotes: `"…"`.
     Double,
-    /// `'…'`
+    /// Single quotes: `'…'`.
     Single,
-    /// `$'…'`
+    /// Bash's quotes with backslash escapes: `$'…'`.
     AnsiC,
     /// The default, pattern or replacement of `${…}`. Quotes nest there, even within double quotes.
     Operand,
@@ -21,11 +22,11 @@ pub(super) enum Quoting {
     Comment,
 }
 
-/// The role of the word that begins with a placeholder.
+/// The role, in its shell command, of the word that begins with a placeholder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
     Program,
-    /// An argument that does not follow `--`.
+    /// An argument that does not follow `--`, so that the program may take it for an option.
     PossibleOption,
     Other,
 }
@@ -36,7 +37,7 @@ pub(super) struct Hole {
     /// How many pairs of backquotes enclose the placeholder.
     pub backquotes: usize,
     pub place: Place,
-    /// The kind of number that the value must be, if it reaches the shell's arithmetic.
+    /// The kind of number that the placeholder's value must be, or `None` if the shell does not use it in arithmetic.
     pub number: Option<Number>,
     pub reader: Option<Reader>,
 }
@@ -44,27 +45,27 @@ pub(super) struct Hole {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Number {
     Whole,
-    /// Letters and digits, as after `16#`.
+    /// A number in another base, which may have letters as digits, as after `16#`.
     Digits,
 }
 
-/// The way in which a line treats a value as more than a plain argument.
+/// The way in which a shell command line treats a placeholder's value as more than a plain argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
-    /// Another shell reads the value as a part of its line.
+    /// Another shell, such as the remote shell of ssh, parses the value as a part of its command line.
     Shell,
-    /// Another shell reads the value as a part of its line, within quotes.
+    /// Another shell, such as the remote shell of ssh, parses the value within quotes in its command line.
     ShellInQuotes,
-    /// The value is the whole name of a program.
+    /// The value is used as the name of the program to run.
     Program,
 }
 
 impl Hole {
-    /// Returns the text that expands to exactly the value of `variable` in this hole. The text has no byte that
-    /// backquotes would change.
+    /// Returns the shell text that expands to exactly the value of `variable` at this placeholder's position. The text
+    /// has no byte that enclosing backquotes would change.
     ///
-    /// A function that the line passes to another shell lacks the variable, and must fail there. In a pipeline or
-    /// `$(…)`, the expansion's own error would end only a subshell, so with `has_functions` the text also kills the
+    /// The expansion fails if the variable is unset, as in a function that the command line passes to another shell. In
+    /// a pipeline or `$(…)`, that failure would end only a subshell, so with `has_functions` the text also kills the
     /// shell.
     pub fn reference(&self, variable: &str, has_functions: bool) -> String {
         let variable = if has_functions {
@@ -80,7 +81,8 @@ impl Hole {
         }
     }
 
-    /// Returns the text that a user would type for `value` in this hole. The text is only printed, and never run.
+    /// Returns `value` quoted as a user would type it at this placeholder's position. The text is only printed, and
+    /// never run.
     pub fn literal(&self, value: &[u8]) -> String {
         let word = quoted_value(value);
         if word.as_bytes() == value {

@@ -1,9 +1,9 @@
-//! Compiles a line for the shell, so that its input needs no quoting. Nothing here does I/O.
+//! Compiles a shell command line with placeholders, so that the values need no quoting. Nothing here does I/O.
 //!
-//! No value is pasted into the line. Each placeholder becomes a reference to a variable, and the values
-//! are the shell's arguments. `scanner` and `words` follow the line's syntax, to find the `hole` in which
-//! each placeholder stands. `usage` and `readers` find the common commands that evaluate a value once more.
-//! No scan can find them all.
+//! No value is pasted into the line. Each placeholder becomes a reference to a variable, and the values are passed as
+//! the shell's arguments. `scanner` and `words` follow the line's syntax, to find the quoting around each placeholder
+//! (its `hole`). `usage` and `readers` find the common commands that evaluate a value once more. No scan can find them
+//! all.
 
 mod findings;
 mod hole;
@@ -22,16 +22,17 @@ use super::values::Values;
 use hole::{Hole, Place, Quoting};
 use work_queue::base::escape;
 
-/// The prefix of the shell variables that hold the values. A number follows it, as in `_wq1`.
+/// The prefix of the shell variables that hold the placeholders' values. A number follows it, as in `_wq1`.
 const VARIABLE: &str = "_wq";
 
-/// Stands for a placeholder while a line is scanned. No argument can contain this byte.
+/// The byte that stands for a placeholder while a shell command line is scanned. It is NUL, which no argument can
+/// contain.
 const MARK: u8 = 0;
 
-/// How many characters of a value an error shows.
+/// The maximum number of characters of a placeholder's value that an error message shows.
 const MAX_SHOWN: usize = 40;
 
-/// Whether a task may be evaluated, as with `--body-as-code`.
+/// Whether the shell may run a task's body as code, which `--body-as-code` allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evaluation {
     Refused,
@@ -40,17 +41,19 @@ pub enum Evaluation {
 
 pub struct Line {
     segments: Vec<Segment>,
-    /// A hole for each placeholder, in their order. `None` if each input is itself the line.
+    /// The quoting and role of each placeholder, in their order. `None` if the command is a lone `{}`, so that each
+    /// input is itself a shell command line.
     holes: Option<Vec<Hole>>,
-    /// Where a value may reach the shell's arithmetic in a way that the scan does not follow.
+    /// How a placeholder's value may reach the shell's arithmetic indirectly, as after being edited. If set, values
+    /// that could run a command there are refused.
     exposure: Option<Exposure>,
     has_functions: bool,
     program: Option<Vec<u8>>,
 }
 
 impl Line {
-    /// Compiles the shell line `text`. Fails with a usage error if its quoting cannot be followed, or if a value
-    /// would be evaluated as code and `evaluation` refuses that.
+    /// Compiles the shell command line `text`. Fails with a usage error if its quoting cannot be understood, or if a
+    /// placeholder's value would be run as code and `evaluation` refuses that.
     pub fn compile(text: &[u8], syntax: &Syntax, evaluation: Evaluation) -> Result<Self, String> {
         if text.trim_ascii() == syntax.whole_body().as_bytes() && *syntax != Syntax::Literal {
             return Ok(Self {
@@ -87,24 +90,26 @@ impl Line {
         })
     }
 
-    /// Whether each input is itself a line for the shell.
+    /// Whether the command is a lone `{}`, so that each input is itself a shell command line.
     pub fn is_input(&self) -> bool {
         self.holes.is_none()
     }
 
-    /// Returns the first program that does the line's work. Commands that only prepare the work, such as `cd` and
-    /// `for`, are skipped.
+    /// Returns the name of the main program of this shell command line. That is its first program, apart from commands
+    /// that only prepare the work, such as `cd` and `for`.
     pub fn program(&self) -> Option<&[u8]> {
         self.program.as_deref()
     }
 
-    /// Whether the last placeholder is an unquoted argument of a command, as an appended placeholder must be.
+    /// Whether the last placeholder is an unquoted argument of a command. A `{}` that was appended to the user's
+    /// command line must end up in such a position.
     pub fn ends_with_argument(&self) -> bool {
         let last = self.holes.iter().flatten().next_back();
         last.is_some_and(|hole| hole.quoting == Quoting::None && hole.place != Place::Program)
     }
 
-    /// Returns the script without any values, for a check of its syntax.
+    /// Returns the shell script with variable references in place of the placeholders, so that its syntax can be
+    /// checked without a task.
     pub fn skeleton(&self) -> Vec<u8> {
         let parts = self.parts().map(|part| match part {
             (Segment::Text(text), _) => text.clone(),
@@ -126,7 +131,8 @@ impl Line {
             .map(|(segment, _)| segment)
     }
 
-    /// Returns the placeholders whose value is read by another shell or names a program, each with its reader.
+    /// Returns the placeholders whose value is parsed by another shell or names a program, each with which of these
+    /// applies.
     pub(super) fn readers(&self) -> impl Iterator<Item = (&Segment, Reader)> {
         self.parts()
             .filter_map(|(segment, hole)| Some((segment, hole?.reader?)))
@@ -143,21 +149,22 @@ impl Line {
         if passed.is_empty() {
             return Ok(vec![line]);
         }
-        // Variables keep their values in functions, and after `shift` or `set`. The assignments share
-        // the first line, so that the shell's errors have the user's line numbers.
+        // Copy the shell's arguments into variables, which unlike `$1` keep their values in functions, and after
+        // `shift` or `set`. The assignments go on the script's first line, so that the shell's errors have the user's
+        // line numbers.
         let assignments = (1..=passed.len()).map(|n| format!("{VARIABLE}{n}=${{{n}}}"));
         let assignments = assignments.collect::<Vec<_>>().join(" ");
         let script = [assignments.as_bytes(), b"; set --; ", &line].concat();
         Ok([script, b"sh".to_vec()].into_iter().chain(passed).collect())
     }
 
-    /// Returns the line with its values in quotes, for users to read.
+    /// Returns the shell command line with the quoted `values` in place of its placeholders, for users to read.
     pub(super) fn display(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
         self.render(values, |hole, value| hole.literal(&value))
     }
 
-    /// Returns the line with each value replaced by what `write` returns for it. Fails if a value is missing, or is
-    /// not safe in the shell's arithmetic.
+    /// Returns the shell command line with each placeholder replaced by what `write` returns for its value. Fails if a
+    /// value is missing, or is not safe in the shell's arithmetic.
     fn render(
         &self,
         values: &Values<'_>,
@@ -181,7 +188,8 @@ impl Line {
         Ok(line)
     }
 
-    /// Returns the segments in order, and pairs each placeholder with its hole.
+    /// Returns the pieces of the command line in order. A placeholder comes with its `Hole` (its quoting and role), and
+    /// literal text with `None`.
     fn parts(&self) -> impl Iterator<Item = (&Segment, Option<&Hole>)> {
         let mut holes = self.holes.iter().flatten();
         self.segments.iter().map(move |segment| match segment {

@@ -1,5 +1,5 @@
-//! Finds the placeholders whose value is read by another shell or names a program. Such a use leads to a warning,
-//! never to a refusal.
+//! Finds the placeholders whose value is parsed by another shell or names a program. Such a use can lead to a warning,
+//! but this module never refuses a command.
 
 use super::MARK;
 use super::findings::{Findings, Word};
@@ -9,12 +9,12 @@ use crate::template::shell::is_wrapper;
 /// The letters of the options of ssh that take a value.
 const SSH_OPTIONS: &[u8] = b"BbcDEeFIiJLlmOoPpQRSWw";
 
-/// Marks the holes in `command` whose value is read by another shell or names the program. `has_script` says whether
-/// the command passes a script with a value to another shell.
+/// Records in `found` which placeholders of `command` are parsed by another shell or name the program. `has_script`
+/// says whether the command passes a script with a placeholder to another shell.
 pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findings) {
     let is_bare = |word: &Word| word.text == [MARK];
     let read: Vec<&Word> = match remote_command(command) {
-        // An input that is the whole line is meant as code.
+        // A placeholder that is the whole remote command of ssh is meant as code, so it needs no warning.
         Some([word]) if is_bare(word) => Vec::new(),
         Some(words) => words.iter().collect(),
         None if has_script => command.iter().filter(|word| !is_bare(word)).collect(),

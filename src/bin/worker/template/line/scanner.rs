@@ -1,16 +1,17 @@
-//! Follows a line's commands, operators, comments and here-documents.
+//! Scans the commands, operators, comments and here-documents of a shell command line.
 //!
-//! This is no parser: it accepts much that the shell will refuse. It only has to know the quoting at each
+//! This is not a full parser: it accepts much that the shell will refuse. It only has to know the quoting at each
 //! placeholder, and which words form a command.
 
 use super::findings::{Evaluator, Findings, Word};
 use super::hole::Quoting;
 use super::{MARK, usage};
 
-/// How deep substitutions and quotes may nest. Each level takes stack.
+/// The maximum nesting depth of substitutions and quotes in a shell command line. The scanner recurses for each level,
+/// so this bounds its stack.
 const MAX_DEPTH: usize = 32;
 
-/// The result of a scan. The error says why the line cannot be followed.
+/// The result of scanning a shell command line. The error says why its syntax cannot be understood.
 pub(super) type Scan<T = ()> = Result<T, &'static str>;
 
 pub(super) struct Scanner<'a> {
@@ -25,7 +26,7 @@ pub(super) enum End {
     Parenthesis,
 }
 
-/// A construct within which `)` does not end a substitution.
+/// An open shell construct within which `)` does not end the enclosing `$(…)`.
 #[derive(PartialEq, Eq)]
 enum Open {
     Parenthesis,
@@ -40,11 +41,12 @@ struct HereDocument {
     is_script: bool,
 }
 
-/// How many times a line is scanned. In a loop or a function, a variable may be used earlier in the line than it is
-/// assigned. Each further pass follows a value through one more such assignment.
+/// How many times a shell command line is scanned. In a loop or a function, a variable may be used earlier in the text
+/// than it is assigned. Each further pass follows a value through one more such assignment.
 const PASSES: usize = 4;
 
-/// Scans `text`, in which [`MARK`] stands for each placeholder.
+/// Scans the shell command line `text`, in which [`MARK`] stands for each placeholder. `are_inputs` says for each
+/// placeholder whether its value comes from the task's sender.
 pub(super) fn scan(text: &[u8], are_inputs: Vec<bool>) -> Scan<Findings> {
     let mut found = Findings::new(are_inputs);
     for pass in 1..=PASSES {
@@ -70,7 +72,7 @@ impl<'a> Scanner<'a> {
         Some(*byte)
     }
 
-    /// Skips `prefix` if the text continues with it.
+    /// Skips `prefix` if the remaining text starts with it, and returns whether it did.
     pub fn eat(&mut self, prefix: &str) -> bool {
         let rest = self.rest.strip_prefix(prefix.as_bytes());
         self.rest = rest.unwrap_or(self.rest);
@@ -95,7 +97,7 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Scans commands up to and including their `end`.
+    /// Scans a list of shell commands, up to the end of the text or the closing parenthesis, as `end` says.
     pub fn commands(&mut self, end: End) -> Scan {
         let (mut open, mut documents) = (Vec::new(), Vec::new());
         loop {
@@ -104,7 +106,8 @@ impl<'a> Scanner<'a> {
             let is_pipe = self.rest.starts_with(b"|") && !self.rest.starts_with(b"||");
             let prints_input = usage::prints_input(&words);
             self.found.is_input_piped = is_pipe && prints_input;
-            // A substitution may be the `<(…)` that a loop reads.
+            // Input that is printed into a pipe reaches another command's stdin. So may input that is printed within
+            // parentheses, since they may be a `<(…)` that a loop reads.
             self.found.has_input_on_stdin |= prints_input && (is_pipe || end == End::Parenthesis);
             let function = usage::defined_function(&words, self.rest);
             self.found.functions.extend(function.map(<[u8]>::to_vec));
@@ -130,7 +133,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans up to the next operator or newline, and returns the words without the redirections.
+    /// Scans one shell command, up to the next operator or newline, and returns its words without the redirections.
     fn command(
         &mut self,
         open: &mut Vec<Open>,
@@ -173,7 +176,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans a redirection of the command that starts with `words`.
+    /// Scans a redirection of the command that starts with `words`. If it is `<<`, returns the here-document that will
+    /// follow.
     fn redirection(&mut self, words: &[Word]) -> Scan<Option<HereDocument>> {
         self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
         let is_string = self.eat("<<<");

@@ -1,4 +1,4 @@
-//! Examines what a command does with the values in its words.
+//! Examines what each command in a shell command line does with the placeholders' values.
 
 use super::MARK;
 use super::findings::{Evaluator, Exposure, Findings, Word, is_name};
@@ -9,23 +9,25 @@ use crate::template::shell::{is_shell, runs_task_anywhere};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
-/// The words that a command may follow.
+/// The shell keywords and prefixes that may precede a command's program name.
 const KEYWORDS: &str = "! { if then elif else while until do time -p command builtin exec";
 
-/// The commands that only prepare or enclose the work of a line.
+/// The shell commands that only prepare or enclose the real work, and so do not count as a command line's main program.
 const PREPARATIONS: &str =
     "for select case cd source . set export local declare read mkdir [ [[ test done fi esac }";
 
-/// The operators of `[[ … ]]` that evaluate their operands.
+/// The operators of `[[ … ]]` that evaluate their operands as arithmetic.
 const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
 
 /// Programs for which the name of a shell is only text, as in `grep bash -c FILE`.
 const TEXT_PROGRAMS: &str = "echo grep egrep fgrep rg zgrep";
 
-/// The parameters that `set` fills, and among which `shift` moves values.
+/// The names of the shell's positional parameters, one byte each. `set` fills them, and `shift` moves values among
+/// them.
 const POSITIONAL: &[u8] = b"123456789@";
 
-/// Adds to `found` what follows from one simple command.
+/// Records in `found` what the shell command `words` does with placeholders, such as assigning their values to
+/// variables or running them as code.
 pub(super) fn examine(words: &[Word], found: &mut Findings) {
     let (prefix, command) = split_prefix(words);
     for word in prefix {
@@ -48,7 +50,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             .then_some(Evaluator::Eval),
         b"for" | b"select" => {
             if let Some((name, values)) = arguments.split_first() {
-                // The loop replaces the variable's earlier value.
+                // `for` and `select` overwrite the loop variable, so forget the placeholders that it held before.
                 found
                     .variables
                     .entry(name.text.clone())
@@ -141,7 +143,8 @@ pub(super) fn reads_script(words: &[Word]) -> bool {
     })
 }
 
-/// Follows an input into the parameters of a function, and through `shift`.
+/// Records which positional parameters may hold the task's input after this command, if it calls a shell function or is
+/// `shift`.
 fn follow_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
     if found.functions.contains(&program.text) {
         for (at, _) in arguments.iter().enumerate().filter(|it| it.1.has_input()) {
@@ -157,7 +160,8 @@ fn follow_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
     }
 }
 
-/// Examines the arguments of `read` or `mapfile`, of which `valued` are the options that take a value.
+/// Records that the variables of a `read` or `mapfile` command may receive the task's input from stdin. Returns
+/// `Evaluator::Name` if a placeholder is used as a variable's name. `valued` lists the options that take a value.
 fn examine_read(arguments: &[Word], valued: &str, found: &mut Findings) -> Option<Evaluator> {
     let is_value = |at: usize| at > 0 && is_one_of(&arguments[at - 1], valued);
     let names = arguments.iter().enumerate().filter(|it| !is_value(it.0));
@@ -201,7 +205,7 @@ fn builds_script(command: &[Word]) -> bool {
     }
 }
 
-/// Whether the command writes a value to its stdout.
+/// Whether the command is an `echo` or `printf` that prints a part of the task's input.
 pub(super) fn prints_input(words: &[Word]) -> bool {
     let command = split_prefix(words).1.split_first();
     command.is_some_and(|(program, rest)| {
@@ -237,12 +241,13 @@ fn assigned_name(word: &Word) -> Option<&[u8]> {
     (is_assignment && !name.is_empty()).then_some(name)
 }
 
-/// Records an assignment, because its value may be evaluated later.
+/// If `word` assigns a shell variable, records what the variable may contain, because it may be evaluated later.
 fn assign(word: &Word, found: &mut Findings) {
     let Some(name) = assigned_name(word) else {
         return;
     };
-    // The subscript of an array is arithmetic. Its holes cannot be told from those of the value.
+    // A placeholder in an array subscript is evaluated as arithmetic, unless the array is associative. `word.holes`
+    // does not say whether a placeholder is in the subscript or in the assigned value.
     let (target, value) = word.text.split_at(name_part(word).len());
     let has_index = target.contains(&MARK);
     if has_index && found.maps.contains(name) {
@@ -267,7 +272,8 @@ fn remember(name: &[u8], word: &Word, found: &mut Findings) {
     value.text.extend(word.has_input().then_some(MARK));
 }
 
-/// Follows `[[ … ]]`, which spans several commands if it has `&&`, `||` or parentheses.
+/// Records that the operands of `-eq` and the like within `[[ … ]]` must be numbers. The test may span several calls,
+/// because `&&`, `||` and parentheses split it into several commands.
 fn examine_test(command: &[Word], found: &mut Findings) {
     found.is_in_test |= command.first().is_some_and(|word| word.text == b"[[");
     for words in command.windows(3) {
@@ -279,7 +285,7 @@ fn examine_test(command: &[Word], found: &mut Findings) {
     found.is_in_test &= !command.iter().any(|word| word.text == b"]]");
 }
 
-/// Whether the script of an inner shell contains `text`.
+/// Whether `command` starts another shell, as with `sh -c`, whose script contains `text`.
 fn has_in_script(command: &[Word], text: &[u8]) -> bool {
     let words = command.iter().map(|it| OsString::from_vec(it.text.clone()));
     let syntax = Syntax::Custom(String::from_utf8_lossy(text).into_owned());
@@ -289,7 +295,8 @@ fn has_in_script(command: &[Word], text: &[u8]) -> bool {
     !takes_text && runs_task_anywhere(&words.collect::<Vec<_>>(), &syntax)
 }
 
-/// Whether a program passes a line with a value to a shell of its own, as in `flock FILE -c 'wc {}'`.
+/// Whether `command` is a program such as `flock` or `su` that passes a script with the task's input to a shell, as in
+/// `flock FILE -c 'wc {}'`.
 fn hands_input_to_shell(command: &[Word]) -> bool {
     let is_program = |word: &&Word| is_one_of(word, "flock su runuser");
     let mut words = command.iter().skip_while(|word| !is_program(word)).skip(1);

@@ -1,4 +1,4 @@
-//! Follows the quotes, backslashes and substitutions within a word.
+//! Scans the quotes, backslashes and substitutions within one word of a shell command line.
 
 use super::MARK;
 use super::findings::{Exposure, Word, is_name};
@@ -14,7 +14,7 @@ const IN_RANGE: &str =
 const UNCLOSED_BRACE: &str = "a `${` is not closed";
 
 impl<'a> Scanner<'a> {
-    /// Scans up to the next unquoted blank or operator.
+    /// Scans one shell word, which ends at the next unquoted blank or operator.
     pub fn word(&mut self) -> Scan<Word> {
         let mut word = Word::default();
         let mut is_in_braces = false;
@@ -38,7 +38,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans one byte, or the construct that it opens, where quotes have their meaning.
+    /// Scans the next byte into `word`, or the whole quoted string or substitution if the byte opens one. This is for
+    /// places where quote characters are special.
     fn unquoted_part(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         if self.eat("'") {
             self.single_quoted(word, Quoting::Single)
@@ -51,7 +52,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans one byte, or the substitution that it opens.
+    /// Scans the next byte into `word`, or the whole substitution or escape if the byte opens one. Quote characters are
+    /// treated as plain text.
     fn part(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         match self.next() {
             Some(MARK) => self.placeholder(word, quoting),
@@ -124,7 +126,7 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Scans what follows a `$`.
+    /// Scans the variable, command substitution or arithmetic that follows a `$`.
     fn dollar(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         let uses = self.found.uses;
         if self.eat("((") {
@@ -151,8 +153,9 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Adds a substitution to `word`. `uses` is the value of `Findings::uses` before the substitution. If that count
-    /// has grown, the substitution may yield a part of the task.
+    /// Adds a stand-in for a shell substitution to `word`. `uses` is the value of `Findings::uses` before the
+    /// substitution. If that count has grown, the substitution has used the task's input, and so may yield a part of
+    /// it.
     fn end_substitution(&mut self, word: &mut Word, uses: usize) {
         if self.found.uses > uses {
             self.add_input(word);
@@ -161,7 +164,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans the name of a parameter.
+    /// Scans the name of a shell variable or parameter. `*` is returned as `@`.
     fn name(&mut self) -> &'a [u8] {
         if self.eat("@") || self.eat("*") {
             return b"@";
@@ -176,7 +179,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans what follows `${`.
+    /// Scans the rest of a shell parameter expansion, after its `${`.
     fn parameter(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         let is_length = self.eat("#");
         self.eat("!");
@@ -190,7 +193,8 @@ impl<'a> Scanner<'a> {
                 subscript.require_numbers(self.found);
             }
         }
-        // A length or an edited value is not the value itself.
+        // `${#name}` and `${name%…}` do not yield the variable's value unchanged, so its placeholders go into this
+        // discarded word instead of `word`.
         let mut operand = Word::default();
         if self.eat("}") {
             self.variable(if is_length { &mut operand } else { word }, name);
@@ -204,13 +208,15 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans up to the end of a `${…}`, which has the `outer` quoting.
+    /// Scans the default, pattern or replacement of a `${…}`, up to the closing brace. `outer` is the quoting around
+    /// the whole expansion.
     fn operand(&mut self, word: &mut Word, outer: Quoting) -> Scan {
         while !self.eat("}") {
             let start = self.rest;
             let first = start.first().ok_or(UNCLOSED_BRACE)?;
             self.unquoted_part(word, Quoting::Operand)?;
-            // Whether such quotes count depends on the operator and on the shell.
+            // Within `"${…}"`, whether single quotes act as quotes depends on the operator and on the shell. Refuse
+            // them where that would make a difference.
             let typed = &start[..start.len() - self.rest.len()];
             let is_doubtful = typed.iter().any(|byte| [MARK, b'}', b'"'].contains(byte));
             if *first == b'\'' && outer != Quoting::None && is_doubtful {
@@ -222,7 +228,7 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Scans what follows `((`.
+    /// Scans a shell arithmetic expression after its `((`, up to and including `))`.
     pub fn double_parentheses(&mut self) -> Scan {
         self.arithmetic(b')')?;
         if !self.eat(")") {
@@ -231,13 +237,15 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Scans an expression of arithmetic up to and including `end`.
+    /// Scans a shell arithmetic expression up to and including the byte `end`, and records that its placeholders must
+    /// be numbers.
     fn arithmetic(&mut self, end: u8) -> Scan {
         self.expression(end)?.require_numbers(self.found);
         Ok(())
     }
 
-    /// Scans up to and including `end`. The keys of associative arrays are left out of the result.
+    /// Scans an arithmetic expression or array subscript up to and including the byte `end`, and returns it. The keys
+    /// of associative arrays are left out, because they need not be numbers.
     fn expression(&mut self, end: u8) -> Scan<Word> {
         let mut expression = Word::default();
         let mut depth = 0_usize;
@@ -252,7 +260,8 @@ impl<'a> Scanner<'a> {
                     self.next();
                     let key = &mut Word::default();
                     self.nested(|inner| inner.expression(b']').map(|it| *key = it))?;
-                    // Bash expands a key in arithmetic once more.
+                    // Within arithmetic, bash expands the key of an associative array a second time, so input in the
+                    // key could run a command.
                     self.found
                         .raise(key.has_input().then_some(Exposure::Subscript));
                     continue;
@@ -267,7 +276,8 @@ impl<'a> Scanner<'a> {
         Ok(expression)
     }
 
-    /// Scans what follows a backquote. The shell removes one level of backslashes, and then reads commands.
+    /// Scans a command substitution after its opening backquote. Like the shell, this removes one level of backslashes
+    /// and then reads the rest as commands.
     fn backquoted(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         let mut text = Vec::new();
         loop {
