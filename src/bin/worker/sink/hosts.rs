@@ -1,4 +1,4 @@
-//! What has become of the hosts of `-S`, for the summary.
+//! What has happened to the remote hosts of `-S`, for the summary at the end of a job.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -6,20 +6,20 @@ use work_queue::base::escape;
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum HostFate {
-    /// The host has had no worker that could take a task.
+    /// No worker on this host ever became ready to take a task.
     LeftOut,
     Worked,
-    /// The host was lost, or its worker has failed, and it has had no worker since.
+    /// The connection to the host was lost or its worker has failed, and no worker has run there since.
     Lost,
     Returned,
 }
 
-/// The fate of each host, by its name.
+/// What has happened to each remote host, by the host's name.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
 pub struct HostFates(pub BTreeMap<String, HostFate>);
 
 impl HostFates {
-    /// Adds the fates from a `later` start of the same hosts.
+    /// Merges in what has happened to the hosts when workers were started on them again `later`.
     pub fn extend(&mut self, later: &Self) {
         for (name, later) in &later.0 {
             let fate = self.0.entry(name.clone()).or_insert(*later);
