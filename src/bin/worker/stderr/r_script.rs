@@ -10,12 +10,13 @@ pub fn error(lines: &[&[u8]]) -> Option<Vec<u8>> {
     let start = lines.iter().rposition(|line| line.starts_with(b"Error"))?;
     let (error, rest) = (lines[start].trim_ascii(), &lines[start + 1..]);
     if error.ends_with(b"cannot open the connection") {
-        // Only the last warning names the file and the reason.
+        // For this error, return R's last warning instead, because only the warning names the file and the reason.
         if let Some(warning) = rest.last().filter(|line| is_indented(line)) {
             return Some(warning.trim_ascii().to_vec());
         }
     }
-    // R moves a long message to the next line. rlang marks its messages, of which the last is the cause.
+    // If the error line ends with a colon, the message follows it. R puts a long message on the next line. The rlang
+    // package starts its messages with `! `, and the last of them is the cause.
     let marked = rest.iter().rev().find_map(|line| line.strip_prefix(b"! "));
     match marked.or(rest.first().copied()) {
         Some(message) if error.ends_with(b":") => {

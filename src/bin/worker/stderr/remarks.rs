@@ -1,13 +1,13 @@
 //! Closing remarks: what common programs print after an error, whatever that error was.
 //!
-//! In a pattern, `{}` stands for any text. A pattern must not match another program's only message,
-//! because the line above a remark is taken for the error.
+//! In a pattern, `{}` stands for any text. The line above a remark is taken for the error, so a pattern must never
+//! match a line that is itself some program's error message.
 
 use memchr::memmem;
 
-/// Remarks of one line.
+/// Patterns of single lines that programs print after their real error message. `{}` matches any text.
 const LINES: &[&str] = &[
-    // Usage errors of curl and the GNU tools
+    // The usage hints of curl and the GNU tools
     "Try '{} --help'{} for more information.",
     "{}: try '{} --help'{} for more information",
     // ffmpeg
@@ -56,7 +56,7 @@ const LINES: &[&str] = &[
     "{}tar: Removing leading {}",
 ];
 
-/// Remarks of several lines, by their first and their last line.
+/// Patterns for the first and the last line of longer passages that programs print after their real error message.
 const PASSAGES: &[[&str; 2]] = &[
     // curl
     [
@@ -70,7 +70,8 @@ const PASSAGES: &[[&str; 2]] = &[
     ["Require stack:", "- {}"],
 ];
 
-/// Returns the index of the first line of the closing remark with which `lines` end, if there is such a remark.
+/// If `lines` end with a generic remark that programs print after an error, returns the index at which that remark
+/// starts.
 pub fn start_of_last(lines: &[&[u8]]) -> Option<usize> {
     let (line, before) = lines.split_last()?;
     let passage = PASSAGES
