@@ -1,7 +1,7 @@
 //! Runs this executable as a helper process.
 //!
-//! Safe Rust cannot run code between `fork` and `exec`. So a helper changes its own process, and
-//! then executes the program in its arguments.
+//! Safe Rust cannot run code between `fork` and `exec`. So where a child needs such a step, as with `setsid`, a helper
+//! performs it on itself, and then executes the program in its arguments.
 
 use anyhow::{Context as _, Result};
 use std::ffi::OsString;
@@ -14,16 +14,17 @@ use strum::{AsRefStr, EnumString};
 /// The purpose of a helper process. The first command-line argument selects the role.
 #[derive(AsRefStr, Clone, Copy, EnumString)]
 pub enum Role {
-    /// Runs a worker for `worker -S`.
+    /// Runs a worker on a remote host, on behalf of `worker -S`.
     #[strum(serialize = "--internal-agent")]
     Agent,
-    /// Runs a program that outlives the terminal.
+    /// Runs a program detached from the terminal, so that it keeps running when the terminal is closed.
     #[strum(serialize = "--internal-daemon")]
     Daemon,
-    /// Runs a program that is killed with its parent.
+    /// Runs a program that is killed when its parent process dies.
     #[strum(serialize = "--internal-dependent")]
     Dependent,
-    /// Holds the connections of a `worker -S` that is killed.
+    /// Keeps the remote workers' broker connections open if `worker -S` is killed, so that the broker does not requeue
+    /// tasks that are still running.
     #[strum(serialize = "--internal-keeper")]
     Keeper,
 }
@@ -46,7 +47,8 @@ impl Role {
 
 pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {
     rustix::process::setsid().context("cannot start a session")?;
-    // The daemon would keep the caller's pipes open and its locks held.
+    // Close all inherited descriptors above stderr. The daemon would otherwise keep the caller's pipes open and its
+    // locks held.
     let entries = fs::read_dir("/dev/fd").into_iter().flatten().flatten();
     let open: Vec<RawFd> = entries
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())

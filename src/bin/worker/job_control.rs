@@ -1,7 +1,7 @@
-//! Handles Ctrl+Z in a process whose children the terminal does not reach.
+//! Handles Ctrl+Z in a process whose children do not receive the terminal's signals, and must be suspended explicitly.
 //!
-//! The process stops in the same cases as a process without a handler. It keeps running if the signal is ignored,
-//! if no shell could continue the process, or if SIGCONT has arrived in the meantime.
+//! The process stops in the same cases as a process without a handler. It keeps running if the signal is ignored, if no
+//! shell could continue the process, or if SIGCONT has arrived in the meantime.
 
 use rustix::process::{Pid, WaitOptions, waitpid};
 use signal_hook::consts::{SIGCONT, SIGSTOP, SIGTSTP};
@@ -19,10 +19,11 @@ use work_queue::output::progress::JobBar;
 /// children.
 type Handler = Box<dyn Fn(&dyn Fn()) + Send>;
 
-/// A signal's handler cannot be removed, so one thread serves all calls of [`on_suspend`].
+/// The function to call on Ctrl+Z. It is global because a signal handler cannot be removed: the first call of
+/// [`on_suspend`] starts a thread, and later calls only replace this function.
 static HANDLER: Mutex<Option<Handler>> = Mutex::new(None);
 
-/// The values that record whether SIGTSTP or SIGCONT arrived last.
+/// The values of a flag that records which signal arrived last: `STOPPING` for SIGTSTP, and `CONTINUED` for SIGCONT.
 const STOPPING: usize = 1;
 const CONTINUED: usize = 0;
 
@@ -55,10 +56,10 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
     })
 }
 
-/// Whether this process may stop, because another process can continue it.
+/// Whether this process may suspend itself, which requires that another process can continue it.
 ///
-/// Inside a task, which has no terminal, the worker that sent the signal continues the process. Otherwise a child
-/// process sends SIGTSTP to itself as a test: the kernel discards that signal in an orphaned process group.
+/// If a worker runs this process as a task, without a terminal, that worker will continue it. Otherwise a child process
+/// sends SIGTSTP to itself as a test: the kernel discards that signal if no shell could continue the process group.
 fn may_stop() -> bool {
     if env::var_os("WORKER_SLOT").is_some() && File::open("/dev/tty").is_err() {
         return true;

@@ -1,7 +1,7 @@
-//! The interface between a job's owner, `worker run`, and the workers that it starts.
+//! The interface through which workers hand the outcomes of tasks to the `worker run` that has started them.
 //!
-//! Such a worker prints no output itself. It hands each final outcome to an [`OutcomeSink`], and acknowledges
-//! the task once the sink has recorded it.
+//! Such a worker prints no output itself. It hands each final outcome to an [`OutcomeSink`], and acknowledges the task
+//! once the sink has recorded it.
 
 mod hosts;
 
@@ -15,21 +15,22 @@ use std::time::Duration;
 use work_queue::output::SpillBuffer;
 use work_queue::task::{MAX_BATCH, Task};
 
-/// The maximum number of positions or ranges in one message between `worker run` and a host.
+/// The maximum number of input positions, or ranges of positions, in one message between `worker run` and a remote
+/// worker.
 pub const MAX_RANGES: usize = 1000;
 
-/// Wakes the thread that reads [`Notice`]s. It must not block.
+/// A function that wakes the worker's thread when a [`Notice`] has been sent to it. It must not block.
 pub type Waker = Box<dyn Fn() + Send>;
 
-/// Takes the outcomes of a job's tasks.
+/// Receives the outcomes and the output of a job's tasks from a worker.
 pub trait OutcomeSink {
     fn settings(&self) -> &JobSettings;
 
-    /// Returns the positions of the inputs that must not run again.
+    /// Returns the positions, in the job's input list, of the inputs that are finished and must not run again.
     fn finished(&self) -> Vec<Range<u64>>;
 
-    /// Returns a receiver for the sink's notices, and replaces any earlier subscriber. The sink calls `wake` when a
-    /// notice comes from another thread.
+    /// Returns the channel on which the sink sends notices to the worker, and disconnects any earlier channel. The sink
+    /// calls `wake` when it sends a notice from another thread.
     fn subscribe(&self, wake: Waker) -> Receiver<Notice>;
 
     /// Delivers or stores the output of a task's last attempt, and records its outcome.
@@ -39,7 +40,7 @@ pub trait OutcomeSink {
     fn report(&self, progress: &Progress, output: &Output);
 }
 
-/// What a command has written.
+/// The stdout and stderr that a command has written.
 #[derive(Debug, Default)]
 pub struct Output {
     pub stdout: SpillBuffer,
@@ -57,21 +58,22 @@ impl Output {
     }
 }
 
-/// What a job asks of its workers.
+/// The settings of `worker run` that its workers must apply.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct JobSettings {
     pub batches: Batches,
     pub tag: Option<Tag>,
     pub live: Live,
-    /// Whether a success (or, in the next field, a failure) may halt the job. If so, no task starts until the
-    /// outcome is recorded.
+    /// Whether a success (or, in the next field, a failure) may halt the job under `--halt`. If so, the worker starts
+    /// no further task until such an outcome is recorded.
     pub halts_on_success: bool,
     pub halts_on_failure: bool,
-    /// Each outcome must have its [`Attempt`].
+    /// Whether the worker must include the details of the last [`Attempt`] in each outcome.
     pub wants_attempts: bool,
-    /// Each start must be reported as [`Progress::Started`].
+    /// Whether the worker must report the start of each task as [`Progress::Started`].
     pub wants_starts: bool,
-    /// The sink is that of `worker --job`, so the job's ledger learns the outcomes from the history.
+    /// Whether the worker has joined the job with `worker --job`. `worker run` then learns its outcomes from the job's
+    /// history, and not directly.
     pub is_joined: bool,
 }
 
@@ -81,8 +83,8 @@ impl JobSettings {
     }
 }
 
-/// The batch IDs of a job's input lists. Each list has the ID of the previous list plus one, and only the latest
-/// list is valid.
+/// The batch IDs of a job's input lists. A job gets a new list when its inputs are replaced, and only the latest list
+/// is valid. Each list has the ID of the previous list plus one.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct Batches {
     latest: String,
@@ -90,7 +92,8 @@ pub struct Batches {
 }
 
 impl Batches {
-    /// Creates the IDs for a job whose first list has the ID `first`, and which has had `later` more lists since.
+    /// Creates the batch IDs for a job whose first input list has the ID `first`, and which has had `later` more lists
+    /// since.
     pub fn new(first: &str, later: u64) -> Self {
         let latest = batch_number(first).unwrap_or_default().wrapping_add(later);
         Self {
@@ -107,13 +110,13 @@ impl Batches {
         batch_number(&self.latest).unwrap_or_default()
     }
 
-    /// Whether the list with the ID `batch` has been replaced by a later list.
+    /// Whether the input list with the ID `batch` has been replaced by a later list of the job.
     pub fn is_replaced(&self, batch: &str) -> bool {
         let age = |number| self.latest_number().wrapping_sub(number) & MAX_BATCH;
         batch_number(batch).is_some_and(|number| (1..=self.earlier).contains(&age(number)))
     }
 
-    /// Whether `task` belongs to a list that has been replaced by a later list.
+    /// Whether `task` belongs to an input list that has been replaced by a later list of the job.
     pub fn is_stale(&self, task: &Task) -> bool {
         self.earlier > 0 && task.batch().is_some_and(|batch| self.is_replaced(batch))
     }
@@ -123,15 +126,15 @@ fn batch_number(batch: &str) -> Option<u64> {
     u64::from_str_radix(batch, 16).ok()
 }
 
-/// What precedes each line of a task's output.
+/// The prefix that is printed before each line of a task's output (`--tag`).
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum Tag {
     Input,
-    /// A text with placeholders.
+    /// A text whose placeholders are filled from the task's input.
     Template(String),
 }
 
-/// When the lines of a task are printed while it runs.
+/// In which cases a task's output is printed line by line while it runs, instead of when it ends.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum Live {
     Never,
@@ -139,41 +142,44 @@ pub enum Live {
     Always,
 }
 
-/// An event other than a final outcome. Each number is the position of an input in the job's list, as in
-/// [`TaskOutcome`].
+/// An event that a worker reports to `worker run`, other than a task's final outcome. Each number is the position of an
+/// input in the job's list, as in [`TaskOutcome`].
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum Progress {
-    /// The worker has started its first task that is not from the job's list.
+    /// For the first time, the worker has started a task that is not from the job's input list, such as a task that
+    /// another task has sent.
     Added,
-    /// The command of this input starts. The text is the input as a line.
+    /// The command starts for the input at this position. The text is the input, formatted as one line.
     Started(u64, String),
-    /// The workers of `-S` have exited.
+    /// The remote workers of `-S` have exited. Holds what has happened to each host.
     Hosts(HostFates),
-    /// An attempt has printed whole lines.
+    /// The running command of the input at this position has printed whole lines, which accompany this event.
     Lines(Option<u64>),
-    /// An attempt has ended, and the task will run again. The failure is `None` if the attempt was interrupted.
+    /// An attempt at the input at this position has ended, and the task will run again. The failure is `None` if the
+    /// attempt was interrupted.
     Retry(Option<u64>, Option<Box<Failure>>),
-    /// These inputs have succeeded with a reply that may be wrong.
+    /// The inputs at these positions were reported as done, but the persistent command's replies to them may be wrong.
     Suspect(Vec<u64>),
 }
 
-/// A failed attempt. The texts are escaped.
+/// A failed attempt at a task. The texts are escaped for printing.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct Failure {
     pub input: String,
-    /// The status, and the line of stderr that explains it.
+    /// The command's exit status, followed by the line of its stderr that explains the failure.
     pub error: String,
     pub is_exit_1: bool,
     pub has_stderr: bool,
 }
 
-/// The end of a task's last attempt.
+/// The final outcome of a task, after its last attempt.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct TaskOutcome {
-    /// The position in the job's list, counted from 1, or `None` if the task was added to the queue in another way.
+    /// The task's position in the job's input list, counted from 1, or `None` if the task was added to the queue in
+    /// another way.
     pub position: Option<u64>,
     pub ending: Ending,
-    /// No command has run, because of `--output`.
+    /// Whether the command was skipped because the input's `--output` file was up to date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_up_to_date: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -182,16 +188,16 @@ pub struct TaskOutcome {
     pub attempt: Option<Box<Attempt>>,
 }
 
-/// What a job log says about a task's last attempt.
+/// The details of a task's last attempt, as `--joblog` records them.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct Attempt {
     pub host: String,
-    /// The slot, from 0.
+    /// The index of the slot that ran the attempt, counted from 0.
     pub slot: usize,
-    /// The time since 1970, by the worker's clock.
+    /// When the attempt started, as the time since 1970 by the worker's clock.
     pub started: Duration,
     pub elapsed: Duration,
-    /// The exit code and the signal are both 0 only after a success.
+    /// The command's exit code. This field and `signal` are both 0 only after a success.
     pub exit_code: u8,
     pub signal: u8,
     /// The task's body, which may be truncated. `body_size` is its full size in bytes.
@@ -218,34 +224,34 @@ impl Ending {
         matches!(self, Self::Done | Self::Retried)
     }
 
-    /// Whether the task must not run again. A dead letter may be replayed.
+    /// Whether the task must not run again. This is false for a dead letter, which may be replayed.
     pub fn is_final(self) -> bool {
         self != Self::Dead
     }
 }
 
-/// Whether a task may be acknowledged.
+/// Whether a task's outcome has been recorded, so that the worker may acknowledge the task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Receipt {
     Recorded,
-    /// [`Notice::Recorded`] or [`Notice::Closed`] follows.
+    /// The outcome is not recorded yet. The worker must wait for [`Notice::Recorded`] or [`Notice::Closed`].
     Pending,
 }
 
-/// What a sink tells its worker.
+/// A message from `worker run`, which records the outcomes, to one of its workers.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum Notice {
     /// The inputs at these positions have finished on other workers.
     Finished(Vec<Range<u64>>),
-    /// The inputs at these positions have failed in an earlier session.
+    /// The inputs at these positions have failed in an earlier invocation of `worker run` for this job.
     FailedEarlier(Vec<Range<u64>>),
-    /// The total number of pending outcomes that are recorded by now.
+    /// How many of this worker's outcomes that got `Receipt::Pending` have been recorded so far, in total.
     Recorded(u64),
     /// Every input has an outcome, so the worker exits as soon as it is idle.
     Complete,
-    /// No further task may start.
+    /// The job is halted, so the worker must start no further task.
     Halt(Halt),
-    /// Nothing more can be recorded.
+    /// No further outcome can be recorded.
     Closed,
 }
 

@@ -7,17 +7,19 @@ mod tests;
 
 use std::borrow::Cow;
 
-/// How many lines from the end are searched for the error. This bounds the work for a dead letter that another
-/// program has written.
+/// The maximum number of lines at the end of stderr that are searched for the error. This bounds the work for a dead
+/// letter from another program, whose stored stderr may have any length.
 const MAX_LINES: usize = 1000;
 
-/// The prefix of a shortened stderr whose error line was cut off. The error line follows the prefix.
+/// If shortening a command's stderr cuts off the line with the error, that line is put back at the start, after this
+/// prefix.
 const KEPT_ERROR: &[u8] = b"[earlier error] ";
 
 /// Returns the line of `stderr` that explains a failure.
 ///
-/// This is the last line that is neither indented (like a stack frame) nor a closing remark (see `remarks`). If
-/// there is no such line, the result is the first closing remark, or else the last line.
+/// This is the last line that is neither indented (like a stack frame) nor a generic closing remark, such as a hint to
+/// try `--help` (see `remarks`). If there is no such line, the result is the first closing remark, or else the last
+/// line.
 pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
     if let Some(kept) = stderr.strip_prefix(KEPT_ERROR) {
         return kept.split(|byte| *byte == b'\n').next().map(Cow::from);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// How many values are allocated at once.
+/// The number of values in a page, which is the unit in which a `Table` allocates memory.
 const PAGE: u64 = 1024;
 
 /// Maps every number to a value, which is initially the default. Values are stored in pages, so consecutive numbers

@@ -1,6 +1,7 @@
-//! The words that differ between the messages about a queue and those about a job of `worker run`.
+//! The words that differ between messages about a queue and messages about a job of `worker run`, such as "task" and
+//! "input".
 //!
-//! They are for stderr only. Stdout, JSON and stored errors always use the words of a queue.
+//! The difference applies to stderr only. Stdout, JSON and stored errors always use the words for a queue.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,15 +12,17 @@ pub const A_TASK: Term = Term("a task", "an input");
 pub const WORKER: Term = Term("worker", "host");
 pub const TERMINATES: Term = Term("terminates and requeues", "terminates");
 
-/// Whether messages use the words of a job. This is global because a process works on only one queue or job.
+/// Whether messages use the words for a job of `worker run` ("input") instead of those for a queue ("task"). This is
+/// global because a process works on only one queue or job.
 static IS_JOB: AtomicBool = AtomicBool::new(false);
 
 /// A pair of words: the first is for messages about a queue, and the second for messages about a job.
 pub struct Term(pub &'static str, pub &'static str);
 
-/// Makes all later messages use the words of a job, unless `report` prints JSON.
+/// Makes all later messages use the words for a job of `worker run`, such as "input" for "task", unless `report` prints
+/// JSON.
 pub fn use_for_job(report: &Report) {
-    // Some JSON events quote a message.
+    // JSON output must keep the words for a queue, and some JSON events quote a message.
     IS_JOB.store(!report.is_json(), Ordering::Relaxed);
 }
 
