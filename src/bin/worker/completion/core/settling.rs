@@ -2,9 +2,9 @@
 //!
 //! [`crate::completion`] says why these rules suffice.
 //!
-//! `--exit-when-empty` (`worker/core/exit`) asks a narrower question: is anything left for this worker? It ignores the
-//! tasks and retries of other workers, and rules out a delivery in transit by cancelling its own consumer. An outside
-//! observer can do neither, so the only code that the two share checks whether a count can be trusted
+//! `--exit-when-empty` (`consumer/core/exit`) asks a narrower question: is anything left for this worker? It ignores
+//! the tasks and retries of other workers, and rules out a delivery in transit by cancelling its own consumer. An
+//! outside observer can do neither, so the only code that the two share checks whether a count can be trusted
 //! (`amqp/count.rs`).
 
 use crate::observe::Observation;
