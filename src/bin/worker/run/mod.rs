@@ -39,7 +39,7 @@ use work_queue::output::Report;
 
 /// Starts or resumes a job.
 pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
-    // Until a job exists, a signal simply ends this process.
+    // Until a job has been created or opened, SIGINT and SIGTERM need no handler and simply terminate this process.
     keep_hangup_ignored();
     terms::use_for_job(report);
     job::destination::note_size();

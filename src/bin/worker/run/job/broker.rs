@@ -1,4 +1,4 @@
-//! The broker of a call: how to reach it, and where its jobs are recorded.
+//! The broker that this invocation uses: how to reach it, and where its jobs are recorded.
 
 use super::destination;
 use super::store::{Job, Store, file_name};
@@ -18,19 +18,21 @@ use work_queue::cli::{Common, GivenOption, parse_options, without_password};
 use work_queue::output::Report;
 use work_queue::queues::{Declare, QueueName, WorkQueue};
 
-/// How long a request waits at least for a private broker that is being started again.
+/// The minimum time for which a failed request is retried on the private broker (the RabbitMQ server that this program
+/// starts itself), so that the broker has time to restart.
 const RESTART_TIME: Duration = Duration::from_secs(60);
 
 pub struct Broker {
     pub store: Store,
     pub is_private: bool,
-    /// Monitors the private broker while a job runs on it.
+    /// Monitors the private broker (the RabbitMQ server that this program starts itself) while a job runs on it.
     pub watch: Option<private::Watch>,
-    /// The options of this call, with the broker's URL.
+    /// The command-line options of this invocation that concern the connection and logging. `--url` is always among
+    /// them.
     pub options: Vec<GivenOption>,
-    /// The options that a suggested command needs to reach this broker, each preceded by a space.
+    /// The URL and credential options to append to the commands that messages suggest, each preceded by a space.
     access_options: String,
-    /// The `-S` and `--sshloginfile` of this call.
+    /// The `-S` and `--sshloginfile` options of this invocation.
     hosts: Vec<GivenOption>,
     common: Common,
     connection_name: String,
@@ -39,7 +41,8 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Like [`Self::for_job`], but fails at once if the private broker would accept no task.
+    /// Like [`Self::for_job`], but fails at once if the private broker (the RabbitMQ server that this program starts
+    /// itself) is chosen and has too little disk space to accept tasks.
     pub fn for_new_job(
         common: &Common,
         given: &[GivenOption],
@@ -51,8 +54,8 @@ impl Broker {
         Self::for_job(common, given, report)
     }
 
-    /// Like [`Self::open`], but also keeps the private broker running. If the private broker is lost, the run stops as
-    /// it does after a signal.
+    /// Like [`Self::open`], but if the private broker (the RabbitMQ server that this program starts itself) is chosen,
+    /// also keeps it running. If that broker is lost for good, the run stops as it does after a signal.
     pub fn for_job(
         common: &Common,
         given: &[GivenOption],
@@ -65,7 +68,8 @@ impl Broker {
         Ok(broker)
     }
 
-    /// Chooses the broker, and starts it if it is the private one.
+    /// Chooses the broker at the user's URL or, by default, the user's private local broker, which is started if
+    /// necessary.
     pub fn open(common: &Common, given: &[GivenOption], report: &Report) -> anyhow::Result<Self> {
         let url = if chooses_private(common, report) {
             private::running_url(report)?
@@ -137,7 +141,8 @@ impl Broker {
         )
     }
 
-    /// Returns the `--resume` command line that gives `job` its list again, or `None` if the job has no input digests.
+    /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns
+    /// `None` if the job has not stored the hashes of its inputs, which are needed to match the list against the job.
     pub fn whole_line(&self, job: &Job) -> Option<String> {
         whole_line(job, &self.access_options, &redirection())
     }
@@ -150,7 +155,7 @@ impl Broker {
         whole.unwrap_or_else(|| self.resume_hint(&job.name) + &redirection)
     }
 
-    /// Builds the error for a call that finds `job` already running.
+    /// Builds the error for an attempt to run `job` while another process is already running it.
     pub fn is_running(&self, job: &Job) -> Fault {
         let (name, lock) = (&job.name, job.lock_file());
         let elsewhere = (job.store() != self.store).then(|| job.record.host.clone());
@@ -207,7 +212,8 @@ pub fn admin_config(connector: &Connector, name: &QueueName) -> Result<admin::Co
     admin::Config::new(work_queue(name), queues, connector.clone(), None)
 }
 
-/// Like [`admin_config`], but for deleting `job`. On the private broker, the many small requests are sent together.
+/// Like [`admin_config`], but for deleting `job`. If the job is on the user's private local broker, the many small
+/// requests of a deletion are sent together.
 pub fn deletion_config(
     connector: &Connector,
     job: &Job,
@@ -247,8 +253,8 @@ pub fn with_connection<T>(
     })
 }
 
-/// Returns the job store of the chosen broker. The private broker's store is inside that broker's directory, so it is
-/// deleted with the directory.
+/// Returns the directory with the job records of the broker that `common` selects. For the user's private local broker,
+/// it is inside that broker's own directory, so that the records are deleted with the broker's data.
 pub fn store(common: &Common, report: &Report) -> Result<Store, Fault> {
     store_of(
         (!chooses_private(common, report))
@@ -258,7 +264,8 @@ pub fn store(common: &Common, report: &Report) -> Result<Store, Fault> {
     )
 }
 
-/// Returns the job store of the broker at `url`, or of the private broker if `url` is `None`.
+/// Returns the directory with the job records of the broker at `url`, or of the user's private local broker if `url` is
+/// `None`.
 pub fn store_of(url: Option<&str>, report: &Report) -> Result<Store, Fault> {
     let path = if let Some(url) = url.filter(|url| !is_private(url, report)) {
         state_home()?.join("jobs").join(store_name(url)?)
@@ -272,7 +279,7 @@ pub fn store_of(url: Option<&str>, report: &Report) -> Result<Store, Fault> {
 fn store_name(url: &str) -> Result<String, Fault> {
     let nodes = split_urls(url).into_iter().map(Endpoint::parse);
     let nodes = nodes.map(|node| node.map(|node| format!("{}/{}", node.address(), node.vhost)));
-    // The order of a cluster's URLs does not matter.
+    // Use the smallest node address, so that the name does not depend on the order of a cluster's URLs.
     let first = nodes.collect::<Result<Vec<_>, _>>()?.into_iter().min();
     Ok(file_name(&first.unwrap_or_default()))
 }

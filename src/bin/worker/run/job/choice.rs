@@ -25,14 +25,16 @@ const WHERE_TO_LOOK: &str =
 
 pub struct Choice {
     pub job: Job,
-    /// `None` if the queue is gone.
+    /// The counts of the job's tasks that are still in the broker, or `None` if the job's queue no longer exists.
     pub leftovers: Option<Leftovers>,
-    /// A newer job in the same working directory that has finished. The user may then have forgotten the older `job`.
+    /// The name of a finished job in the same working directory that is newer than `job`. If there is such a job, the
+    /// user may have forgotten about `job` and not mean to resume it.
     pub finished_since: Option<QueueName>,
 }
 
-/// Fails if the store of `broker` has no job `name` or, without a name, no job of the working directory. Warns if
-/// another machine has a newer unfinished match. The broker need not be running.
+/// Fails if no job `name` is recorded for `broker` or, without a name, no job of the working directory. Warns if
+/// another machine has a newer unfinished job that also matches. Only files are read, so the broker need not be
+/// running.
 pub fn check_store(
     name: Option<&QueueName>,
     broker: &Broker,
@@ -92,8 +94,8 @@ pub fn named(
     })
 }
 
-/// Chooses the working directory's latest job that has tasks or held output left. If there is none, chooses the latest
-/// job, so that the caller can report how that job ended.
+/// Chooses the working directory's latest job that still has tasks to run or stored output to print. If there is none,
+/// chooses the latest job, so that the caller can report how that job ended.
 pub fn latest(
     broker: &Broker,
     connection: &mut Connection,
@@ -136,8 +138,8 @@ pub fn latest(
     latest.ok_or_else(|| no_job(None))
 }
 
-/// Counts what `job` has left in the broker. If the private broker has just started, this waits first, because the
-/// broker may still hold back retries.
+/// Counts the tasks that `job` has left in the broker. If the user's private local broker has just started, this waits
+/// first, because the broker may still hide delayed retries from the count.
 fn count(
     job: &Job,
     broker: &Broker,

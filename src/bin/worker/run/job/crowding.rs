@@ -15,10 +15,10 @@ const MANY_JOBS: usize = 50;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The file in the store whose modification time records the last reminder.
+/// The name of the file whose modification time records when the user was last reminded to delete old jobs.
 const REMINDER_FILE: &str = "reminded";
 
-/// The ages that a message may suggest for deleting, the highest first.
+/// The values that a message may suggest for `worker jobs --delete-older-than`, the highest first.
 const AGES: [(&str, Duration); 4] = [
     ("30d", DAY.saturating_mul(30)),
     ("7d", DAY.saturating_mul(7)),

@@ -13,7 +13,7 @@ use work_queue::output::progress::SendBar;
 use work_queue::output::{Report, Verbosity};
 use work_queue::queues::QueueName;
 
-/// Deletes the `jobs`, which have just been listed. If a job is in use, the other jobs are still deleted.
+/// Deletes `jobs`, which the caller has just shown to the user. If a job is in use, the other jobs are still deleted.
 pub fn delete_jobs(
     jobs: &[&Job],
     consent: Consent,
@@ -52,7 +52,8 @@ pub fn delete_jobs(
     report.result().map(|()| code)
 }
 
-/// Warns if `jobs` includes finished jobs whose ledgers a `--resume` command line still relies on.
+/// Warns if `jobs` includes finished jobs that `--resume COMMAND` has used. Once such a job is deleted, repeating that
+/// command line runs all its inputs again.
 fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
     let is_relied_on = |job: &&&Job| job.record.keeps_ledger && job.record.has_succeeded();
     let mut relied_on = jobs.iter().filter(is_relied_on);
@@ -67,13 +68,14 @@ fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
 
 fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
     let lock = job.lock()?;
-    // The name may belong to a new job by now, or the job may have a new list.
+    // Check the record again: since it was read, a new job may have taken the name, or the job may have been resumed
+    // with a new input list.
     let is_same = |now: Job| now.record.started_ms == job.record.started_ms;
     let (Some(lock), true) = (lock, job.reload()?.is_some_and(is_same)) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
     let count = |connection: &mut _| Leftovers::count(connection, &job.name);
-    // An earlier list may have left retries and dead letters.
+    // Retries and dead letters that are left from an earlier input list of the job do not prevent the deletion.
     let queues = &job.record.queues;
     let stale = if queues.has_stale_tasks {
         queues.stale_tasks
@@ -117,8 +119,8 @@ pub fn delete_queue(
     Ok(ExitCode::DONE)
 }
 
-/// Deletes the record of the job `name` if the job is in another machine's private broker. Returns whether the record
-/// was deleted.
+/// Deletes the record of the job `name` if the job's queue is in the private local broker of another machine that
+/// shares this home directory. Returns whether the record was deleted.
 pub fn delete_if_elsewhere(
     name: &QueueName,
     consent: Consent,

@@ -31,7 +31,7 @@ struct Output {
     to: Destination,
     /// The number of successful inputs whose output was printed before this destination was first used.
     after: u64,
-    /// The file was opened with `>>`.
+    /// Whether stdout was opened for appending, as with `>>`.
     #[serde(default)]
     is_appended: bool,
 }
@@ -52,7 +52,7 @@ pub fn note_size() {
     LazyLock::force(&WAS_EMPTY);
 }
 
-/// Warns once if the output of earlier sessions of `job` is lost or may be lost.
+/// Warns once if the output that earlier runs of `job` printed is lost or may be lost.
 pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let has_lost_file = job.record.stdout.is_some() && io::stdout().is_terminal();
     if has_lost_file && job.record.end.is_none() {
@@ -96,7 +96,8 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let _ = fs::remove_file(job.file(FILE));
 }
 
-/// Records the destination of this session's stdout. Errors are ignored, because only messages use the record.
+/// Records where this process's stdout goes, in a file of `job`. Errors are ignored, because only messages use that
+/// file.
 pub fn remember(job: &Job, totals: Totals) {
     let to = Destination::of_stdout();
     let (earlier, is_appended) = (read(job).filter(|it| it.to == to), is_stdout_appended());
@@ -118,7 +119,7 @@ pub fn remember(job: &Job, totals: Totals) {
 /// Warns if repeating the command line would truncate the file to which stdout is redirected.
 pub fn warn_about_overwriting(report: &Report) {
     let identity = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
-    // A file that also takes stderr is a log.
+    // If stderr goes to the same file as stdout, the file is a log rather than a result, and needs no warning.
     let is_log = fstat(io::stdout()).map(identity) == fstat(io::stderr()).map(identity);
     if stdout_file().is_some() && !is_stdout_appended() && !is_log {
         report.warn_always(

@@ -1,4 +1,4 @@
-//! Restarts a call in the working directory of its job.
+//! Executes this program again in the working directory of a job.
 
 use super::store::Job;
 use crate::run::line::name::{Name, is_one_of};
@@ -23,7 +23,7 @@ pub fn restart_in_directory(
     let mut work = job.record.work();
     work.override_with(given);
     let is_local_path = |option: &GivenOption| {
-        // With `--workdir`, the logs are below that directory.
+        // With `--workdir`, a relative `--log-dir` starts at that directory, so it must not be made absolute here.
         (Name::LogDir.matches(option) && !work.has(Name::Workdir))
             || is_one_of(option, &[Name::Sshloginfile, Name::Joblog])
             || Scope::Credentials.has(&option.name)

@@ -1,4 +1,4 @@
-//! The state and the counts of a job, from its ledger. No I/O.
+//! Computes the state and the counts of a job from its ledger (the stored outcomes of its inputs). No I/O.
 
 use super::ledger::Totals;
 use super::record::{End, Record};
@@ -19,9 +19,9 @@ pub const DOUBTFUL: &str = "its persistent command has misbehaved, so inputs tha
 #[strum(serialize_all = "lowercase")]
 pub enum State {
     Running,
-    /// The list was not sent completely.
+    /// Sending the job's input list to the broker was cut short.
     Incomplete,
-    /// Tasks are left, or may be.
+    /// The job is not running, and has or may have tasks left.
     Unfinished,
     /// Nothing is left to run, but not every task has succeeded.
     Failed,
@@ -39,7 +39,7 @@ impl State {
     }
 }
 
-/// Whether an input without an outcome may still get one.
+/// How far a job has got, which decides whether an input without an outcome may still get one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     Running,
@@ -57,17 +57,19 @@ pub struct Figures {
     pub dead: u64,
     /// The number of tasks that were cancelled, dropped or purged before they could succeed.
     pub discarded: u64,
-    /// The number of inputs that have not succeeded and are missing from the latest list.
+    /// The number of inputs that have not succeeded, and that were no longer in the input list when the job was last
+    /// resumed.
     pub unlisted: u64,
 }
 
 impl Figures {
-    /// Combines the ledger's `totals` with the broker's `leftovers`. Only the broker knows how many unfinished inputs
-    /// are dead letters, because a user may replay them at any time. The broker's counts also include tasks that are
-    /// not on the list.
+    /// Combines `totals`, the recorded outcomes, with `leftovers`, the counts of the job's queues. The queues are
+    /// needed because only the broker knows how many unfinished inputs are dead letters (a user may replay them at any
+    /// time), and how many tasks were added from outside the input list.
     pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
         let Totals { inputs, added, .. } = totals;
-        // Release 0.4.0 kept no outcomes of a job that had succeeded.
+        // Release 0.4.0 kept no outcomes of a job that had succeeded, so for such a job every sent input counts as
+        // done.
         let done = record
             .sent
             .filter(|_| record.has_succeeded() && record.source.is_none());
@@ -78,7 +80,8 @@ impl Figures {
         let has_ended = progress == Progress::Exhausted || record.end.is_some();
         let has_no_copies = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
         let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_copies;
-        // Unless the job may have other tasks, every task in the broker is a copy of an input.
+        // Unless the job may have tasks from outside its input list, every task in the broker stands for an input, and
+        // must not be counted a second time.
         let (other_tasks, dead) = if has_other_tasks {
             (leftovers.tasks, leftovers.dead)
         } else {
@@ -112,8 +115,9 @@ impl Figures {
         }
     }
 
-    /// Whether the ledger may lack outcomes because another worker has run the tasks. This is possible if tasks were
-    /// added, or if some inputs have neither an outcome nor a task in the broker.
+    /// Whether the recorded outcomes in `totals` may be incomplete because a worker outside `worker run` has run tasks.
+    /// This is possible if tasks were added to the job, or if some inputs have neither an outcome nor a task in the
+    /// broker.
     pub fn lacks_outcomes(record: &Record, totals: Totals, leftovers: Leftovers) -> bool {
         let inputs = totals.inputs;
         let known =
@@ -140,7 +144,7 @@ impl Figures {
     }
 }
 
-/// The end of the year 9999, after which a time cannot be formatted.
+/// The latest time that can be formatted as RFC 3339: the end of the year 9999, in milliseconds since 1970.
 const LATEST_MS: u64 = 253_402_300_799_000;
 
 #[cfg(test)]

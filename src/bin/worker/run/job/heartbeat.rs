@@ -16,12 +16,12 @@ use work_queue::base::{escape, spawn};
 
 const BEAT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A holder whose file has not changed for this long has crashed, or is suspended.
+/// How long a lock's heartbeat file may stay unchanged before the lock's holder counts as crashed or suspended.
 pub const MAX_SILENCE: Duration = Duration::from_secs(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// More bytes than any heartbeat has.
+/// The maximum number of bytes that are read from a heartbeat file. No valid file is this long.
 const MAX_SIZE: u64 = 1024;
 
 /// Updates the heartbeat file every second until this value is dropped.
@@ -57,8 +57,9 @@ pub fn seems_alive(path: &Path) -> bool {
 }
 
 impl Heartbeat {
-    /// Starts to beat in the file at `path`. The caller holds the `flock`, so an earlier holder on this machine
-    /// is gone. `on_loss` is called if another machine takes over while this process is suspended.
+    /// Creates the heartbeat file at `path`, and starts a thread that updates it every second. The caller must hold the
+    /// `flock`, which proves that any earlier holder on this machine is gone. `on_loss` is called if another machine
+    /// takes over the lock while this process is suspended.
     ///
     /// Returns `None` if the file cannot be written. A full disk must not keep a job from being deleted.
     pub fn start(path: &Path, on_loss: fn()) -> Result<Option<Self>, IsHeld> {
@@ -78,7 +79,7 @@ impl Heartbeat {
             let (mut number, mut last) = (0, SystemTime::now());
             while stopped.recv_timeout(BEAT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 number += 1;
-                // Unlike `Instant`, the wall clock goes on while the machine sleeps.
+                // Measure the gap with `SystemTime`, because `Instant` does not advance while the machine sleeps.
                 let was_silent = last.elapsed().is_ok_and(|gap| gap >= MAX_SILENCE);
                 if beating.beat(number, was_silent).is_err() {
                     return on_loss();
@@ -121,8 +122,8 @@ impl BeatFile {
         Ok(content)
     }
 
-    /// Writes beat `number` to `file`. Errors are ignored, because they only weaken the protection against other
-    /// machines.
+    /// Writes the holder's identity and the counter `number` to the heartbeat `file`. Errors are ignored, because they
+    /// only weaken the protection against other machines.
     fn write(&self, file: &File, number: u64) {
         let _ = file.write_all_at(format!("{}{number}\n", self.holder).as_bytes(), 0);
     }
@@ -135,16 +136,17 @@ impl BeatFile {
         !content.is_empty() && !content.starts_with(self.holder.as_bytes())
     }
 
-    /// Removes the file, whose content was `seen`, unless its holder is alive.
+    /// Removes the heartbeat file if its content stays equal to `seen` for long enough. Fails if the content changes,
+    /// because the lock's holder is then alive.
     fn remove_if_stale(&self, seen: &[u8]) -> Result<(), IsHeld> {
-        // An empty file is either from a power cut, or another machine has just created it.
+        // An empty file is either left from a power cut or was just created by another machine, so wait for one update.
         let patience = match machine_in(seen) {
             None => BEAT_INTERVAL,
             Some(machine) if machine == this_machine() => Duration::ZERO,
             Some(_) => MAX_SILENCE,
         };
         let deadline = Instant::now() + patience;
-        // The holder may end meanwhile, and remove the file itself.
+        // A read error ends the wait, because the lock's holder may have exited and removed the file itself.
         while let Ok(content) = self.read() {
             if content != seen {
                 return Err(IsHeld);
@@ -158,8 +160,9 @@ impl BeatFile {
         Ok(())
     }
 
-    /// Writes beat `number`, or fails if another process has taken over the lock. If this holder `was_silent`, a
-    /// missing file counts as a takeover, because the other process may have finished already.
+    /// Updates the heartbeat file with the counter `number`, or fails if another process has taken over the lock.
+    /// `was_silent` says that this process has missed its updates for too long. A missing file then counts as a
+    /// takeover, because the other process may have finished and removed it.
     fn beat(&self, number: u64, was_silent: bool) -> Result<(), IsHeld> {
         match self.read() {
             Ok(content) if self.is_of_other(&content) => return Err(IsHeld),

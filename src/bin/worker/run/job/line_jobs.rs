@@ -1,4 +1,4 @@
-//! Combines the ledgers of the jobs that have the same command line.
+//! Combines the recorded outcomes of all jobs that were started with the same command line.
 
 use super::ledger::merging::{Merger, Verdicts};
 use super::ledger::{Entry, Ledger};
@@ -8,8 +8,8 @@ use super::store::Job;
 use work_queue::base::{Fault, counted};
 use work_queue::output::Report;
 
-/// Works out how the other `jobs` of a command line affect the job at index `continued`, whose ledger is `ledger`.
-/// `jobs` must be sorted latest first.
+/// Works out which inputs count as done for `jobs[continued]`, given the outcomes of the other `jobs` with the same
+/// command line. `ledger` has the outcomes of `jobs[continued]`. `jobs` must be sorted latest first.
 pub fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdicts, Fault> {
     let mut merger = Merger::default();
     for (index, job) in jobs.iter().enumerate().filter(|_| jobs.len() > 1) {
@@ -22,7 +22,7 @@ pub fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdict
     Ok(merger.finish())
 }
 
-/// Warns if the short form of `--resume` is about to run inputs of `job` that a newer job of its line has done.
+/// Warns if resuming `job` would run inputs that a newer job with the same command line has already done.
 pub fn warn_if_superseded(job: &Job, report: &Report) {
     let is_newer = |other: &Job| {
         other.record.started_ms > job.record.started_ms

@@ -1,4 +1,4 @@
-//! Keeps two calls with the same command line from both starting a job, while there is no job to lock yet.
+//! Keeps two processes with the same command line from both starting a job, while there is no job to lock yet.
 
 use super::lock::{Lock, LockFile};
 use super::record::Record;
@@ -37,8 +37,8 @@ impl LineLock {
         Ok(Self { path, lock })
     }
 
-    /// Releases the lock and removes its file. Call this only once the job exists: two later calls may then lock
-    /// different files, but both will find the job.
+    /// Releases the lock and removes its file. After the removal, two other processes may lock different files of this
+    /// name, so call this only once the job exists: both will then find the job instead of creating it.
     pub fn release(self) {
         drop(self.lock);
         let _ = fs::remove_file(&self.path);

@@ -30,7 +30,7 @@ use work_queue::queues::{Auxiliary, QueueName};
 
 const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
 
-/// The age of the jobs that a note suggests deleting.
+/// The age from which `worker jobs` suggests deleting a job.
 const OLD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// The maximum number of stopped jobs that get a note on how to continue. The latest jobs are chosen.
@@ -59,7 +59,7 @@ pub fn list_jobs(
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    // The records of jobs outlast a broker whose data was moved aside.
+    // Check for job records too, because they remain even if the private local broker's data was moved aside.
     let has_no_jobs = || store(common, report).map_or(true, |store| store.jobs().is_empty());
     if !common.has_url() && private::saved_url(report).is_none() && has_no_jobs() {
         note_other_jobs(0, common, report)?;
@@ -160,8 +160,8 @@ fn note_stopped_jobs(jobs: &[Row], broker: &Broker, connector: &Connector, repor
     }
 }
 
-/// Names the jobs in other machines' private brokers, or says that there are no jobs at all. `listed` is the number of
-/// jobs in the table.
+/// Prints a note for each job in the private local broker of another machine that shares this home directory, or a note
+/// that there are no jobs at all. `listed` is the number of jobs that the caller has already printed.
 fn note_other_jobs(listed: usize, common: &Common, report: &Report) -> Result<(), Fault> {
     let mut jobs = jobs_elsewhere(common, report)?;
     jobs.retain(|job| job.record.keeps_ledger || job.record.end.is_none());
@@ -218,14 +218,14 @@ fn with_figures(
     Ok(jobs)
 }
 
-/// Returns the figures of `job` and whether its queue exists, or `None` if nothing is left of the job.
+/// Returns the state and counts of `job` and whether its queue exists, or `None` if nothing is left of the job.
 fn figures(
     job: &Job,
     connector: &Connector,
     connection: &mut Connection,
     report: &Report,
 ) -> Result<Option<(Figures, bool)>, Fault> {
-    // A run also holds the lock of an old job that it deletes.
+    // A job that has succeeded is not running even if it is locked: `worker run` also locks old jobs to delete them.
     let is_running = !job.record.has_succeeded() && job.is_running();
     let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
         return Ok(figures_without_queue(job, is_running, report)?.map(|it| (it, false)));
@@ -245,8 +245,8 @@ fn figures(
     Ok(Some((figures, true)))
 }
 
-/// Returns the figures of a job whose queue is gone. Returns `None` if the job has ended and does not keep its ledger,
-/// and then removes the job if it was started on this machine.
+/// Returns the state and counts of a job whose queue is gone. If the job has ended and its outcomes need not be kept,
+/// returns `None` instead, and removes the job's files if it was started on this machine.
 fn figures_without_queue(
     job: &Job,
     is_running: bool,
@@ -254,7 +254,8 @@ fn figures_without_queue(
 ) -> Result<Option<Figures>, Fault> {
     let record = &job.record;
     if record.end.is_some() && !record.keeps_ledger {
-        // On another machine with the same home, `localhost` is another broker.
+        // Remove only this machine's jobs. For another machine that shares the home directory, `localhost` is a
+        // different broker, which may still have the queue.
         if let Some(lock) = job.try_lock()?.filter(|_| record.host == report.host()) {
             job.remove(lock);
         }

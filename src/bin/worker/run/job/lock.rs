@@ -1,4 +1,4 @@
-//! Lets one call at a time work on a job. Unlike a process ID, a lock is never stale.
+//! Lets one process at a time work on a job. This uses a file lock, which unlike a stored process ID is never stale.
 
 use super::heartbeat::{self, Heartbeat, IsHeld};
 use std::fs::File;
@@ -9,22 +9,24 @@ use std::time::{Duration, Instant};
 use std::{process, thread};
 use work_queue::base::{ExitCode, try_lock};
 
-/// How long to wait for a busy lock, because `worker jobs` takes the lock briefly to see whether it is free.
+/// How long to wait for a job's lock. A busy lock need not mean that the job is running, because `worker jobs` takes
+/// the lock briefly to see whether it is free.
 const TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A lock that is held until this value is dropped.
 pub struct Lock {
-    // The heartbeat must end before the file is unlocked.
+    // This field is declared first, so that the heartbeat is dropped before `_file` is closed and thereby unlocked.
     _heartbeat: Option<Heartbeat>,
     _file: File,
 }
 
-/// The file that is locked. Its heartbeat is a file beside it.
+/// The path of a lock file. A heartbeat file beside it shows other machines that the lock is held.
 pub struct LockFile(pub PathBuf);
 
 impl LockFile {
-    /// Locks a job, unless it is running. After another machine has crashed with the lock, this takes a few seconds.
+    /// Takes a job's lock, or returns `None` if the job is running. If another machine has crashed while it held the
+    /// lock, this takes a few seconds.
     pub fn lock_job(&self) -> io::Result<Option<Lock>> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -35,8 +37,8 @@ impl LockFile {
         }
     }
 
-    /// Locks a command line, unless another call holds the lock. A takeover by another machine is ignored, because this
-    /// lock guards no data.
+    /// Takes the lock that keeps two identical command lines from both starting a job, or returns `None` if it is busy.
+    /// This lock guards no data, so nothing happens if another machine takes it over later.
     pub fn lock_line(&self) -> io::Result<Option<Lock>> {
         Ok(self.lock(|| {})?.into_lock())
     }
@@ -50,7 +52,7 @@ impl LockFile {
         }))
     }
 
-    /// Whether `flock` fails, as it also does after a machine has crashed with a lock on NFS.
+    /// Whether the file is locked with `flock`. On NFS, it also stays locked after the holder's machine has crashed.
     pub fn is_flocked(&self) -> bool {
         matches!(self.flock(), Ok(None))
     }
@@ -61,7 +63,7 @@ impl LockFile {
         self.is_flocked() || heartbeat::seems_alive(&self.heartbeat())
     }
 
-    /// Returns the other machine that has taken the lock and has not released it.
+    /// Returns the name of the machine that has taken the lock and has not released it, unless that is this machine.
     pub fn other_machine(&self) -> Option<String> {
         heartbeat::other_machine(&self.heartbeat())
     }
@@ -109,8 +111,8 @@ impl Attempt {
     }
 }
 
-/// Ends this process as a kill would, because an orderly end would write to the other call's record and ledger.
-/// The watchdog terminates the commands.
+/// Exits at once, after another process has taken over the job's lock. An orderly shutdown would write to the job's
+/// files, which now belong to that process. The worker's watchdog process terminates the running commands.
 fn exit_after_takeover() {
     let text =
         "error: another call has taken over the job while this run was suspended or cut off\n";

@@ -1,4 +1,4 @@
-//! Finds a job among those of all brokers, for `--job` and the long form of `--resume`.
+//! Finds a job among the recorded jobs of all brokers, for `--job` and `--resume COMMAND`.
 
 use super::broker::store_of;
 use super::destination;
@@ -16,7 +16,7 @@ use work_queue::queues::QueueName;
 /// The value of `--job` that selects the working directory's latest job, unless a job has this name.
 const LAST: &str = "last";
 
-/// How a call can reach the broker of a job.
+/// How this process can reach the broker of a job.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
     GivenUrl,
@@ -99,7 +99,8 @@ pub fn reach_job(
     let has_url_option = Name::Url.is_in(given);
     let url = match reach {
         Reach::GivenUrl => common.url(),
-        // `AMQP_URL` is only a default, whereas `--url` is meant for this call.
+        // Refuse only an explicit `--url` of another broker. `AMQP_URL` is just a default, so the job's broker
+        // overrides it.
         Reach::Private if has_url_option && private::saved_url(report) != Some(common.url()) => {
             let text = format!("job {name} is on the private broker; leave out --url");
             return Err(Fault::new(Kind::Config, text));
@@ -130,7 +131,7 @@ pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
     }
 }
 
-/// Returns the jobs in the private brokers of other machines, the latest first.
+/// Returns the jobs in the private local brokers of other machines that share this home directory, the latest first.
 pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Fault> {
     let mut stores = stores(common, report)?;
     stores.retain(|(_, reach)| *reach == Reach::OtherMachine);
@@ -139,10 +140,11 @@ pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Faul
     Ok(jobs)
 }
 
-/// Finds the job `name` for the long form of `--resume`. Looks first in `home`, the store of the call's broker, and
-/// then in the other stores. `directory` is the call's working directory.
+/// Finds the job `name` for `--resume COMMAND`. Looks first in `home`, which has the job records of the chosen broker,
+/// and then among the jobs of other brokers. `directory` is the current working directory.
 pub fn named_job(name: &QueueName, directory: &Path, home: &Store) -> Result<Option<Job>, Fault> {
-    // Unless both brokers are private, a job in another working directory is unrelated despite its name.
+    // A job of that name on another broker counts only if it runs in `directory`, or if both brokers are private local
+    // brokers of this user.
     let is_meant =
         |job: &Job| (is_private(home) && is_private(&job.store())) || job.record.runs_in(directory);
     let others = all_stores().filter_map(|store| store.find(name).ok()?);
@@ -182,7 +184,8 @@ fn is_private(store: &Store) -> bool {
     store.0.ends_with("jobs")
 }
 
-/// Returns all job stores without duplicates, in order of preference, each with the way to reach its broker.
+/// Returns each broker's directory of job records, with the way to reach that broker. The broker of the given URL comes
+/// first, then the user's private local broker, then all others.
 fn stores(common: &Common, report: &Report) -> Result<Vec<(Store, Reach)>, Fault> {
     let private_url = private::saved_url(report);
     let given_url = common.has_url().then(|| common.url());

@@ -34,7 +34,8 @@ impl Needs {
         let mut variables: BTreeSet<_> = texts
             .flat_map(|text| variables_in(&text.to_string_lossy()))
             .collect();
-        // The worker sets its own variables, and other machines get only the variables named with `--env`.
+        // Keep only the variables that the command would get from this environment. The worker sets `TASK_*` and
+        // `WORKER_SLOT` itself, and remote hosts get only the variables named with `--env`.
         let hosts = within(&work.options, &[Scope::Hosts]);
         let is_local = hosts.iter().all(|it| it.value() == ":");
         let is_passed = |name: &str| {

@@ -1,4 +1,5 @@
-//! Enters the outcomes of other workers in a ledger, from the job's history.
+//! Reads the outcomes of workers that `worker run` did not start from the job's history stream, and adds them to the
+//! job's ledger (its stored outcomes).
 
 use super::ledger::{Entry, Ledger};
 use super::record::Record;
@@ -11,21 +12,23 @@ use work_queue::history::{Attempt, Outcome};
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 
-/// The endings of tasks that the job's history reports. A success outweighs any other ending of the same task.
+/// The task outcomes that other workers have written to the job's history stream. If a task has several outcomes, a
+/// success wins.
 #[derive(Default)]
 pub struct Others {
     inputs: Table<Option<Ending>>,
     added: HashMap<u128, Ending>,
-    /// The hosts whose workers have passed an input on stdin, although the run passes it as an argument.
+    /// The hosts whose workers have passed an input to the command on stdin, although the job passes it as an argument.
     stdin_hosts: BTreeSet<String>,
 }
 
 impl Others {
-    /// Reads the endings from the job's history. Of the job's inputs, only those of the latest list count. A history
-    /// that the broker lacks, refuses or has lost is treated as empty.
+    /// Reads the task outcomes from the job's history stream. If the job has had several input lists, only the inputs
+    /// of the latest list count. A history that the broker lacks, refuses or has lost is treated as empty.
     pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
         let mut others = Self::default();
-        // In a list this long, task IDs repeat their positions, so an ID does not identify an input.
+        // A task ID encodes its input's position only up to `MAX_POSITION_OF_ID`. In a longer list, the encoded
+        // positions repeat, so outcomes cannot be assigned to inputs.
         if record.sent > Some(MAX_POSITION_OF_ID) {
             return Ok(others);
         }
@@ -44,8 +47,8 @@ impl Others {
             let better =
                 |old: Option<Ending>| old.filter(|it| *it == Ending::Done).unwrap_or(ending);
             if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
-                // Skip the run's own workers. If the ledger lacks one of their outcomes, the run also lacks the
-                // output of that input.
+                // Skip the workers that `worker run` started itself. If one of their outcomes was not recorded, the
+                // input's output was lost too, so the input must not count as done.
                 if header.run {
                     return;
                 }
@@ -66,8 +69,8 @@ impl Others {
         }
     }
 
-    /// Warns that `count` successes were entered without their output. Also warns if a worker passed inputs on stdin
-    /// instead of as arguments, which makes its results doubtful.
+    /// Warns that other workers have done `count` inputs, whose output this run therefore cannot print. Also warns if
+    /// such a worker passed inputs on stdin instead of as arguments, which makes its results doubtful.
     pub fn warn_about_output(&self, count: u64, report: &Report) {
         if count > 0 && !self.stdin_hosts.is_empty() {
             let hosts = self
@@ -89,7 +92,7 @@ impl Others {
         }
     }
 
-    /// Adds the endings that `ledger` lacks, and passes each new entry to `store`.
+    /// Adds the other workers' outcomes that `ledger` lacks to it, and passes each new entry to `store`.
     pub fn enter(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) {
         let mut add = |ledger: &mut Ledger, position, ending| {
             let entry = Entry::settled(position, ending);
@@ -116,7 +119,8 @@ impl Others {
     }
 }
 
-/// Whether `attempt` has ended since the job got its latest list, and its task is not an input of an earlier list.
+/// Whether `attempt` belongs to a task that was added since the job got its latest input list: the attempt ended after
+/// that time, and its task is not from an earlier list.
 fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
     let is_input = attempt
         .batch()

@@ -33,18 +33,20 @@ struct Owner {
     /// The digest of the input. Equal inputs share their output.
     input: [u8; 8],
     position: u64,
-    /// The input is from an earlier list and has not succeeded, but it may have made its output just before a crash.
+    /// Whether the input is from an earlier run and has not succeeded. Its output file may exist nevertheless, if it
+    /// was made just before a crash.
     is_unfinished: bool,
 }
 
-/// The input that owns each output.
+/// Maps each `--output` file to the one input that may create it.
 pub struct Owners {
     template: OutputTemplate,
     by_name: HashMap<OutputDigest, Owner>,
     /// The directory in which the commands run.
     workdir: PathBuf,
     real_workdir: OnceCell<PathBuf>,
-    /// The directory of the latest output, as written and resolved. The next output is usually in it too.
+    /// The parent directory of the previous output file, as written and as resolved. It is cached because the next
+    /// output is usually in the same directory.
     latest_parent: Option<(PathBuf, PathBuf)>,
 }
 
@@ -59,8 +61,9 @@ impl Owners {
         }
     }
 
-    /// Claims the output of `record`, and returns the entries to store. If another input owns that output, marks
-    /// `record` with the owner's position and returns no entries.
+    /// Reserves the `--output` file of the input `record` for that input, and returns the entries to store on disk. If
+    /// another input has reserved the file, sets `record.same_output_as` to that input's position and returns no
+    /// entries.
     pub fn claim(&mut self, record: &mut ListRecord) -> Vec<Entry> {
         // If the input has no valid output name, the worker reports the error.
         let Some(name) = self.name_of(&record.body) else {
@@ -115,7 +118,7 @@ impl Owners {
     }
 }
 
-/// The [`Owners`] of a job, with the file that remembers them.
+/// The [`Owners`] of a job's `--output` files (which input may create which file), with the file that stores them.
 pub struct Outputs {
     owners: Owners,
     job: Job,
@@ -124,7 +127,7 @@ pub struct Outputs {
 }
 
 impl Outputs {
-    /// Opens the file of owners, and restores the owners from the job's earlier lists.
+    /// Opens the file that records which input may create each `--output` file, and loads the entries of earlier runs.
     pub fn open(job: &Job, template: OutputTemplate) -> Result<Self, Fault> {
         let ledger = job.read_ledger()?;
         let mut owners = Owners::new(template);
@@ -170,8 +173,8 @@ impl Outputs {
         })
     }
 
-    /// Claims and stores the outputs of `records`, and marks the records whose output has another owner. Fails if the
-    /// list has a column named `out`.
+    /// Reserves the `--output` file of each input in `records`, and stores the reservations. Marks the records whose
+    /// file another input has reserved. Fails if the input list has a column named `out`.
     pub fn claim(&mut self, records: &mut VecDeque<ListRecord>) -> Result<(), Fault> {
         if let Some(first) = records.front().filter(|_| !self.has_checked_columns) {
             self.has_checked_columns = true;
@@ -181,7 +184,8 @@ impl Outputs {
         }
         let mut entries = Vec::new();
         for record in records {
-            // Owners beyond `MAX_DIGESTS` are not stored, because no later list can continue a job that long.
+            // Reservations beyond `MAX_DIGESTS` inputs are not stored, because a job that long cannot be resumed with a
+            // new input list.
             let claimed = self.owners.claim(record);
             if record.number <= MAX_DIGESTS {
                 entries.extend(claimed);
@@ -190,7 +194,7 @@ impl Outputs {
         if entries.is_empty() {
             return Ok(());
         }
-        // An owner must be on disk before the ledger records the success of that input.
+        // Sync now, because the reservation of an output file must be on disk before the input's success is recorded.
         let written = self.file.write_all(entries.as_flattened());
         let synced = written.and_then(|()| self.file.sync_data());
         synced.map_err(|error| self.job.cannot_write(&error))

@@ -6,8 +6,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The maximum number of links, and of visited directories, that a place keeps. The limit is needed because each
-/// deployment that changes a link adds a directory.
+/// The maximum number of symbolic links, and of real directories, that are remembered for a job's working directory.
+/// The limit is needed because each deployment that redirects a link adds a directory.
 const MAX_PATHS: usize = 32;
 
 /// The working directory of a job, as stored in its record. A job belongs to the real directory in which it was
@@ -15,13 +15,13 @@ const MAX_PATHS: usize = 32;
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Place {
     home: Word,
-    /// The paths with a symbolic link, as they were typed.
+    /// The paths through which the directory was reached that contain a symbolic link, as they were typed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     links: Vec<Word>,
-    /// The real directories of the calls since a link has changed, the latest last.
+    /// The real directories in which the job has run since one of its symbolic links was redirected, the latest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     visited: Vec<Word>,
-    /// The identity of the latest call's directory, by which that directory is recognized after a rename.
+    /// The identity of the directory in which the job last ran, by which that directory is recognized after a rename.
     #[serde(skip_serializing_if = "Option::is_none")]
     identity: Option<Identity>,
 }
@@ -36,14 +36,15 @@ pub struct Identity {
     pub created: Option<Duration>,
 }
 
-/// How the working directory of a call relates to a job.
+/// How the current working directory relates to the working directory of a recorded job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// The call is in the directory where the job was started, or comes through one of the job's links.
+    /// The current directory is where the job was started, or was reached through a symbolic link that the job has
+    /// used.
     Own,
-    /// A link of the job has led to this directory before, but the call does not use that link.
+    /// The job has run in the current directory through a symbolic link, but this invocation does not use that link.
     Visited,
-    /// The job's working directory seems to have moved to the call's directory.
+    /// The job's working directory seems to have been moved or renamed to the current directory.
     Moved,
     Other,
 }
@@ -61,14 +62,15 @@ impl Identity {
 }
 
 impl Place {
-    /// Returns the place of a call in the directory `typed`, which need not exist yet.
+    /// Describes the working directory `typed`, a path as the user or the shell gave it. The directory need not exist
+    /// yet.
     pub fn of(typed: &Path) -> Self {
         let mut place = Self::without_identity(typed);
         place.identity = typed.is_absolute().then(|| Identity::of(typed)).flatten();
         place
     }
 
-    /// Builds a place from the `typed` path alone. Releases up to 0.6.0 recorded nothing else.
+    /// Describes a directory by its path `typed` alone, without its inode. Releases up to 0.6.0 recorded only the path.
     pub fn without_identity(typed: &Path) -> Self {
         let (typed, home) = (normalized(typed), real_path(typed));
         Self {
@@ -79,12 +81,12 @@ impl Place {
         }
     }
 
-    /// Returns the real directory of the latest call.
+    /// Returns the directory in which the job last ran, with symbolic links resolved.
     pub fn latest(&self) -> PathBuf {
         real_path(&self.visited.last().unwrap_or(&self.home).to_path())
     }
 
-    /// Whether the `call` comes through one of the job's links.
+    /// Whether the directory `call` was reached through a symbolic link through which this directory was reached too.
     pub fn has_link_of(&self, call: &Self) -> bool {
         call.links.iter().any(|link| self.links.contains(link))
     }
@@ -109,13 +111,14 @@ impl Place {
             (Some(old), Some(new)) if old.device == new.device => {
                 old == new && (new.created.is_some() || is_gone())
             }
-            // A move to another file system makes a new directory.
+            // The inodes cannot be compared, as after a move to another file system. Assume a move if the old directory
+            // is gone.
             _ => is_gone(),
         }
     }
 
-    /// Returns the place updated for a later `call`. If the call is in an unrelated directory, it has selected the job
-    /// by name, and the job moves to that directory.
+    /// Returns the job's directory information, updated for a later invocation in the directory `call`. If that
+    /// directory is unrelated, the user has selected the job by name, and `call` becomes the job's directory.
     pub fn followed_by(mut self, call: Self) -> Self {
         if !matches!(self.relation_to(&call), Relation::Own | Relation::Visited) {
             return call;
@@ -131,7 +134,7 @@ impl Place {
     }
 }
 
-/// Makes `path` the last of the `paths`.
+/// Moves or appends `path` to the end of `paths`, and drops the oldest paths beyond `MAX_PATHS`.
 fn remember(paths: &mut Vec<Word>, path: Word) {
     paths.retain(|other| *other != path);
     paths.push(path);

@@ -20,13 +20,15 @@ use work_queue::history::now_ms;
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Record {
     pub name: String,
-    /// When the job started or got its latest list, in milliseconds since 1970.
+    /// When the job started or was last resumed with an input list, in milliseconds since 1970.
     pub started_ms: u64,
-    /// The machine on which the job started or got its latest list.
+    /// The machine on which the job started or was last resumed with an input list.
     pub host: String,
-    /// The working directory of the latest list, as the shell has named it.
+    /// The working directory in which the job got its latest input list, as the shell named it (links are not
+    /// resolved).
     pub directory: Word,
-    /// Where the working directory and `--workdir` led. Records of release 0.6.0 and earlier lack this field.
+    /// The real directories behind the working directory and `--workdir`. Records of release 0.6.0 and earlier lack
+    /// this field.
     #[serde(default)]
     pub places: Places,
     pub command: Vec<Word>,
@@ -36,47 +38,48 @@ pub struct Record {
     /// The absolute path of `--joblog`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub joblog: Option<Word>,
-    /// The job logs of earlier calls, which a later call may continue.
+    /// The `--joblog` files of the job's earlier runs, to which a later run may append again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_joblogs: Vec<Word>,
-    /// The batch ID of the first list, which also tells jobs of one name apart.
+    /// The batch ID of the tasks of the job's first input list. It also distinguishes jobs that have the same name.
     pub batch: String,
-    /// The number of inputs in all lists, once the latest has been sent.
+    /// The total number of the job's inputs, or `None` until its latest input list has been sent completely.
     pub sent: Option<u64>,
-    /// How many inputs had succeeded at the end of the latest session that has concluded.
+    /// How many inputs had succeeded at the end of the job's latest run, not counting runs that were killed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub successes: Option<u64>,
-    /// A task of another job has started this one.
+    /// Whether this job was started from within a task of another job.
     #[serde(default)]
     pub is_nested: bool,
     pub end: Option<End>,
-    /// Why the latest session has ended early, as a clause after "because". `None` if it has reached the end.
+    /// Why the job's latest run stopped early, as a clause that follows "because". `None` if the run reached the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_reason: Option<String>,
-    /// The file that was the stdout of the latest session.
+    /// The file to which stdout was redirected in the job's latest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stdout: Option<Word>,
-    /// Where the job's list came from. It is `None` in a job of release 0.5.0 or earlier, which has no digests of its
-    /// inputs.
+    /// Where the job's input list came from. `None` in a job of release 0.5.0 or earlier; such a job also lacks the
+    /// hashes of its inputs.
     pub source: Option<Source>,
     #[serde(default)]
     pub needs: Needs,
-    /// `--resume` with a command has started or continued the job. The same command line is likely to be run again,
-    /// so the ledger is kept.
+    /// Whether the job's recorded outcomes are kept even after it has succeeded. This is set by `--resume COMMAND`,
+    /// because the same command line is likely to be run again and must then skip the finished inputs.
     #[serde(default)]
     pub keeps_ledger: bool,
-    /// The latest call has also counted the successes of other jobs with the same command line. A line that names
-    /// this job with `-q` would not count them.
+    /// Whether the latest run also skipped inputs that other jobs with the same command line had done. If so, a
+    /// suggested command line must not name this job with `-q`, because that would ignore the other jobs.
     #[serde(default)]
     pub consults_others: bool,
-    /// The stored time for [`Self::hides_before`], in milliseconds since 1970.
+    /// The time before which other jobs with the same command line are ignored, in milliseconds since 1970. Read it
+    /// through [`Self::hides_before`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hides_before_ms: Option<u64>,
     #[serde(default)]
     pub queues: Queues,
 }
 
-/// The places of the working directory and of `--workdir`.
+/// The real directories behind a job's working directory and its `--workdir`.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Places {
     pub directory: Option<Place>,
@@ -84,16 +87,17 @@ pub struct Places {
     pub workdir: Option<Place>,
 }
 
-/// How a job relates to a command line that has the same command.
+/// How a recorded job relates to a new invocation of `worker run` that has the same command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kinship {
     SameLine,
-    /// The list is read or passed in another way, as with an added `-0` or with quotes around the command.
+    /// The directory is the same, but the inputs are read or passed to the command in another way, as with an added
+    /// `-0` or with quotes around the command.
     OtherReading,
     /// The job's commands have run in the same real directory, but the job has reached it in another way: through a
     /// link, or with `--workdir`.
     SameDirectory,
-    /// The directory in which the job's commands ran seems to have moved to where the line's commands would run.
+    /// The directory in which the job's commands ran seems to have moved to where the new invocation would run them.
     Moved,
 }
 
@@ -101,15 +105,15 @@ pub enum Kinship {
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Queues {
-    /// How many lists were sent after the first.
+    /// How many more input lists the job has sent after its first, through `--resume COMMAND`.
     pub later_lists: u64,
-    /// The broker may still have tasks of an earlier list.
+    /// Whether the broker may still have tasks from an input list that a newer list has replaced.
     pub has_stale_tasks: bool,
-    /// How many tasks of earlier lists the broker had when they were last counted.
+    /// How many tasks from replaced input lists the broker had when they were last counted.
     pub stale_tasks: u64,
-    /// The queues are deleted, and only the ledger is kept.
+    /// Whether the job's queues have been deleted, so that only its files on disk remain.
     pub is_pruned: bool,
-    /// The stores that the job has left. Their brokers may still have its queues.
+    /// The job-record directories of the brokers that the job has used before. Those brokers may still have its queues.
     pub earlier_stores: Vec<Word>,
 }
 
@@ -150,12 +154,12 @@ impl Record {
         place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
     }
 
-    /// Returns the place in which the commands run: `--workdir`, or else the job's working directory.
+    /// Returns the directory in which the commands run: `--workdir`, or else the job's working directory.
     pub fn commands_place(&self) -> Place {
         self.workdir_place().unwrap_or_else(|| self.place())
     }
 
-    /// Records where the working directory and `--workdir` lead now.
+    /// Stores which real directories the working directory and `--workdir` resolve to at present.
     pub fn locate(&mut self) {
         self.places = Places {
             directory: Some(Place::of(&self.directory())),
@@ -170,8 +174,8 @@ impl Record {
             == Relation::Own
     }
 
-    /// Returns the directory in which the rest of the latest list runs. This is the working directory as the shell
-    /// named it, or its resolved path if that name no longer leads to a directory.
+    /// Returns the directory in which the job's remaining inputs run. This is the working directory as the shell named
+    /// it, or its resolved path if that name no longer leads to a directory.
     pub fn list_directory(&self) -> PathBuf {
         let (typed, real) = (self.directory(), self.place().latest());
         if real.is_dir() && !typed.is_dir() {
@@ -181,7 +185,8 @@ impl Record {
         }
     }
 
-    /// Whether the rest of the latest list may run in `directory`.
+    /// Whether the job's remaining inputs may run in `directory`: it is where the job last ran, or is reached through
+    /// the same symbolic link.
     pub fn continues_in(&self, directory: &Path) -> bool {
         let (own, call) = (self.place(), Place::without_identity(directory));
         own.has_link_of(&call) || own.latest() == call.latest()
@@ -211,8 +216,8 @@ impl Record {
         order.iter().chain(options).cloned().collect()
     }
 
-    /// Returns how this job relates to a call's command line, or `None` if they are unrelated. `line` is the record
-    /// that a new job for that call would get.
+    /// Returns how this job relates to a new invocation of `worker run`, or `None` if they are unrelated. `line` is the
+    /// record that a new job would get from that invocation.
     pub fn kinship(&self, line: &Self) -> Option<Kinship> {
         // A different `--output` template makes different files, so neither job has done the other's work.
         if self.output() != line.output() {
@@ -255,9 +260,9 @@ impl Record {
         options.into_iter().map(|it| it.word.into()).collect()
     }
 
-    /// Returns the time before which jobs with the same command line no longer count, in milliseconds since 1970. At
-    /// that time a run without `--resume` started over and its list was cut short, so it is unknown which inputs that
-    /// run was meant to redo.
+    /// Returns the time before which other jobs with the same command line are ignored, in milliseconds since 1970. At
+    /// that time, a run without `--resume` started over but did not send its whole input list. It is unknown which
+    /// inputs that run was meant to redo, so no older success can be trusted.
     pub fn hides_before(&self) -> Option<u64> {
         let is_cut_short = !self.keeps_ledger && self.sent.is_none();
         is_cut_short

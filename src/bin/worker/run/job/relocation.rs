@@ -50,7 +50,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     Ok(given)
 }
 
-/// Rewrites a `--workdir` of `work` that lies within `from`, so that it lies within `to`.
+/// If `work` has a `--workdir` below the directory `from`, rewrites it to the same relative path below `to`.
 fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
     for option in work
         .options

@@ -11,23 +11,24 @@ use std::io::Write as _;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
 
-/// The size of a position in the table, in bytes. A free cell has the position 0.
+/// The size in bytes of one cell in the file of running inputs. A cell holds an input's position, or 0 if it is free.
 const CELL: usize = size_of::<u64>();
 
-/// The restarted inputs that a summary reports.
+/// The inputs that were started again after an interruption, for the summary at the end of a run.
 #[derive(Clone)]
 pub struct Restarted {
     pub count: u64,
-    /// The file with a line for each input.
+    /// The path of the file that lists the restarted inputs, one per line.
     pub list: PathBuf,
 }
 
 pub struct Restarts {
     table: File,
-    /// The offset in `table` of each input whose attempt has started, but has neither succeeded nor failed.
+    /// Maps the position of each input that has started, but has neither succeeded nor failed, to its offset in
+    /// `table`.
     running: HashMap<u64, u64>,
     free: Vec<u64>,
-    /// The positions that this session has added to the file `uncounted`.
+    /// The positions of the inputs that this process has already listed as restarted in the file `uncounted`.
     listed: HashSet<u64>,
     /// The file of restarted inputs that no summary has reported yet. It is renamed to `counted` when it is reported.
     uncounted: PathBuf,

@@ -12,19 +12,20 @@ use std::path::{Path, PathBuf};
 use work_queue::base::quoted;
 use work_queue::cli::GivenOption;
 
-/// The options whose value is the file of a list.
+/// The options whose value names a file from which inputs are read.
 const FILE_OPTIONS: [Name; 3] = [Name::File, Name::Csv, Name::ArgFile];
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Source {
     options: Vec<Word>,
-    /// The part of the command line after the command, quoted for a shell. Inputs that are not recorded appear as
-    /// `<INPUTS>` or `<LIST>`, which a shell rejects.
+    /// The part of the command line that gives the inputs, such as `:::: FILE`, quoted for a shell. The inputs
+    /// themselves are not recorded, so `<INPUTS>` or `<LIST>` stands in for them, which a shell rejects if it is pasted
+    /// unchanged.
     lists: String,
     files: Vec<Stamp>,
 }
 
-/// A regular file, as it was when the list was opened.
+/// The size and modification time that an input file had when the job opened it.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 struct Stamp {
     path: Word,
@@ -104,7 +105,7 @@ impl Source {
         (is_csv, options.map(|it| it.word.into()).collect())
     }
 
-    /// Returns the value of `-n`.
+    /// Returns the value of `-n`, the maximum number of lines that are grouped into one input.
     pub fn group(&self) -> Option<u32> {
         let mut options = self.options.iter().map(Word::to_option);
         let size = options.find(|it| Name::Group.matches(it))?;

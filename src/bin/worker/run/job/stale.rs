@@ -10,7 +10,8 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::counted;
 use work_queue::output::Report;
 
-/// Prints that `job` is done if its queue holds only stale tasks and has no workers. Returns whether the note applied.
+/// Prints that `job` is done if its queue has no workers and holds only tasks from a replaced input list, which will
+/// never run. Returns whether that was the case.
 pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
     let queues = &job.record.queues;
     if !job.record.has_succeeded() || !queues.has_stale_tasks {

@@ -59,7 +59,7 @@ impl Store {
     }
 
     /// Records and locks a new job, replacing any earlier job of this `name`. Returns `None` if the earlier job is
-    /// running or keeps its ledger.
+    /// running, or if its outcomes are kept for `--resume`.
     pub fn create(&self, name: &QueueName, record: Record) -> Result<Option<(Job, Lock)>, Fault> {
         let job = Job {
             path: self.0.join(file_name(name.as_str())),
@@ -111,7 +111,7 @@ impl Job {
         Store(self.path.parent().unwrap_or(&self.path).to_owned())
     }
 
-    /// Returns the job's state directory, which holds the record and the ledger.
+    /// Returns the job's state directory, which holds its record and the outcomes of its inputs.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -131,8 +131,8 @@ impl Job {
         Ok(())
     }
 
-    /// Changes the record, and saves it. The caller holds the job's lock. After an error, the change is only in
-    /// memory, and the next transition saves it too.
+    /// Applies `transition` to the job's record, and saves the record. The caller must hold the job's lock. If saving
+    /// fails, the change stays in memory and is saved with the next transition.
     pub fn advance(&mut self, transition: Transition) -> Result<(), Fault> {
         self.record.apply(transition);
         self.save()
@@ -145,7 +145,8 @@ impl Job {
         saved.map_err(|error| self.cannot_write(&error))
     }
 
-    /// Reads the ledger without changing its file, so the caller need not hold the job's lock.
+    /// Reads the job's ledger (the outcomes of its inputs). This changes no file, so the caller need not hold the job's
+    /// lock.
     pub fn read_ledger(&self) -> Result<Ledger, Fault> {
         let mut ledger = self.empty_ledger();
         let read = Journal::read(&self.path, &self.record.batch, &mut ledger);
@@ -159,7 +160,7 @@ impl Job {
         Ok((ledger, journal.map_err(|error| self.cannot_write(&error))?))
     }
 
-    /// Whether each input has its digest, so that a list can be matched against the job.
+    /// Whether the job has stored a hash of each input, which is needed to recognize its inputs in a new input list.
     pub fn has_digests(&self) -> bool {
         let count = DigestFile::count(&self.path).unwrap_or(0);
         self.record.source.is_some() && count.max(self.record.sent.unwrap_or(0)) <= MAX_DIGESTS
@@ -178,16 +179,18 @@ impl Job {
         DigestFile::read(&self.path, take).map_err(|error| cannot_use(&self.path, &error))
     }
 
-    /// Returns how many of the job's successes are missing from `ledger` or from the digest file.
+    /// Returns how many of the job's successful inputs can no longer be recognized, because their outcome is missing
+    /// from `ledger` or their hash is missing from the digest file.
     pub fn lost_successes(&self, ledger: &Ledger) -> u64 {
         let counts = ledger.totals().inputs;
-        // Release 0.6.0 did not record the number of successes.
+        // Release 0.6.0 did not record the number of successes, so for a successful job derive it from the number of
+        // inputs.
         let listed = self.record.sent.filter(|_| self.record.has_succeeded());
         let expected = self
             .record
             .successes
             .or(listed.map(|it| it.saturating_sub(counts.unlisted)));
-        // A success that was taken back is recorded as a failure.
+        // A success that was deliberately revoked is recorded as a failure, and must not count as lost.
         let revoked: u64 = ledger
             .failed_earlier()
             .iter()
@@ -198,7 +201,7 @@ impl Job {
         expected.unwrap_or(0).saturating_sub(counts.done + revoked) + without_digest.count() as u64
     }
 
-    /// Opens the digest file for appending, after the digests of the first `inputs` positions.
+    /// Opens the file with the hashes of the job's inputs, for appending after the first `inputs` hashes.
     pub fn open_digests(&self, inputs: u64) -> Result<DigestFile, Fault> {
         DigestFile::open(&self.path, inputs).map_err(|error| self.cannot_write(&error))
     }
@@ -230,7 +233,7 @@ impl Job {
         file.lock_job().map_err(|error| cannot_use(&file.0, &error))
     }
 
-    /// Like [`Self::lock`], but first prints a note if the call must wait for another machine's heartbeat.
+    /// Like [`Self::lock`], but first prints a note if it must wait to see whether another machine still runs the job.
     pub fn lock_with_note(&self, report: &Report) -> Result<Option<Lock>, Fault> {
         let file = self.lock_file();
         if let Some(machine) = file.other_machine().filter(|_| !file.is_flocked()) {

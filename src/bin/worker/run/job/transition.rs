@@ -13,33 +13,37 @@ use super::record::{End, Record};
 use super::word::Word;
 use crate::run::line::work::Work;
 
-/// The reason that stays in the record if a session never concludes.
+/// The stop reason that is recorded when a run starts. It stays in the job's record only if the run never ends
+/// normally.
 const NO_CONCLUSION: &str = "it was killed, or its machine went down";
 
-/// The maximum number of earlier job logs in a record. It suffices for a log per day of the month or per week of the
-/// year.
+/// The maximum number of earlier `--joblog` paths in a job's record. It suffices for a log per day of the month or per
+/// week of the year.
 const MAX_JOBLOGS: usize = 64;
 
 pub enum Transition {
-    /// A session starts. `stdout` is the file to which it prints, if stdout is a file.
+    /// A run of the job starts. `stdout` is the file to which it prints, if stdout is a file.
     Started {
         stdout: Option<Word>,
     },
     /// The whole list has been sent. The value is the number of inputs that the job now has.
     ListSent(u64),
-    /// The job takes the record of a later command line, whose list is still to be sent.
+    /// `--resume COMMAND` gives the job a new input list, which is still to be sent. The value is the record built from
+    /// that command line, whose settings the job adopts.
     ListReplaced(Box<Record>),
-    /// The ledger has begun the later list, so that list gets the next batch ID.
+    /// The start of a new input list has been stored on disk, so the job moves on to the next batch ID. `has_leftovers`
+    /// says whether the broker still has tasks of the previous list.
     BatchBegun {
         has_leftovers: bool,
     },
-    /// The job takes the record of a later command line, whose list has nothing left to run.
+    /// `--resume COMMAND` gives the job a new input list in which every input has already succeeded. `line` is the
+    /// record built from that command line, whose settings the job adopts.
     ListFoundDone {
         line: Box<Record>,
         inputs: u64,
         unlisted: u64,
     },
-    /// The short form of `--resume` gives the job its options, and perhaps another command or job log.
+    /// `--resume` without an input list gives the job new options, and perhaps another command or job log.
     Resumed {
         work: Work,
         correction: Option<Correction>,
@@ -51,29 +55,30 @@ pub enum Transition {
         work: Work,
         joblog: Option<Word>,
     },
-    /// The job moves to the store of another broker. The value is the path of the store that it leaves.
+    /// The job moves to another broker. The value is the directory with the job records of the broker that it leaves.
     LeftStore(Word),
     Concluded(Outcome),
-    /// The job's queues are deleted, and its ledger stays.
+    /// The job's queues have been deleted, and the recorded outcomes of its inputs are kept.
     Pruned,
 }
 
-/// The changes to the record that follow from a corrected command.
+/// The fields of a job's record that change when `--resume` replaces the job's command.
 pub struct Correction {
     pub needs: Needs,
     pub keeps_ledger: bool,
 }
 
-/// What the end of a session has found out. A field without a value leaves the record as it is.
+/// The changes to a job's record at the end of a run. A field without a value leaves the record as it is.
 #[derive(Default)]
 pub struct Outcome {
     pub end: Option<End>,
     pub successes: Option<u64>,
     /// The number of tasks that the broker still has, although every input has an outcome.
     pub stale_tasks: Option<u64>,
-    /// The options to go back to, because no worker could start with the new options.
+    /// The job's previous options, which are restored because no worker could start with the options given to
+    /// `--resume`.
     pub earlier_options: Option<Vec<Word>>,
-    /// Why the session stopped early, or `None` if it reached the end of the job.
+    /// Why the run stopped early, or `None` if it reached the end of the job.
     pub stop_reason: Option<String>,
 }
 
@@ -101,13 +106,14 @@ impl Record {
                 unlisted,
             } => {
                 if self.end.is_none() {
-                    // No worker has removed the inputs that this list lacks.
+                    // No worker has run, so the tasks of inputs that the new list omits are still in the queue.
                     self.queues.has_stale_tasks = true;
                     self.queues.stale_tasks = self.queues.stale_tasks.max(unlisted);
                 }
                 self.take_line(*line);
                 self.sent = Some(inputs);
-                // The job has succeeded again only when its held output is printed.
+                // Clear an earlier success: the job counts as succeeded again only once its stored output has been
+                // printed.
                 self.end.take_if(|end| *end == End::Succeeded);
             }
             Transition::Resumed {
@@ -146,8 +152,8 @@ impl Record {
         }
     }
 
-    /// Replaces this record with `line`, the record of a later command line, but keeps the job's name, history and
-    /// progress.
+    /// Replaces this record with `line`, the record built from a later `--resume COMMAND`, but keeps the job's name,
+    /// history and progress.
     fn take_line(&mut self, line: Self) {
         let old = std::mem::replace(self, line);
         self.places.directory = Some(old.place().followed_by(self.place()));
@@ -186,7 +192,7 @@ impl Record {
         }
     }
 
-    /// Makes a `change` to the options, and keeps the place of `--workdir` in step with it.
+    /// Applies `change` to the record. If that changes `--workdir`, resolves the new directory into `places.workdir`.
     fn change_work(&mut self, change: impl FnOnce(&mut Self)) {
         let earlier = self.workdir();
         change(self);

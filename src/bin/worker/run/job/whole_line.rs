@@ -1,4 +1,5 @@
-//! Rebuilds the long form of `--resume` for a job. That command line can finish the job whatever the broker has lost.
+//! Rebuilds a job's `worker run --resume` command line with its command and its input list. Such a line can finish the
+//! job even if the broker has lost its tasks.
 
 use super::store::Job;
 use super::word::display;
@@ -7,8 +8,9 @@ use std::path::{Path, PathBuf};
 use work_queue::base::{quoted, working_directory};
 use work_queue::output::stdout_file;
 
-/// Returns the long form of `--resume` for `job`, or `None` if the job has no input digests. `access_options` are the
-/// options that reach the broker, each preceded by a space. `redirection` is appended to the line.
+/// Returns a `worker run --resume` command line with the command and the input list of `job`, or `None` if the job has
+/// not stored the hashes of its inputs. `access_options` are the options that reach the broker, each preceded by a
+/// space. `redirection` is appended to the line.
 pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
     let record = &job.record;
     let source = record.source.as_ref().filter(|_| job.has_digests())?;
@@ -34,7 +36,8 @@ pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<
     )
 }
 
-/// Returns the shell redirection that appends to this call's stdout, or an empty string if stdout is not a file.
+/// Returns the shell redirection that appends to this process's stdout file, or an empty string if stdout is not a
+/// file.
 pub fn redirection() -> String {
     if stdout_file().is_none() {
         return String::new();

@@ -31,7 +31,7 @@ use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-/// The scopes of the options that a joining worker may choose.
+/// The categories of options that the user may give with `worker --job`. All other options come from the job.
 const FREE: [Scope; 5] = [
     Scope::Hosts,
     Scope::Tasks,
@@ -126,8 +126,8 @@ fn work_on(
     })
 }
 
-/// Returns the job's `work` as this worker does it: with the `given` options, and without the options that suit only
-/// the workers that the run has started.
+/// Returns the job's command and options, `work`, adapted for a worker that joins with `--job`: with the `given`
+/// options, and without the options that suit only the workers that `worker run` starts itself.
 fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));

@@ -1,4 +1,4 @@
-//! The sink of a worker that has joined a job. It prints each output, and keeps nothing.
+//! Handles the task outcomes of a worker that has joined a job with `--job`. It prints each output, and stores nothing.
 
 use super::watch;
 use crate::run::job::store::Job;
@@ -18,7 +18,7 @@ pub struct PrintingSink<'a> {
     job: Job,
     settings: JobSettings,
     may_halt: bool,
-    /// The line that resumes the job with its list.
+    /// The command line that resumes the job with its input list, for use in a warning.
     resume_line: String,
     finished: Vec<Range<u64>>,
     report: Report,
@@ -34,12 +34,13 @@ pub struct Tally {
     up_to_date: u64,
     failed: u64,
     hosts: HostFates,
-    /// Why stdout cannot be written.
+    /// The error of the first failed write to stdout.
     fault: Option<Fault>,
 }
 
 impl Tally {
-    /// Prints the totals, and returns whether an input has failed here. Fails if output is lost.
+    /// Prints this worker's totals, and returns whether any input has failed on it. Fails if stdout could not be
+    /// written.
     pub fn finish(self, report: &Report) -> Result<bool, Fault> {
         if !report.is_quiet() && !report.is_json() {
             let mut parts = vec![format!("{} done", self.done)];
@@ -142,7 +143,8 @@ impl OutcomeSink for PrintingSink<'_> {
         match progress {
             Progress::Lines(_) | Progress::Retry(..) => drop(self.print(output)),
             Progress::Hosts(fates) => self.tally.borrow_mut().hosts.extend(fates),
-            // Suspect replies decide the exit code through the worker's own result.
+            // `Suspect` (doubtful replies of a persistent command) is ignored here, because the worker's own result
+            // already sets the exit code for it.
             Progress::Added | Progress::Started(..) | Progress::Suspect(_) => {}
         }
     }

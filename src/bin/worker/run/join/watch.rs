@@ -1,4 +1,5 @@
-//! Follows the record of a job that this call has joined, because its run may stop or be resumed meanwhile.
+//! Polls the record of a job that this worker has joined with `--job`, because the job's `worker run` may stop or be
+//! resumed meanwhile.
 
 use crate::consumer::JobEnd;
 use crate::run::job::record::Record;
@@ -10,16 +11,16 @@ use work_queue::output::{Report, Verbosity};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long after a change of the job's command a joined worker may still take a task.
+/// How long a worker that has joined with `--job` may still take tasks after the job was resumed with another command.
 pub const DEPARTURE_TIME: Duration = Duration::from_secs(1);
 
-/// How long to wait for a run to end once its queue is empty. A run that lasts longer is not about to end, and may
-/// have sent further tasks.
+/// How long a worker that has joined with `--job` waits for the job's `worker run` to exit once the queue is empty. A
+/// run that lasts longer is not about to exit, and may have sent further tasks.
 const CONCLUSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const OTHER_COMMAND: &str = "it was resumed with another command or directory";
 
-/// What a joined worker does next when the queue has no task left.
+/// What a worker that has joined a job with `--job` does next when the queue has no task left.
 pub enum Sequel {
     MoreWork(Box<Job>),
     End(JobEnd),
@@ -57,10 +58,10 @@ pub fn start(
     })
 }
 
-/// Whether the run has stopped while it was sending its list.
+/// Whether the `worker run` of `job` has stopped before it had sent its whole input list.
 fn is_cut_short(job: &Job) -> bool {
     let is_open = |job: &Job| job.record.sent.is_none() && job.record.end.is_none();
-    // The run may have sent the rest and ended since the record was read.
+    // Read the record again, because `worker run` may have sent the rest of the list and exited since the last read.
     is_open(job)
         && !job.is_running()
         && job
@@ -79,15 +80,15 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
     if !needs_run || record.end.is_some() || current.is_running() {
         return None;
     }
-    // Only the run counts the outcomes for `--halt`.
+    // Only `worker run` counts the outcomes for `--halt`. It has stopped, so this worker must stop too.
     if may_halt {
         return Some((
             Halt::Drain,
             "it has --halt, and its run has stopped".to_owned(),
         ));
     }
-    // The user may have started the same line as a new job, perhaps with a corrected command. Both jobs would then
-    // make each file.
+    // Look for a newer job with the same `--output`: the user may have started the command line again, perhaps with a
+    // corrected command. Both jobs would then make each file.
     let is_successor = |other: &Job| {
         other.record.started_ms > record.started_ms
             && other.record.output() == record.output()
@@ -99,8 +100,8 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
         "a newer job makes the same files; to join that job, use {}",
         successor.name.as_option("--job")
     );
-    // If the command was corrected, terminate at once: the newer job would consider a file from the earlier command
-    // up to date.
+    // If the newer job has a different command, terminate the running commands at once. That job would otherwise
+    // consider the files from the old command up to date.
     let is_corrected = !is_same_work(&successor.record, record);
     Some((
         if is_corrected {
@@ -112,8 +113,8 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
     ))
 }
 
-/// Waits until the run of `job` ends or may have sent more tasks. An empty queue does not prove that the job is over,
-/// because a run that resumes the job first cancels the earlier list, and then sends a new list.
+/// Waits until the `worker run` of `job` exits or may have sent more tasks. An empty queue does not prove that the job
+/// is over, because resuming a job first cancels the tasks of its old input list, and then sends the new list.
 pub fn await_run(job: &Job, interrupt: &WhenInterrupted, report: &Report) -> Sequel {
     let deadline = Instant::now() + CONCLUSION_TIMEOUT;
     loop {

@@ -3,7 +3,7 @@
 /// The advice for a user who may have left out `:::`.
 pub const WORDS_TIP: &str = "inputs on the command line must follow `:::`";
 
-/// The advice for parallel's Perl expressions.
+/// The advice for a command that uses GNU parallel's Perl expressions, `{= =}`.
 pub const PERL_TIP: &str = "`{= =}` is not supported; change the input in the shell, as in: \
     worker run 'f={}; cp {} \"${f%.txt}.bak\"' ::: a.txt";
 

@@ -141,7 +141,7 @@ fn borrowed_options() -> Vec<Arg> {
 fn adapted(arg: Arg) -> Arg {
     let arg = spellings::extended(arg.requires(Reset).conflicts_with(Reset).group(Reset));
     match arg.get_long() {
-        // A job has a queue of its own.
+        // Ignore the default queue name and its environment variable, because each job gets a queue of its own.
         Some("queue") => arg.default_value(None).env(None),
         _ => arg,
     }
@@ -157,7 +157,7 @@ fn age(text: &str) -> Result<Duration, String> {
     Ok(age)
 }
 
-/// Parses the value of `--joblog`. GNU parallel reads `-` as stdout, and `+FILE` as a file to append to.
+/// Parses the value of `--joblog`. Rejects `-` and `+FILE`, which in GNU parallel mean stdout and appending to a file.
 fn joblog_name(path: PathBuf) -> Result<PathBuf, &'static str> {
     match path.as_os_str().as_encoded_bytes() {
         b"-" | [b'+', ..] => Err("it must name a file; only --resume appends to the log"),

@@ -66,7 +66,7 @@ impl Work {
         self.has(Name::InternalShell)
     }
 
-    /// Whether each input is a line for the shell.
+    /// Whether each input is itself a shell command line to run, rather than an argument of a command.
     pub fn runs_inputs(&self) -> bool {
         let line = self.command_args().and_then(|command| command.line());
         line.is_ok_and(|line| line.is_some_and(|line| line.is_input()))
@@ -98,13 +98,14 @@ impl Work {
                 .map(|(variable, _)| Name::Env.with_value(variable))
                 .collect()
         } else {
-            // A retry would not find a missing program either. With hosts, this does not apply: another host may have
-            // it.
+            // Do not retry a missing or unusable program (the shell's exit codes 127 and 126). With `-S` it is retried,
+            // because another host may have the program.
             vec![Name::FatalExit.with_value("126,127")]
         }
     }
 
-    /// Turns on `{1}` and `{%}`, unless the command takes its input in another way.
+    /// Enables the placeholders `{1}`, `{2}` and so on for the values of `lists` input lists, and `{%}` for the slot.
+    /// Does nothing if they are enabled already, or with `--fields`, `--lines` or `--json-lines`.
     fn number_values(&mut self, lists: usize) {
         if ![
             Name::InternalLists,
@@ -115,7 +116,8 @@ impl Work {
         .into_iter()
         .any(|it| self.has(it))
         {
-            // `-I {}` is a habit from xargs, which in GNU parallel leaves all placeholders on.
+            // Drop `-I {}`, which would turn the other placeholders off. It is a habit from xargs, and has no effect in
+            // GNU parallel.
             self.options
                 .retain(|it| !Name::Replace.matches(it) || it.value() != "{}");
             self.options
@@ -123,7 +125,8 @@ impl Work {
         }
     }
 
-    /// Whether the command has `{= … =}`, or for one of several lists `{1= … =}`.
+    /// Whether the command has one of GNU parallel's Perl expressions: `{= … =}`, or `{1= … =}` for one of several
+    /// lists.
     fn has_perl(&self, command: &CommandArgs) -> bool {
         let text = self.command.join(" ".as_ref());
         let text = text.to_string_lossy();
@@ -145,7 +148,7 @@ impl Work {
     pub fn command_args(&self) -> Result<CommandArgs, String> {
         let mut options = within(&self.options, &[Scope::Format]);
         options.extend(self.has(Name::BodyAsCode).then(|| Name::BodyAsCode.flag()));
-        // Without a command, the line is empty until it gets its placeholder.
+        // If no command was given, parse one empty word in its place. The placeholder for the input is appended later.
         let empty = [OsString::new()];
         let words = Some(&self.command[..]).filter(|it| !it.is_empty());
         parse_options(&options, words.unwrap_or(&empty))
@@ -159,7 +162,7 @@ fn needs_shell(command: &CommandArgs, has_hosts: bool) -> bool {
     let name = program.to_string_lossy();
     let is_line =
         !Path::new(program).exists() && (is_line(&name) || command.has_placeholder(program));
-    // A host may have a program of the same name, such as `time`.
+    // With `-S`, `time` does not count as a shell builtin, because a host may have a program of that name.
     let is_builtin = BUILTINS
         .split(' ')
         .any(|it| it == name && !(has_hosts && it == "time"));
@@ -167,10 +170,11 @@ fn needs_shell(command: &CommandArgs, has_hosts: bool) -> bool {
     is_line || has_operator(command) || (is_of_shell && find_program(program).is_err())
 }
 
-/// Whether the first word of a command is more than the name of a program.
+/// Whether `text`, the first word of a command, looks like a shell command line rather than the name of a program.
 fn is_line(text: &str) -> bool {
     let first = text.split_whitespace().next().unwrap_or_default();
-    // A path with a space may exist only on the hosts of -S.
+    // An absolute path with a space may name a program even if it does not exist here, because the hosts of `-S` may
+    // have it.
     let may_be_path = text.starts_with('/') && !text.contains(" -") && !Path::new(first).is_file();
     let is_assignment = text
         .split_once('=')

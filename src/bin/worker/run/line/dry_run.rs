@@ -12,7 +12,8 @@ use work_queue::base::{ExitCode, Fault, Kind, escape};
 use work_queue::new_task::ListRecord;
 use work_queue::output::stdout_fault;
 
-/// Prints the commands of the `records`, except those whose output is up to date.
+/// Prints the command that would run for each input in `records`, except for inputs whose `--output` file is up to
+/// date.
 pub fn print_commands(
     plan: &Plan,
     records: impl Iterator<Item = Result<ListRecord, Fault>>,

@@ -8,8 +8,8 @@ use work_queue::base::{escape, quoted};
 use work_queue::queues::QueueName;
 
 /// Returns `arguments`, with `--` inserted before the word after `--resume` if that word begins the command instead of
-/// naming a job. `parse` parses the arguments of a run, and its error says whether the failure is a usage error. Fails
-/// with a usage error.
+/// naming a job. Returns a usage error if the word is ambiguous or names no job. `parse` parses the arguments of
+/// `worker run`, and fails with `true` for a usage error.
 pub fn disambiguate(
     arguments: &[OsString],
     is_job: impl Fn(&QueueName) -> bool,
@@ -22,7 +22,7 @@ pub fn disambiguate(
     let Some(word) = word.filter(|word| at.is_some() && !word.starts_with('-')) else {
         return Ok(arguments);
     };
-    // This `--resume` may be an option of the user's command.
+    // Change nothing if the word `--resume` is part of the user's command, rather than an option of `worker run`.
     let Some(options) = parse(before).ok().filter(RunArgs::resumes_unnamed_job) else {
         return Ok(arguments);
     };

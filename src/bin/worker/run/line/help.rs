@@ -32,7 +32,8 @@ pub fn describe(run: Command) -> Command {
         let is_this = |arg: &&Arg| arg.get_long() == Some(entry.name);
         let id = run.get_arguments().find(is_this).map(Arg::get_id).cloned();
         if let Some(id) = id {
-            // This moves the option to the end, which also orders the headings.
+            // `mut_arg` moves the option to the end of clap's list, so the headings also appear in the order of
+            // `entries()`.
             run = run.mut_arg(id, |arg| entry.apply(arg).display_order(position));
         }
     }

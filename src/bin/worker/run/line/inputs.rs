@@ -1,4 +1,4 @@
-//! Separates the command from its lists, and writes the sender's command line.
+//! Separates the command from its input lists, and builds the `new_task` arguments that send the inputs.
 
 use super::name::{Name, is_one_of};
 use super::request::{Request, is_separator};
@@ -7,8 +7,8 @@ use std::ffi::OsString;
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
 
-/// The sender's confirm timeout. It is very long, because a broker that blocks the sender, as during a memory alarm,
-/// must not cut the list short.
+/// The `--confirm-timeout` for sending a job's inputs. It is very long, because a broker that blocks publishing, as
+/// during a memory alarm, must not cut the input list short.
 const CONFIRM_TIMEOUT: &str = "1year";
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
@@ -44,7 +44,8 @@ pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), Stri
     Ok((command, lists.collect()))
 }
 
-/// Builds the sender's arguments, without the broker and the queue. Returns `None` if no word follows a `:::`.
+/// Builds the `new_task` arguments that send the inputs, without the broker and the queue. Returns `None` if a `:::`
+/// has no word after it, so that there are no inputs.
 pub fn sender(
     given: &[GivenOption],
     lists: &[CombinedList],
@@ -79,7 +80,7 @@ pub fn sender(
     Ok(Some(args))
 }
 
-/// Adds `words` to the sender's `options` as literal inputs. They are treated as lines only if `-n` groups them.
+/// Adds `words` to the `new_task` `options` as literal inputs. They are treated as lines only if `-n` groups them.
 fn add_words(words: &[OsString], options: &mut Vec<GivenOption>) {
     let are_lines = Name::Group.is_in(options) && !Name::Null.is_in(options);
     options.retain(|option| !is_one_of(option, &[Name::Null, Name::KeepEmpty]));
@@ -87,7 +88,7 @@ fn add_words(words: &[OsString], options: &mut Vec<GivenOption>) {
     options.extend((!are_lines).then(|| Name::Null.flag()));
     for word in words {
         let mut option = GivenOption::with_value("each", word);
-        // The sender drops one carriage return from the end of a line.
+        // `new_task` drops one carriage return from the end of a line, so add a second one to keep the word intact.
         if are_lines && word.as_encoded_bytes().ends_with(b"\r") {
             option.word.push("\r");
         }

@@ -1,4 +1,4 @@
-//! The options that a run looks up or rewrites among the words of a line or of a record.
+//! The names of the options that `worker run` looks up or rewrites, on its command line or in a job's record.
 
 use std::ffi::OsStr;
 use work_queue::cli::GivenOption;
@@ -17,9 +17,9 @@ pub enum Name {
     Fields,
     File,
     Group,
-    /// How many lists give a value to each input.
+    /// A hidden option whose value is the number of input lists that each contribute one value to an input.
     InternalLists,
-    /// A shell runs the command.
+    /// A hidden flag that makes the worker run the command through a shell.
     InternalShell,
     Joblog,
     JsonLines,
@@ -86,7 +86,8 @@ pub fn is_one_of(option: &GivenOption, names: &[Name]) -> bool {
     names.iter().any(|name| name.matches(option))
 }
 
-/// Whether a run has added `option` to say how its command is read.
+/// Whether `option` is one of the hidden options that `worker run` adds to tell the worker how to interpret the
+/// command.
 pub fn is_internal(option: &GivenOption) -> bool {
     option.name.starts_with("internal-")
 }

@@ -1,4 +1,4 @@
-//! The options that a run carries out itself, or hands to its workers as settings. A job records them.
+//! The options that only `worker run` has, such as `--tag` and `--halt`. They are stored in the job's record.
 
 use crate::sink::{Batches, JobSettings, Live, Tag};
 use clap::Args;
@@ -37,7 +37,7 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// Parses `options`, which must all have the scope `Run`. Fails with a usage error.
+    /// Parses `options`, which must all belong to `Scope::Run`, such as `--tag` and `--halt`. Fails with a usage error.
     pub fn parse(options: &[GivenOption]) -> Result<Self, String> {
         parse_options(options, &[])
     }

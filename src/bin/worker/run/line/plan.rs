@@ -1,4 +1,4 @@
-//! Turns the command line of `worker run` into the command lines of the sender and the worker.
+//! Turns the command line of `worker run` into arguments for `new_task`, which sends the inputs, and for the worker.
 
 use super::args::RunArgs;
 use super::name::{Name, is_one_of};
@@ -26,7 +26,7 @@ const NO_COMMAND: &str = "COMMAND is missing, as in: worker run gzip -k ::: *.lo
 /// The plan for a new job: what to send, and how to run it.
 pub struct Plan {
     pub work: Work,
-    /// The sender's arguments, or `None` if no word follows `:::`.
+    /// The `new_task` arguments that send the inputs, or `None` if a `:::` has no word after it.
     pub list: Option<NewTaskArgs>,
     /// The worker's command line, without the broker and the queue.
     pub worker: WorkerArgs,
@@ -43,7 +43,7 @@ impl RunArgs {
         refused.or_else(|| match request.form {
             Form::Short => Plan::check_resume(&request).err(),
             Form::Long if has_two_names => Some("the job is named twice; leave out -q".to_owned()),
-            // The job's record completes this line.
+            // The command will come from the named job's record, so the command line cannot be checked yet.
             Form::Long if !request.has_command() && request.name.is_some() => None,
             Form::Long | Form::New => Plan::new(&request).err(),
         })
@@ -83,7 +83,8 @@ impl Plan {
             return Err(HOST_LIST_TIP.to_owned());
         }
         let names_program = spellings::names_program(&request.given, &program);
-        // If `-q` has consumed the program's name, the inputs would be run as programs.
+        // Refuse the line if `-q` has taken the program's name as its value: the command would then start with a
+        // placeholder, and the inputs would be run as programs.
         if names_program && worker.command.has_placeholder(&program) {
             return Err(spellings::QUOTE_TIP.to_owned());
         }
@@ -103,7 +104,7 @@ impl Plan {
         })
     }
 
-    /// Fails if the short form of `--resume` comes with something that cannot change during a job.
+    /// Checks a `--resume` without a command. Fails if it comes with an option that cannot change during a job.
     pub fn check_resume(request: &Request) -> Result<(), String> {
         match within(&request.given, &Scope::FIXED).first() {
             Some(option) if Name::Queue.matches(option) => {

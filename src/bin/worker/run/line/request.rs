@@ -1,4 +1,4 @@
-//! What a command line asks of `worker run`. The line is resolved once, and no later step reads its options anew.
+//! What a command line asks of `worker run`. The options are interpreted once, here, and later steps use the result.
 
 use super::args::RunArgs;
 use super::name::Name;
@@ -15,7 +15,7 @@ pub enum Form {
     New,
     /// `--resume [NAME]` continues a job as it is recorded.
     Short,
-    /// `--resume COMMAND` runs what has not succeeded of the given list.
+    /// `--resume COMMAND` runs those inputs of the given list that have not succeeded yet.
     Long,
 }
 
@@ -26,17 +26,17 @@ pub struct Request {
     pub name: Option<QueueName>,
     /// The value of `--job`, which also chooses the broker.
     pub selected_job: Option<QueueName>,
-    /// The command, and then any lists, each after its separator.
+    /// The words of the command, followed by any input lists, each after a separator such as `:::`.
     pub words: Vec<OsString>,
     pub list: ListRequest,
     pub output: OutputRequest,
     pub is_dry_run: bool,
     queue_type: Option<QueueType>,
-    /// The options as words, which a job records and passes on to its workers.
+    /// The options as they were given on the command line, from which a job's record and its workers get theirs.
     pub given: Vec<GivenOption>,
 }
 
-/// Where the inputs come from, apart from the words after the command.
+/// The options and circumstances that decide where the inputs come from, apart from lists after `:::` and `::::`.
 #[derive(Clone, Debug)]
 pub struct ListRequest {
     /// The files of `-a`.
@@ -45,7 +45,8 @@ pub struct ListRequest {
     pub is_linked: bool,
     /// Whether `-r` was given.
     pub expects_no_empty_input: bool,
-    /// No list was given, and stdin is a terminal or, after `--resume NAME`, any character device.
+    /// Whether there is no input list: none was given, and stdin is a terminal or, after `--resume NAME`, any character
+    /// device.
     pub is_missing: bool,
 }
 

@@ -3,7 +3,8 @@
 
 use work_queue::cli::GivenOption;
 
-/// The long names of all options, by scope. Moving an option to another scope can change what jobs store.
+/// The long names of all options of `worker run`, grouped by what they affect. The group decides whether a job stores
+/// an option, so moving an option can change the stored records.
 const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::List,
@@ -37,42 +38,42 @@ const SCOPES: [(Scope, &str); 9] = [
     ),
 ];
 
-/// The worker's options that always apply.
+/// The worker flags that `worker run` always sets.
 pub const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// How the sender reads the list.
+    /// Options for how the input list is read.
     List,
-    /// How the job is created.
+    /// Options for how the job is created.
     Creation,
-    /// How the command gets its input.
+    /// Options for how the command gets its input.
     Format,
-    /// Which hosts run the tasks.
+    /// Options that choose the hosts that run the tasks.
     Hosts,
-    /// How the tasks are run, apart from the choice of hosts.
+    /// Options for how the tasks are run, apart from the choice of hosts.
     Tasks,
-    /// What the run does with outputs and outcomes.
+    /// Options for what `worker run` itself does with the tasks' outputs and outcomes.
     Run,
-    /// A file with which this call reaches the broker.
+    /// Options that name a password, certificate or key file for connecting to the broker.
     Credentials,
-    /// How this call reaches the broker, apart from credentials, and what it prints.
+    /// Options for this invocation only: how it connects to the broker, apart from credentials, and what it prints.
     Call,
-    /// The option needs neither to be passed on nor recorded.
+    /// Options that are neither passed on to workers nor stored with the job.
     Nothing,
 }
 
 impl Scope {
-    /// The scopes that a job passes to its workers.
+    /// The categories of options that a job passes to its workers.
     pub const OF_WORKERS: [Self; 3] = [Self::Format, Self::Hosts, Self::Tasks];
 
-    /// The scopes that a job records.
+    /// The categories of options that are stored in a job's record.
     pub const RECORDED: [Self; 4] = [Self::Format, Self::Hosts, Self::Tasks, Self::Run];
 
-    /// The scopes that cannot change when a job is resumed.
+    /// The categories of options that cannot change when a job is resumed.
     pub const FIXED: [Self; 3] = [Self::List, Self::Creation, Self::Format];
 
-    /// Whether the option with this long name has this scope.
+    /// Whether the option with the long name `name` belongs to this category.
     pub fn has(self, name: &str) -> bool {
         let own = SCOPES.iter().filter(|(scope, _)| *scope == self);
         own.flat_map(|(_, names)| names.split(' '))

@@ -15,7 +15,7 @@ pub const QUOTE_TIP: &str = "-q has taken a program's name as the name of the jo
 pub const UNGROUP_TIP: &str =
     "-u takes the URL of the broker, such as amqp://HOST, and is not parallel's --ungroup";
 
-/// Adds parallel's names and values to an option of the worker or the sender.
+/// Adds GNU parallel's aliases and accepted values to `arg`, an option that is borrowed from `worker` or `new_task`.
 pub fn extended(arg: Arg) -> Arg {
     let slots = |text: &str| concurrency(if text == "0" { MANY_SLOTS } else { text });
     match arg.get_long().unwrap_or_default() {
@@ -29,7 +29,8 @@ pub fn extended(arg: Arg) -> Arg {
             .value_parser(value_parser!(u32)),
         "colsep" => arg.short_alias('C').alias("col-sep"),
         "workdir" => arg.alias("work-dir"),
-        // `-u -j 4` then fails with an error about the URL, which explains that `-u` is not `--ungroup`.
+        // In GNU parallel, `-u` is the flag `--ungroup`. Accepting `-j` as the URL in `-u -j 4` leads to our own error,
+        // which explains the difference.
         "url" => arg.allow_hyphen_values(true),
         _ => arg,
     }
@@ -52,8 +53,8 @@ pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
     options
 }
 
-/// Whether the job's name is a program other than `own`, the job's program. This happens when `-q` consumes the
-/// command's first word.
+/// Whether the job name in `options` is the name of a program other than `own`, the program that the job runs. This
+/// happens when `-q`, meant as GNU parallel's flag, takes the command's first word as its value.
 pub fn names_program(options: &[GivenOption], own: &OsStr) -> bool {
     Name::Queue
         .value(options)
@@ -65,8 +66,8 @@ pub fn lacks_url(options: &[GivenOption]) -> bool {
     Name::Url.value(options).is_some_and(is_no_url)
 }
 
-/// Returns advice for the unknown `option`. If `-q` or `-u` has consumed the program's name in `arguments`, the option
-/// was meant for that program.
+/// Returns advice for the unknown `option`. If `-q` or `-u` in `arguments` has taken the program's name as its value,
+/// the advice says so, because `option` was then meant for that program.
 pub fn tip(option: &str, arguments: &[OsString]) -> Option<&'static str> {
     let mut pairs = arguments.windows(2).take_while(|pair| pair[0] != option);
     let taken = pairs.find_map(|pair| match pair[0].to_str()? {

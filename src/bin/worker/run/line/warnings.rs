@@ -73,7 +73,7 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
             return Some(format!("${name} is not set; write {own}"));
         }
     }
-    // A shell expands no `~` within quotes, and the spaces within an argument were quoted.
+    // Leave out quoted text, where a shell would not expand `~` either. In an argument, text after a space was quoted.
     let words = if work.runs_in_shell() {
         without_quoted_text(&text)
     } else {
@@ -113,7 +113,7 @@ fn without_quoted_text(line: &str) -> String {
     rest
 }
 
-/// Returns the warning for placeholders of GNU parallel that `-I` or `--colsep` changes.
+/// Returns a warning if `-I`, `--lines` or `--colsep` makes a placeholder in `command` behave unlike in GNU parallel.
 pub fn about_placeholders(command: &CommandArgs) -> Option<String> {
     let text = command.words().join(" ".as_ref());
     let text = text.to_string_lossy();
@@ -130,7 +130,7 @@ pub fn about_placeholders(command: &CommandArgs) -> Option<String> {
     ))
 }
 
-/// Returns the first warning for a command that runs without a shell.
+/// Returns a warning if `command`, which runs without a shell, seems to have been written for a shell.
 pub fn about_arguments(command: &CommandArgs) -> Option<String> {
     let (program, arguments) = command.words().split_first()?;
     let name = program.to_string_lossy();
@@ -221,7 +221,7 @@ impl Direct<'_> {
         }
     }
 
-    /// Whether `word` has the quotes, escapes or substitutions that a second shell would remove.
+    /// Whether `word` has quotes, escapes or substitutions that only make sense if a shell reads the word again.
     fn has_shell_syntax(&self, word: &str) -> bool {
         let substitutes = word.contains("$(") || word.contains('`');
         match word.as_bytes() {
@@ -237,7 +237,8 @@ impl Direct<'_> {
             return false;
         };
         let is_option = first.starts_with('-') && !first.contains('=');
-        // These programs join their arguments anyway, and a field's name may have a space.
+        // Spaces are harmless for these programs, which join their arguments anyway. A placeholder counts only if it
+        // lies between spaces, because a field's name may itself contain a space.
         let is_text = ["echo", "printf", "ssh"].contains(&&*self.program);
         let has_input = word.split(' ').any(|it| self.has_placeholder(it));
         !is_text && (is_option || has_input)

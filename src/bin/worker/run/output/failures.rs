@@ -1,4 +1,4 @@
-//! Collects the inputs that have failed in a session, and describes them for the summary.
+//! Collects the inputs that have failed in this run of a job, and describes them for the final summary.
 
 use crate::admin::CauseSummary;
 use crate::admin::columns::without_middle;
@@ -6,10 +6,10 @@ use crate::sink::Failure;
 use std::collections::HashMap;
 use work_queue::base::counted;
 
-/// The maximum number of causes that are listed, so that the summary fits on a screen.
+/// The maximum number of failure causes that the final summary lists, so that it fits on a screen.
 const MAX_CAUSES: usize = 4;
 
-/// The maximum number of inputs that are listed, for all causes together.
+/// The maximum number of failed inputs that the final summary lists, for all causes together.
 const MAX_INPUTS: usize = 8;
 
 /// The maximum number of inputs whose first error is kept. The limit does no harm, because the summary lists only
@@ -22,7 +22,7 @@ const ERROR_WIDTH: usize = 200;
 
 #[derive(Clone, Default)]
 pub struct Failures {
-    /// The first error of the inputs that wait for a retry, by their position.
+    /// The first error of each input that is waiting for a retry, keyed by the input's position in the list.
     retried: HashMap<u64, Failure>,
     /// For each input whose last attempt failed in another way than its first, the error of the first attempt. The key
     /// is the input's text.
@@ -30,7 +30,8 @@ pub struct Failures {
     earliest: Vec<Failure>,
     count: u64,
     silent: u64,
-    /// The inputs whose success was taken back, because a persistent command may have replied wrongly.
+    /// The number of inputs whose success was revoked, because a persistent command may have given the wrong reply for
+    /// them.
     suspects: u64,
 }
 
@@ -101,8 +102,8 @@ impl Failures {
         lines
     }
 
-    /// Returns the lines that describe the earliest failures individually. They are used if the broker has not kept
-    /// the failed tasks or is not asked for them.
+    /// Returns the summary lines that describe the earliest failures individually. They replace the lines grouped by
+    /// cause if the broker has not kept the failed tasks or is not asked for them.
     pub fn one_by_one(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for Failure { input, error, .. } in &self.earliest {

@@ -36,8 +36,8 @@ pub fn checked(path: &Path) -> Result<Word, Fault> {
     Ok(absolute.into_os_string().into())
 }
 
-/// Returns the job log for a session: the `given` path, or else the path in `record`. If the recorded log cannot be
-/// written, this only warns, because this call did not ask for that log.
+/// Returns the `--joblog` path for this run: the `given` path, or else the path in the job's `record`. If the recorded
+/// path cannot be written, this only warns, because the user did not ask for that log this time.
 pub fn for_session(
     given: Option<&Path>,
     record: &Record,
@@ -91,9 +91,8 @@ impl JobLog {
         })
     }
 
-    /// Returns the task's command for the log, or `None` if it would not show the whole input.
-    /// `parallel --retry-failed` runs this column, so backslashes and tabs are not escaped, and a NUL stands for a
-    /// newline.
+    /// Returns the task's command line for the job log, or `None` if it would not show the whole input. GNU parallel's
+    /// `--retry-failed` executes this text, so backslashes and tabs are not escaped, and a NUL stands for a newline.
     fn command_line(&self, position: u64, attempt: &Attempt, body: &TaskBody) -> Option<String> {
         if !body.is_whole() || !self.command.contains_body() {
             return None;

@@ -1,11 +1,11 @@
-//! The stdout of a run, to which each output is written whole or not at all, as far as that is possible.
+//! Writes the tasks' outputs to stdout. As far as possible, each output is written whole or not at all.
 
 use crate::run::job::ledger::format::Size;
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Write};
 use work_queue::output::{Report, SpillBuffer, stdout_file};
 
-/// Writes without a buffer, so that nothing of a failed output appears later.
+/// An unbuffered stdout. With a buffer, bytes of an output whose write has failed could still appear later.
 struct Stdout {
     /// The number of bytes of the current output that have been written.
     written: u64,
@@ -23,8 +23,8 @@ impl Write for Stdout {
     }
 }
 
-/// Prints what `write` writes, above the progress display. If `is_meter`, the output is a command's own progress line,
-/// and takes the display's place.
+/// Prints what `write` writes, above the progress display. `is_meter` says that the output is a command's own progress
+/// line, which then replaces the display.
 pub fn print(
     report: &Report,
     is_meter: bool,
@@ -52,7 +52,8 @@ pub fn print_stderr(report: &Report, text: &SpillBuffer) {
     }
 }
 
-/// Prints held output to stdout and stderr. `output` yields the stdout bytes first, and then the stderr bytes.
+/// Prints a task's stored output to stdout and stderr. `output` yields the stdout bytes first, and then the stderr
+/// bytes.
 pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Result<()> {
     if let length @ 1.. = size.total - size.stderr {
         print(report, false, |to| {

@@ -15,30 +15,30 @@ use std::time::Duration;
 use work_queue::base::{ExitCode, Fault, Kind, counted, quoted};
 use work_queue::output::{Report, Verbosity};
 
-/// The duration from which the summary of a finished job points to `worker history`, which shows where the time went.
+/// The minimum duration of a finished job for which the summary suggests `worker history`, to show where the time went.
 const LONG_JOB: Duration = Duration::from_secs(10);
 
-/// What had succeeded before a job got a later list.
+/// What had already succeeded when `--resume COMMAND` gave a job a new input list.
 #[derive(Clone, Copy)]
 pub struct Earlier {
-    /// How many inputs of the later list had already succeeded.
+    /// How many inputs of the new list had already succeeded in earlier runs.
     pub listed: u64,
-    /// The counts of the whole job before the later list.
+    /// The outcome counts of the whole job before it got the new input list.
     pub before: Counts,
 }
 
-/// The facts that a session has observed and that the ledger does not keep.
+/// The facts for the final summary that are known only to this run, and are not among the job's stored outcomes.
 #[derive(Clone, Default)]
 pub struct Observed {
-    /// The inputs that had succeeded before the session.
+    /// The number of inputs that had succeeded before this run.
     pub done_before: u64,
-    /// The inputs that count as successes without having run, because their `--output` file was up to date.
+    /// The number of inputs that count as successes without having run, because their `--output` file was up to date.
     pub up_to_date: u64,
     pub restarted: Option<Restarted>,
     pub hosts: HostFates,
 }
 
-/// The note of a call in which `--resume` has skipped inputs without looking at their files.
+/// The note for a run with `--output` in which `--resume` has skipped inputs without checking that their files exist.
 pub const DELETED_OUTPUTS: &str = "--resume skips what has succeeded, even if its output is gone; \
     to make deleted outputs again, run the line without --resume";
 
@@ -50,7 +50,7 @@ pub struct Summary<'a> {
     pub earlier: Option<Earlier>,
     pub failures: Failures,
     pub observed: Observed,
-    /// The successes of workers that the run has not started.
+    /// The number of tasks done by workers that this `worker run` did not start, such as `worker --job`.
     pub by_others: u64,
     pub halt_reason: Option<String>,
     pub elapsed: Duration,
@@ -180,8 +180,8 @@ impl Summary<'_> {
         format!("details: {command}")
     }
 
-    /// Prints a one-line summary after stdout was closed. One line suffices, because a reader such as `head` has seen
-    /// enough.
+    /// Prints a one-line summary after stdout was closed. It is kept short because the reader of the pipe, such as
+    /// `head`, has usually closed it on purpose.
     pub fn print_for_closed_pipe(&self, report: &Report) {
         let text = match self.next_line() {
             Some(line) => format!("stdout was closed; to continue: {line}"),
@@ -248,8 +248,8 @@ impl Summary<'_> {
         lines
     }
 
-    /// Returns the lines about hosts and interruptions. The summary repeats these events because their warnings may
-    /// be far up in a long log.
+    /// Returns the summary lines about lost or unused hosts and about restarted inputs. The summary repeats these
+    /// events because their warnings may be far up in a long log.
     fn incidents(&self) -> Vec<String> {
         let mut lines = self.observed.hosts.remarks();
         if let Some(Restarted { count, list }) = &self.observed.restarted {
@@ -284,8 +284,8 @@ impl Summary<'_> {
         let mut parts = vec![format!("{done} done")];
         parts.extend((up_to_date > 0).then(|| format!("{up_to_date} up to date")));
         parts.extend(self.earlier.map(|it| format!("{} done earlier", it.listed)));
-        // The broker has no task for an input with a suspect reply, so the figures count that input as discarded, or
-        // else as left. Subtract it there, so that it is counted only once.
+        // An input whose success was revoked (a suspect) has no task in the broker, so `figures` counts it as
+        // discarded, or else as left. Subtract it there, so that it is counted only once.
         let suspects = self.failures.suspects();
         let gone = figures.discarded.saturating_sub(suspects);
         let left = figures

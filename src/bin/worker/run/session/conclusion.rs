@@ -1,4 +1,4 @@
-//! The end of a session: determines the job's state, records it, and chooses the exit code.
+//! The end of a run: determines the job's state, records it, and chooses the exit code.
 
 use super::halting::Halted;
 use super::sink::LedgerSink;
@@ -21,35 +21,36 @@ use work_queue::output::{Report, Verbosity};
 /// The evidence that a job is finished.
 #[derive(Clone, Copy, Default)]
 pub struct Verdict {
-    /// The broker's counts that confirmed the ledger, or `None` if the workers detected the end of the job.
+    /// The queue's counts that confirmed that no task is left, or `None` if the workers detected the end of the job.
     pub leftovers: Option<Leftovers>,
-    /// A persistent command may have given wrong replies.
+    /// Whether a persistent command may have given wrong replies, so that the job's successes cannot be trusted.
     pub is_doubtful: bool,
 }
 
-/// The results of a session, from which the summary and the exit code follow.
+/// The results of one run of a job, from which the summary and the exit code follow.
 pub struct Conclusion<'a> {
     pub job: Job,
     pub lock: Lock,
     pub broker: &'a Broker,
     pub started: Instant,
     pub sink: LedgerSink,
-    /// `None` if the workers have stopped before the end.
+    /// The evidence that the job is finished, or `None` if the workers stopped before the end of the job.
     pub verdict: Option<Verdict>,
     pub halted: Option<Halted>,
     pub signal_reason: Option<&'static str>,
-    /// The job is new, and has got no task.
+    /// Whether this run created the job and sent no task.
     pub is_empty: bool,
-    /// The job is new, and no worker can start with its command line.
+    /// Whether this run created the job, and no worker could start with its command line.
     pub is_mistyped: bool,
-    /// The options to go back to, because no worker could start with the new options.
+    /// The job's previous options, which are restored because no worker could start with the options given to
+    /// `--resume`.
     pub earlier_options: Option<Vec<Word>>,
-    /// The errors of the worker and of the sender. The first error decides the exit code.
+    /// The errors from running the tasks and from sending the input list. The first error decides the exit code.
     pub errors: Vec<anyhow::Error>,
 }
 
 impl<'a> Conclusion<'a> {
-    /// Builds the conclusion of a call that found every input of its list done, and so did not contact the broker.
+    /// Builds the result of a run that found every input of its list already done, and so did not contact the broker.
     pub fn without_work(
         job: Job,
         lock: Lock,
@@ -73,14 +74,15 @@ impl<'a> Conclusion<'a> {
         }
     }
 
-    /// Records the session's result, prints the summary, and returns the exit code. `config` reaches the broker, and is
-    /// `None` if the list had nothing left to run.
+    /// Records the run's result, prints the summary, and returns the exit code. `config` gives access to the broker,
+    /// and is `None` if the input list had nothing left to run.
     pub fn finish(
         mut self,
         config: Option<&admin::Config>,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        // After a halt that counts as a success, nobody will resume the job for its held output.
+        // Print all stored output if the job is finished, and also after a successful `--halt`, because nobody will
+        // resume such a job.
         let halted = self.halted.take();
         if self.verdict.is_some() || halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE) {
             self.sink.finish();
@@ -102,7 +104,7 @@ impl<'a> Conclusion<'a> {
                 return self.discard(report);
             }
         }
-        // The ledger is closed first, because the record must not claim results that are not on disk.
+        // Sync the inputs' outcomes first, because the job's record must not claim results that are not on disk.
         let failure = self.sink.close();
         let mut end = None;
         if let (Ok(figures), Some(verdict), None) = (&mut figures, self.verdict, &failure) {
@@ -166,7 +168,7 @@ impl<'a> Conclusion<'a> {
         self.is_empty && admin::delete_if_empty(config, &mut silent).unwrap_or(false)
     }
 
-    /// Returns the reason to record if the session stopped early. The text of an error is not recorded, because it may
+    /// Returns the reason to record if the run stopped early. The text of an error is not recorded, because it may
     /// contain an input or an address.
     fn stop_reason(&self, failure: Option<&Fault>, halted: Option<&Halted>) -> Option<String> {
         let kind = |error: &anyhow::Error| {
@@ -208,7 +210,8 @@ impl<'a> Conclusion<'a> {
 
     fn figures(&self, config: Option<&admin::Config>, report: &Report) -> Result<Figures, Fault> {
         let record = &self.job.record;
-        // If a dead letter is missing, another worker may have run it, so the broker is counted again.
+        // Reuse the earlier queue counts only if they include all dead letters of this run. Otherwise another worker
+        // may have run a replayed dead letter, so the queues are counted again.
         let has_all_letters = |it: &Leftovers| it.dead >= self.sink.totals().inputs.dead;
         let confirmed = self
             .verdict
@@ -253,8 +256,8 @@ impl<'a> Conclusion<'a> {
         Ok(Figures::new(record, totals, leftovers, Progress::Stopped))
     }
 
-    /// Adds the outcomes of other workers to the ledger. Call this only when the broker has no task left that could
-    /// still deliver a missing output.
+    /// Records the outcomes of workers that this run did not start. Their output is not available here, so call this
+    /// only when the broker has no task left that could still produce that output.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
         let others = Others::read(&self.job.record, config, report)?;
         let before = self.sink.totals().inputs.done;

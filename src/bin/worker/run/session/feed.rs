@@ -15,11 +15,11 @@ use work_queue::base::{Fault, Kind};
 use work_queue::new_task::{Filter, List, ListRecord, NewTaskArgs};
 use work_queue::output::{Report, Verbosity};
 
-/// The limits, in inputs and in bytes, of the sample that decides which job a list belongs to.
+/// The limits, in inputs and in bytes, on how much of an input list is read ahead to decide which job it continues.
 const SAMPLE_SIZE: usize = 10_000;
 const SAMPLE_BYTES: usize = 1 << 20;
 
-/// What the start of a list has shown.
+/// Whether an input list has work to do, as found by reading its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
     Empty,
@@ -28,10 +28,10 @@ pub enum Content {
     Work,
 }
 
-/// A list that is open, and belongs to no job yet.
+/// An input list that has been opened, and is not assigned to a job yet.
 pub struct OpenList {
     list: List,
-    /// The records that were read for the sample.
+    /// The first inputs of the list, which `sample` has read ahead.
     peeked: VecDeque<ListRecord>,
 }
 
@@ -40,9 +40,9 @@ pub struct Feed {
     peeked: VecDeque<ListRecord>,
     matcher: Matcher,
     review: Review,
-    /// The number of inputs that the job had before this list.
+    /// The number of inputs that the job had before it got this input list.
     inputs_before: u64,
-    /// The records that are numbered and not passed on yet.
+    /// The inputs that have been read and given their positions in the job, but have not been sent yet.
     ahead: VecDeque<ListRecord>,
 }
 
@@ -78,8 +78,8 @@ impl OpenList {
         Ok((&self.peeked, false))
     }
 
-    /// Turns the list into a feed. If the list has been sampled, call [`Feed::read_ahead`] or [`Feed::into_work`] next,
-    /// because only they process the sampled records.
+    /// Turns the list into a `Feed`, which numbers and filters its inputs. If `sample` was called, call
+    /// [`Feed::read_ahead`] or [`Feed::into_work`] next, because only they process the inputs that `sample` has read.
     pub fn into_feed(self, matcher: Matcher, review: Review) -> Feed {
         Feed {
             list: self.list,
@@ -110,8 +110,8 @@ impl Feed {
         self.list.is_typed()
     }
 
-    /// Reads until the list ends, or until an input must run and the list can no longer be refused. Returns what was
-    /// found.
+    /// Reads the input list until it ends, or until an input must run and the list can no longer turn out to conflict
+    /// with the job's earlier groups of lines (`-n`). Returns whether the list is empty, done, or has work.
     pub fn read_ahead(&mut self, ledger: &Ledger, report: &Report) -> Result<Content, Fault> {
         let mut content = Content::Empty;
         while content != Content::Work || self.matcher.may_refuse() {
@@ -119,7 +119,8 @@ impl Feed {
                 break;
             };
             let must_run = |record: &ListRecord| !ledger.has_succeeded(record.number);
-            // A record that was skipped as too large counts as work, so that the sender reports it.
+            // An input that was skipped as too large counts as work, so that the code that sends the list runs and
+            // reports it.
             if records.iter().any(must_run) || self.list.has_skipped_record() {
                 content = Content::Work;
             } else if count > 0 && content == Content::Empty {
@@ -170,7 +171,8 @@ impl Feed {
         Ok(Some((count, records)))
     }
 
-    /// Records the digests of the inputs that a list with [`Content::Done`] has inherited from other jobs.
+    /// Stores the hashes of the inputs that are new to `job`. This is for a list with [`Content::Done`], which is never
+    /// sent, and whose new inputs other jobs have done.
     pub fn record_digests(&mut self, job: &Job) -> Result<(), Fault> {
         let new = self.matcher.take_new();
         if new.is_empty() {
@@ -180,14 +182,15 @@ impl Feed {
         recorded.map_err(|error| job.cannot_write(&error))
     }
 
-    /// Enters a list with [`Content::Done`] in the ledger.
+    /// Records in `sink` which inputs the list has. This is for a list with [`Content::Done`], which is never sent.
     pub fn enter(mut self, job: &Job, sink: &LedgerSink) {
         sink.admit(&mut self.ahead, &self.matcher.take_removed());
         self.review.finish(job);
     }
 
-    /// Returns the rest of the list, the filter for its sender, and a counter of the job's inputs. `sink` is needed for
-    /// every list but the job's first, whose inputs are simply numbered in order.
+    /// Returns the unread rest of the list, the filter that numbers and records its inputs as they are sent, and a
+    /// counter of the job's inputs. `sink` may be `None` only for a job's first list, whose inputs are simply numbered
+    /// in order.
     pub fn into_parts(
         self,
         job: &Job,

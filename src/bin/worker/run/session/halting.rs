@@ -1,4 +1,4 @@
-//! `--halt`: decides from a session's outcomes when no further task may start. No I/O.
+//! `--halt`: decides from the outcomes of this run when no further task may start. No I/O.
 
 use crate::sink::{Ending, Halt};
 use work_queue::base::ExitCode;
@@ -8,11 +8,11 @@ use work_queue::new_task::{self, HaltMode, ResultCounts};
 pub struct Halting {
     policy: new_task::Halt,
     counts: ResultCounts,
-    /// The counts at the moment when the threshold was reached.
+    /// The counts of outcomes at the moment when the threshold of `--halt` was reached.
     decisive: Option<ResultCounts>,
 }
 
-/// Why a session has halted.
+/// Why `--halt` has stopped a run, and the exit code that follows.
 pub struct Halted {
     pub reason: String,
     pub code: ExitCode,

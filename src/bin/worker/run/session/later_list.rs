@@ -1,5 +1,5 @@
-//! Gives an existing job a new list. The ledger decides which inputs are left to run, and their tasks replace whatever
-//! the broker still has of the earlier list.
+//! Gives an existing job a new input list. The job's stored outcomes decide which inputs are left to run, and their
+//! tasks replace whatever the broker still has of the earlier list.
 
 use super::conclusion::Conclusion;
 use super::feed::Feed;
@@ -37,9 +37,11 @@ pub struct LaterList {
     /// The record that a new job would get from this command line.
     pub line: Record,
     pub feed: Feed,
-    /// The ledger entries for inputs whose result a newer job of the same command line has changed.
+    /// The corrections to the job's stored outcomes, for inputs where a newer job with the same command line has a
+    /// different result.
     pub amendments: Vec<Entry>,
-    /// Keeps other calls from choosing among the line's jobs until this job is the latest.
+    /// The lock on the command line. It keeps other processes with the same command line from choosing a job to resume
+    /// until this job is recorded as the latest.
     pub line_lock: Option<LineLock>,
 }
 
@@ -81,13 +83,14 @@ impl LaterList {
         let is_first_call = !record.keeps_ledger;
         let outdates_workers = has_workers && !is_same_work(record, &self.line);
 
-        // Until the new list is sent, the job must not seem complete.
+        // Update the record before anything is sent, so that the job does not seem complete until the new list is sent.
         let job = &mut self.job;
         amend(job, &self.amendments)?;
         job.advance(Transition::ListReplaced(self.line.into()))?;
         self.line_lock.into_iter().for_each(LineLock::release);
         if outdates_workers {
-            // The workers of `worker --job` would run the new list with the old command.
+            // Give the workers that joined with `--job` time to leave, or they would run the new inputs with the old
+            // command.
             sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
         }
         begin_list(
@@ -141,7 +144,7 @@ impl LaterList {
         Ok((has_workers, leftovers))
     }
 
-    /// Ends a call in whose list every input has succeeded. This needs no broker.
+    /// Finishes a run in which every input of the new list has already succeeded. This does not contact the broker.
     pub fn conclude(mut self, broker: &Broker, report: &mut Report) -> anyhow::Result<ExitCode> {
         let (started, job, inputs) = (Instant::now(), &mut self.job, self.feed.inputs());
         let is_first_call = !job.record.keeps_ledger;
@@ -152,7 +155,7 @@ impl LaterList {
         let unlisted = begin_list(job, self.feed.inputs_before(), &Others::default(), report)?;
         self.feed.record_digests(job)?;
         let line = self.line.into();
-        // The conclusion saves the record.
+        // This changes the record only in memory. `Conclusion::finish` saves it.
         job.record.apply(Transition::ListFoundDone {
             line,
             inputs,
@@ -173,8 +176,8 @@ impl LaterList {
     }
 }
 
-/// Fails if `broker`, on which `job` is not recorded, has another job or queue of that name. The job's own queue is
-/// there if the job has been on this broker before, perhaps under another name of the broker.
+/// Fails if `job` cannot move to `broker` because an unrelated job or queue there has its name. An existing queue is
+/// accepted as the job's own if the job has been on this broker before, perhaps through another URL.
 fn check_name_is_free(
     job: &Job,
     has_queue: bool,
@@ -202,8 +205,8 @@ fn check_name_is_free(
     Err(Fault::new(Kind::Queue, text).with_commands(vec![discard]))
 }
 
-/// Applies `entries` to the job's ledger. Call this before the record changes, because a job's own ledger decides what
-/// is done once the job is the latest of its command line.
+/// Applies `entries`, the corrections from newer jobs with the same command line, to the stored outcomes of `job`. Call
+/// this before the job's record is updated, which makes it the latest job, whose outcomes overrule the others.
 fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
     if entries.is_empty() {
         return Ok(());
@@ -216,8 +219,8 @@ fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
     written.map_err(|error| job.cannot_write(&error))
 }
 
-/// Adds the successes of `others` to the job's ledger, and begins a new list. `inputs` is the number of inputs that the
-/// job had before. Returns how many of those inputs have not succeeded.
+/// Adds the successes of `others` (other workers) to the job's stored outcomes, and records that a new input list
+/// begins. `inputs` is the number of inputs that the job had before. Returns how many of those have not succeeded.
 fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Result<u64, Fault> {
     let (mut ledger, mut journal) = job.open_ledger()?;
     ledger.set_length(inputs);
@@ -231,8 +234,9 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     Ok(ledger.totals().inputs.unlisted)
 }
 
-/// Keeps other workers from running an input's old task while its new task runs too. Those workers cannot consult the
-/// ledger, so the earlier list's batch is cancelled. If the job has hosts, this first waits for their workers to exit.
+/// Keeps connected workers from running an input's old task while its new task runs too. If the job has hosts (`-S`),
+/// this first waits for the earlier run's workers to exit. Any workers that remain cannot see which inputs are done, so
+/// the tasks of the earlier input list are then cancelled.
 fn stop_earlier_tasks(
     record: &Record,
     config: &admin::Config,
@@ -276,7 +280,8 @@ fn stop_earlier_tasks(
     Ok(())
 }
 
-/// Whether every worker replies that it was not started by `worker run`. Such workers do not end with the earlier run.
+/// Whether every worker replies that it was not started by `worker run`. Such workers do not exit when a run is killed,
+/// so it is pointless to wait for them.
 fn has_only_independent_workers(client: &mut Client) -> bool {
     let survey = client.broadcast(&requests::Request::Status, REPLY_TIMEOUT);
     survey.is_ok_and(|survey| {

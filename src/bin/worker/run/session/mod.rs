@@ -43,18 +43,19 @@ use work_queue::new_task::joblog::LogMode;
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-/// How often the queue is counted while there is a sender and no worker.
+/// How often the queue is checked for new tasks while the input list is still being sent and no worker is running.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub enum Origin {
     New(Box<Feed>),
-    /// The job gets a further list, in the first or a later call of the long form of `--resume`.
+    /// `--resume COMMAND` gives an existing job a new input list. `is_first_call` says that this form of `--resume` has
+    /// not been used on the job before.
     Later {
         feed: Box<Feed>,
         is_first_call: bool,
     },
-    /// The short form of `--resume` continues the job. The job gets its `earlier_options` back if no worker can start
-    /// with the new options.
+    /// `--resume` continues the job without a new input list. The job gets its `earlier_options` back if no worker can
+    /// start with the new options.
     Resumed {
         earlier_options: Vec<Word>,
     },
@@ -62,7 +63,7 @@ pub enum Origin {
 
 enum Look {
     HasTasks,
-    /// The job is finished. If the ledger decided that, the value holds the broker's counts that confirmed it.
+    /// The job is finished. The value has the queue's counts if they were fetched to confirm that no task is left.
     Finished(Option<Leftovers>),
 }
 
@@ -110,7 +111,8 @@ impl<'a> Session<'a> {
         };
         let joblog = JobLog::open(&self.job.record, &worker.command, mode, report)?;
         let own = work.run_options().map_err(unusable)?;
-        // The ledger syncs the digests too, if their file exists.
+        // Create the file of input hashes before `LedgerSink::open`, which arranges to sync that file only if it
+        // exists.
         let digests = feed
             .as_ref()
             .map(|it| self.job.open_digests(it.inputs_before()));
@@ -130,7 +132,7 @@ impl<'a> Session<'a> {
             .broker
             .connector(admin::RETRY_FOR, &self.signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
-        // A progress bar would get in the way of typing.
+        // Show no progress bar while the user is typing the inputs on the terminal.
         let shows_progress = !feed.as_ref().is_some_and(Feed::is_typed);
         let progress =
             shows_progress.then(|| ProgressDisplay::start(config, worker.has_hosts(), report));
@@ -147,11 +149,11 @@ impl<'a> Session<'a> {
         let verdict = outcome.as_ref().ok().copied().flatten();
         let cannot_start = outcome.as_ref().is_err_and(prevents_start);
         let mut errors = Vec::from_iter(outcome.err());
-        // Ctrl+C on `worker run … | tee out` ends both programs, which is no error.
+        // Ctrl+C on `worker run … | tee out` also ends `tee`, so a closed stdout is no error after a signal.
         if is_interrupted(&self.signals.first) {
             errors.retain(|error| kind(error) != Some(Kind::StdoutClosed));
         }
-        // An interrupted run never counts as a success.
+        // Ignore a successful `--halt` after a signal, because an interrupted run never counts as a success.
         let is_valid =
             |it: &Halted| it.code != ExitCode::DONE || !is_interrupted(&self.signals.first);
         let halted = sink.halted().filter(is_valid);
@@ -161,7 +163,7 @@ impl<'a> Session<'a> {
         let is_empty = is_new && matches!(sent, Some((0, _)));
         match sent {
             Some((_, Ok(count))) => {
-                // The conclusion saves the record.
+                // This changes the record only in memory. `Conclusion::finish` saves it.
                 self.job.record.apply(Transition::ListSent(count));
             }
             Some((_, Err(fault))) if fault.kind != Kind::Interrupted => errors.push(fault.into()),
@@ -192,8 +194,8 @@ impl<'a> Session<'a> {
         conclusion.finish(Some(&config), report)
     }
 
-    /// Records that the session has started, and where it prints. Errors are ignored, because only messages use these
-    /// fields. The conclusion replaces the provisional stop reason.
+    /// Stores in the job's record that a run has started, and which file is its stdout. This also stores a provisional
+    /// stop reason, which a normal end replaces. Errors are ignored, because only messages use these fields.
     fn record_start(&mut self) {
         let stdout = stdout_path().map(|path| path.as_path().into());
         let _ = self.job.advance(Transition::Started { stdout });
@@ -238,7 +240,7 @@ impl<'a> Session<'a> {
         Ok(None)
     }
 
-    /// Finds out whether workers are needed.
+    /// Finds out whether the job is finished, or has tasks for which workers must be started.
     fn look(
         &self,
         sink: &LedgerSink,
@@ -257,7 +259,7 @@ impl<'a> Session<'a> {
             report.detail("every input has an outcome; counting what is left in the queue");
             let count = |connection: &mut _| count_with_workers(connection, &self.job.name);
             let (has_workers, leftovers) = with_connection(connector, report, count)?;
-            // Delayed retries of an earlier list are not waited for, because they would only be skipped.
+            // Do not wait for delayed retries from a replaced input list, because they would only be skipped.
             let has_stale = self.job.record.queues.has_stale_tasks;
             let has_task = |it: Leftovers| it.tasks > if has_stale { it.delayed } else { 0 };
             if !has_workers && !leftovers.is_some_and(has_task) {
@@ -296,7 +298,8 @@ fn count_with_workers(
     connection: &mut Connection,
     name: &QueueName,
 ) -> Result<(bool, Option<Leftovers>), Fault> {
-    // A paused or draining worker is no consumer, and may still run a task.
+    // Count the consumers of the roster queue, where workers register. A paused or draining worker does not consume
+    // from the work queue, but may still be running a task.
     let roster = match inspect_briefly(connection, &Auxiliary::Roster.name(name)) {
         Err(fault) if fault.kind == Kind::Refused => None,
         roster => roster?,

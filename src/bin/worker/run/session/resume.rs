@@ -1,4 +1,4 @@
-//! The short form of `--resume`: continues a job with the tasks that its broker has.
+//! `--resume` without an input list: continues a job with the tasks that its broker still has.
 
 use super::signals::Signals;
 use super::sink::LedgerSink;
@@ -179,7 +179,7 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
     }
 }
 
-/// Prints the held output of a job whose tasks the broker has lost, and returns the error that says so.
+/// Handles a job whose queue no longer exists: prints its stored output, and returns the error to show to the user.
 fn queue_is_gone(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
     let options = job.record.work().run_options();
     let options = options.map_err(|text| Fault::new(Kind::Config, text))?;

@@ -17,11 +17,12 @@ use work_queue::base::{
 use work_queue::new_task::{Filter, List};
 use work_queue::output::{Report, Verbosity};
 
-/// How long to wait for the sender after the worker has ended. After that, a pipe is abandoned, whereas a file is sent
-/// on with a note to the user.
+/// How long to wait for the thread that sends the input list, after the worker has ended. After that time, a list from
+/// a pipe is abandoned, whereas a list from a file is sent to its end with a note to the user.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// How long an interrupted run waits for a memory alarm to pass. A broker needs a few seconds to page tasks out.
+/// How long an interrupted run that is still sending its inputs waits for the broker's memory alarm to pass. A broker
+/// needs a few seconds to page tasks out.
 const MEMORY_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of published tasks, and either the number of the job's inputs or the error that cut the list short.
@@ -29,7 +30,7 @@ pub type Sent = (u64, Result<u64, Fault>);
 
 pub struct Sending {
     result: Receiver<Sent>,
-    /// Requests a stop. One message abandons a pipe, and two messages abandon any list.
+    /// Asks the sending thread to stop. One message stops an input list from a pipe, and two messages stop any list.
     stop: Sender<()>,
     is_pipe: bool,
 }
@@ -79,7 +80,7 @@ impl Sending {
                 if job.record.queues.later_lists > 0 {
                     sink.sync_list()?;
                 }
-                // The end of the session saves the record again, and reports an error.
+                // The error is ignored, because the end of the run saves the record again and reports any error then.
                 let _ = job.advance(Transition::ListSent(count));
                 progress.detail("the list has ended; waiting for its outcomes");
                 sink.set_length(count);
@@ -100,8 +101,8 @@ impl Sending {
         !self.result.is_empty()
     }
 
-    /// Waits for the sending thread, after the worker has ended. If `has_result`, `--halt` has ended the job
-    /// successfully, so the rest of the list is abandoned.
+    /// Waits for the sending thread, after the worker has ended. `has_result` says that `--halt` has ended the job
+    /// successfully, in which case the rest of the input list is not sent.
     pub fn finish(self, has_result: bool, report: &Report) -> Sent {
         let result = self.result.recv_timeout(GRACE).or_else(|_| {
             if self.is_pipe || has_result {
@@ -118,8 +119,8 @@ impl Sending {
     }
 }
 
-/// Waits for the next stop request. Returns early if the private broker needs the user's help, or if its memory alarm
-/// lasts too long.
+/// Waits for the next message on `requests`. Returns early if the private local broker that `watch` monitors has a
+/// problem that only the user can fix, or if its memory alarm lasts too long.
 fn await_second_request(requests: &Receiver<()>, watch: Option<&Watch>) {
     let mut had_memory_at = Instant::now();
     while !watch.is_some_and(Watch::needs_user) && had_memory_at.elapsed() < MEMORY_ALARM_TIMEOUT {

@@ -9,10 +9,10 @@ use work_queue::base::{
 };
 
 pub struct Signals {
-    /// Disconnects at the first signal.
+    /// A channel that disconnects at the first signal.
     pub first: WhenInterrupted,
     all: Receiver<()>,
-    /// The number of the latest signal.
+    /// The signal number of the most recent SIGHUP, SIGINT or SIGTERM, or 0 if none has arrived.
     latest: Arc<AtomicUsize>,
 }
 

@@ -1,4 +1,5 @@
-//! The ledger of a running session, as the sender and the workers use it. `state` carries out its decisions.
+//! Records the outcomes of a running job in its ledger, for the workers and the thread that sends the inputs. `state`
+//! prints or stores each output as the ledger decides.
 
 mod state;
 
@@ -28,7 +29,8 @@ use work_queue::base::{Fault, WhenInterrupted};
 use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
-/// The ledger of a running session. The sender's thread has a clone.
+/// Receives the task outcomes of a running job, prints their output, and stores them in the job's ledger file. The
+/// thread that sends the inputs has a clone.
 #[derive(Clone)]
 pub struct LedgerSink {
     settings: JobSettings,
@@ -42,32 +44,35 @@ struct State {
     joblog: Option<JobLog>,
     /// The output lines of running tasks that cannot be printed yet, by position.
     unprinted: HashMap<Option<u64>, Output>,
-    /// The inputs that have failed in this session, and whose stderr is held.
+    /// The positions of the inputs that have failed in this run, and whose stderr is stored and not printed yet.
     held_errors: BTreeSet<u64>,
     failures: Failures,
     observed: Observed,
-    /// Tracks restarted inputs. `None` with `--output` or a persistent command, and if its file cannot be opened.
+    /// Tracks the inputs that are started again after an interruption. `None` with `--output` or a persistent command,
+    /// and if the file for tracking them cannot be opened.
     restarts: Option<Restarts>,
     halting: Halting,
-    /// The counts of this session's list, if it is not the job's first list.
+    /// The counts of the input list that `--resume COMMAND` has given an existing job. `None` in any other run.
     later: Option<Later>,
-    /// This session has begun to write output to stdout.
+    /// Whether this run has begun to write task output to stdout.
     has_printed: bool,
     report: Report,
     signal: WhenInterrupted,
     subscriber: Option<(Sender<Notice>, Waker)>,
-    /// The ledger may end the job, because it seems to know all tasks.
+    /// Whether the job counts as finished once every input has an outcome. False if the queue may have other tasks too.
     may_end_job: bool,
-    /// The subscriber has been notified that the job is complete.
+    /// Whether the workers (`subscriber`) have been notified that every input has an outcome.
     was_complete: bool,
     halt: Option<Halt>,
-    /// The journal may end in a torn entry, so nothing may follow.
+    /// Whether a write to `journal` has failed. The file may then end in an incomplete entry, so nothing may be
+    /// appended.
     is_closed: bool,
-    /// Why the job was halted.
+    /// The first error that has halted the job.
     fault: Option<Fault>,
-    /// This is the first call of the long form of `--resume` on this job, so it warns about a `>` redirection.
+    /// Whether to warn that repeating the command line would truncate the file after `>`. This is set the first time
+    /// that `--resume COMMAND` is used on a job.
     warns_about_overwriting: bool,
-    /// The maximum number of retries per input, until a note has announced it.
+    /// The maximum number of retries per input, to be mentioned in a note at the first retry. `None` if no note is due.
     unannounced_retries: Option<u32>,
 }
 
@@ -77,7 +82,7 @@ struct Later {
 }
 
 impl LedgerSink {
-    /// Restores the job's ledger.
+    /// Loads the stored outcomes of `job`, and opens their file for this run.
     pub fn open(
         job: &Job,
         options: &RunOptions,
@@ -133,7 +138,7 @@ impl LedgerSink {
         })
     }
 
-    /// Prints the held output that is due.
+    /// Prints the stored task outputs that need not wait for an earlier input.
     pub fn print_held(&self) {
         self.state().update(State::print_due);
     }
@@ -147,8 +152,8 @@ impl LedgerSink {
         self.state().unannounced_retries = Some(retries);
     }
 
-    /// Enters the next `records` of a later list in the ledger, and removes the records that have succeeded. `removed`
-    /// describes the records that the matcher has already removed.
+    /// Records that the job's new input list continues with `records`, and removes from `records` the inputs that have
+    /// succeeded. `removed` describes the finished inputs that the caller has already left out.
     pub fn admit(&self, records: &mut VecDeque<ListRecord>, removed: &Removed) {
         let state = &mut *self.state();
         let before = state.ledger.totals().inputs;
@@ -173,12 +178,12 @@ impl LedgerSink {
         });
     }
 
-    /// Waits until the entries from [`Self::admit`] are on disk. After a crash, inputs without an entry would count as
-    /// unlisted.
+    /// Waits until the entries from [`Self::admit`] are on disk. After a crash, an input without its entry would count
+    /// as no longer in the job's list.
     pub fn sync_list(&self) -> Result<(), Fault> {
         let state = self.state();
         match &state.fault {
-            // The session reports that fault.
+            // A write has already failed. The end of the run reports that error, so do not report it a second time.
             Some(_) if state.is_closed => Err(Fault::interrupted()),
             _ => state
                 .journal
@@ -187,7 +192,8 @@ impl LedgerSink {
         }
     }
 
-    /// Returns what had succeeded before this session's list, or `None` unless the session has a later list.
+    /// Returns what had succeeded before this run, or `None` unless this run has given an existing job a new input
+    /// list.
     pub fn earlier(&self) -> Option<Earlier> {
         self.state().later.as_ref().map(|later| later.earlier)
     }
@@ -208,7 +214,8 @@ impl LedgerSink {
         self.state().is_complete()
     }
 
-    /// Whether the latest workers were told that the job is complete, so that their exit proves nothing.
+    /// Whether the latest workers were told that every input has an outcome. If so, their exit does not prove that the
+    /// queue is empty.
     pub fn was_complete(&self) -> bool {
         self.state().was_complete
     }
@@ -217,8 +224,8 @@ impl LedgerSink {
         self.state().halt.is_some()
     }
 
-    /// Makes the workers decide when the job is finished, because the queue may have tasks that the ledger does not
-    /// know.
+    /// Leaves it to the workers to detect the end of the job, because the queue may have tasks from outside the input
+    /// list.
     pub fn expect_other_tasks(&self) {
         self.state().may_end_job = false;
     }
@@ -232,8 +239,8 @@ impl LedgerSink {
         self.state().failures.clone()
     }
 
-    /// Returns the facts for the summary that the ledger's totals lack. Call this only once, because it marks the
-    /// restarted inputs as reported.
+    /// Returns the facts for the final summary that `totals` lacks. Call this only once, because it marks the restarted
+    /// inputs as reported.
     pub fn observed(&self) -> Observed {
         let state = self.state();
         Observed {
@@ -246,7 +253,7 @@ impl LedgerSink {
         self.state().ledger.totals()
     }
 
-    /// Prints all held output. Call this when no further outcome can come.
+    /// Prints all stored task output, without waiting for earlier inputs. Call this when no further outcome can come.
     pub fn finish(&self) {
         let mut state = self.state();
         state.ledger.on_job_finished();
@@ -265,7 +272,7 @@ impl LedgerSink {
         });
     }
 
-    /// Prints any remaining stderr and syncs the ledger. Returns the first error of the session, if there was one.
+    /// Prints any remaining stderr, and syncs the stored outcomes to disk. Returns the first error of this run, if any.
     pub fn close(&self) -> Option<Fault> {
         let state = &mut *self.state();
         state.print_remaining_errors();
@@ -322,8 +329,8 @@ impl OutcomeSink for LedgerSink {
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke(positions)),
             Progress::Retry(input, failure) => {
-                // The failed attempt's lines are released now, or they would pile up for all inputs that wait for a
-                // retry.
+                // Print the failed attempt's stderr and drop its buffered lines now, or they would pile up for all
+                // inputs that wait for a retry.
                 let earlier = failure.as_ref().and_then(|_| state.unprinted.remove(input));
                 for output in earlier.iter().chain([output]) {
                     stdout::print_stderr(&state.report, &output.stderr);

@@ -8,8 +8,8 @@ use std::path::Path;
 
 pub(super) const FILE: &str = "digests";
 
-/// The maximum number of a job's inputs that can be matched. An endless pipe would otherwise fill the disk. The file
-/// stores one extra digest to show that the limit was exceeded.
+/// The maximum number of inputs whose hashes a job stores in order to recognize them when it is resumed. Without a
+/// limit, an endless pipe would fill the disk. The file stores one extra hash to show that the limit was exceeded.
 pub const MAX_DIGESTS: u64 = 10_000_000;
 
 const SIZE: u64 = size_of::<Digest>() as u64;
@@ -20,7 +20,7 @@ pub struct DigestFile {
 }
 
 impl DigestFile {
-    /// Returns the number of digests in `directory`.
+    /// Returns the number of input hashes in the digest file in `directory`.
     pub fn count(directory: &Path) -> io::Result<u64> {
         match directory.join(FILE).metadata() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
@@ -28,7 +28,7 @@ impl DigestFile {
         }
     }
 
-    /// Passes the digests in `directory` to `take`.
+    /// Calls `take` with an iterator over the input hashes in the digest file in `directory`.
     pub fn read<T>(
         directory: &Path,
         take: impl FnOnce(&mut dyn Iterator<Item = Digest>) -> T,

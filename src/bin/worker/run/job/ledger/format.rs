@@ -21,11 +21,11 @@ const MAX_LINE: u64 = 100;
 
 const UNKNOWN: &str = "unknown";
 
-/// The terminator after held output. It reveals a torn entry, because a power cut may leave zeros in place of the last
-/// bytes of a file.
+/// The byte that follows a task's output in the file. Its absence reveals an incomplete entry, because a power cut may
+/// leave zeros in place of the last bytes of a file.
 pub const END_OF_OUTPUT: &[u8] = b"\n";
 
-/// The size of held output in bytes.
+/// The size in bytes of a task's output that is stored for printing later.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
     pub total: u64,
@@ -33,7 +33,8 @@ pub struct Size {
     pub stderr: u64,
 }
 
-/// Formats the first line of `entry`. `size` is the size of the output, and is used only for a held entry.
+/// Formats the first line of `entry`. `size` is the size of the output that follows, and is used only for
+/// `Entry::Held`.
 pub fn line(entry: &Entry, size: Size) -> String {
     match entry {
         Entry::Settled(range, ending) => {

@@ -1,4 +1,4 @@
-//! The file of a ledger. It is only appended to, or replaced as a whole.
+//! The file that stores the outcomes of a job's inputs (its ledger). It is only appended to, or replaced as a whole.
 
 use super::format::Size;
 use super::reserve::{allocate, write_in_place};
@@ -17,17 +17,17 @@ use tempfile::NamedTempFile;
 
 const FILE: &str = "ledger";
 
-/// The file is rewritten when it exceeds twice its necessary size by this many bytes.
+/// The number of bytes by which the file may exceed twice its necessary size before it is compacted.
 const SLACK: u64 = 1024 * 1024;
 
-/// How many bytes are allocated ahead, at least. When the disk is full, that is room for the entries of about
-/// three thousand running tasks.
+/// The minimum number of bytes that are preallocated after the end of the file. When the disk is full, that is room to
+/// record the outcomes of about three thousand running tasks.
 const RESERVE: u64 = 64 * 1024;
 
-/// Whether further tasks may start.
+/// Whether the disk can store the outcomes of further tasks. If not, no further task may start.
 pub enum Room {
     Enough,
-    /// The reserve cannot be extended, or a sync has failed.
+    /// No more disk space can be preallocated, or a sync has failed.
     Low(io::Error),
 }
 
@@ -36,19 +36,20 @@ pub struct Journal {
     file: Arc<File>,
     /// The offset at which the last complete entry ends.
     end: u64,
-    /// The size up to which the disk has allocated the file.
+    /// The offset up to which disk space has been preallocated for the file.
     allocated: u64,
-    /// The size at which the file is next considered for rewriting.
+    /// The file size at which compacting the file is next considered.
     limit: u64,
-    /// The offset of each held entry plus one, by position. Zero means that there is no entry.
+    /// For each task position, the file offset of the entry with the task's stored output, plus one. Zero means no
+    /// entry.
     offsets: Table<u64>,
-    /// The size of the outputs that are still held.
+    /// The total size in bytes of the task outputs in the file that have not been printed yet.
     held_bytes: u64,
     syncer: Syncer,
 }
 
 impl Journal {
-    /// Restores the ledger of the job in `directory`, without changing anything there.
+    /// Applies the stored entries of the job in `directory` to `ledger`, without changing any file.
     pub fn read(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<()> {
         match File::open(directory.join(FILE)) {
             Ok(file) => {
@@ -65,7 +66,8 @@ impl Journal {
         }
     }
 
-    /// Restores the ledger, and opens its file for a session. The caller holds the job's lock.
+    /// Applies the stored entries of the job in `directory` to `ledger`, and opens their file for appending. The caller
+    /// must hold the job's lock.
     pub fn open(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<Self> {
         let path = directory.join(FILE);
         if !path.try_exists()? && legacy::exists(directory) {
@@ -116,7 +118,7 @@ impl Journal {
         directory.join(FILE).metadata()?.modified()
     }
 
-    /// Deletes the ledger of an earlier job in `directory`.
+    /// Deletes the outcomes and the input hashes that an earlier job has stored in `directory`.
     pub fn remove(directory: &Path) {
         for name in [FILE, digests::FILE] {
             let _ = std::fs::remove_file(directory.join(name));
@@ -124,7 +126,7 @@ impl Journal {
         legacy::remove(directory);
     }
 
-    /// Appends an entry. `output` is stored if the entry says that it is held.
+    /// Appends `entry` to the file. For an `Entry::Held`, the task's `output` is stored with it, to be printed later.
     pub fn append(&mut self, entry: &Entry, output: &Output) -> io::Result<()> {
         let size = match entry {
             Entry::Held(position, _) => {
@@ -155,7 +157,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns a reader for the output that is held for `position`, and the size of that output.
+    /// Returns a reader for the stored output of the task at `position`, and the size of that output.
     pub fn held(&self, position: u64) -> io::Result<(impl Read + use<'_>, Size)> {
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "held output is missing");
         let offset = self.offsets.get(position).checked_sub(1);
@@ -166,12 +168,13 @@ impl Journal {
         Ok((reader.take(size.total), size))
     }
 
-    /// Records that a held output of this size is printed.
+    /// Records that a stored output of this `size` has been printed, so that it is no longer needed in the file.
     pub fn release(&mut self, size: Size) {
         self.held_bytes = self.held_bytes.saturating_sub(size.total);
     }
 
-    /// Keeps the file small, and allocates room for the next entries. `ledger` has applied all entries.
+    /// Compacts the file if it has grown too much, and preallocates space for the next entries. `ledger` must have
+    /// applied all entries of the file.
     pub fn maintain(&mut self, ledger: &Ledger) -> Room {
         if self.end > self.limit {
             self.compact(ledger, SLACK);
@@ -179,7 +182,7 @@ impl Journal {
         if self.allocated < self.end + RESERVE {
             match allocate(&self.file, self.end, 2 * RESERVE) {
                 Err(error @ (Errno::NOSPC | Errno::DQUOT)) => return Room::Low(error.into()),
-                // Not every file system can allocate ahead.
+                // Other errors are ignored, because not every file system can preallocate space.
                 _ => self.allocated = self.end + 2 * RESERVE,
             }
         }
@@ -226,8 +229,8 @@ impl Journal {
         self.index()
     }
 
-    /// Rebuilds the offsets of the held outputs by reading the rewritten file. Collecting them during the rewrite would
-    /// need a second table, and so twice the memory.
+    /// Rebuilds `offsets`, which locates the stored task outputs, by reading the file after it was rewritten.
+    /// Collecting the offsets during the rewrite would need a second table, and so twice the memory.
     fn index(&mut self) -> io::Result<()> {
         (self.offsets, self.held_bytes) = (Table::default(), 0);
         let (mut reader, mut offset) = (BufReader::new(&*self.file), 0);
@@ -273,7 +276,7 @@ fn replace(
     drop(to);
     new.as_file().sync_data()?;
     let file = new.persist(directory.join(FILE))?;
-    // Some file systems cannot sync a directory.
+    // The error is ignored, because some file systems cannot sync a directory.
     let _ = File::open(directory).and_then(|directory| directory.sync_all());
     Ok(file)
 }

@@ -29,7 +29,8 @@ pub(super) fn remove(directory: &Path) {
     }
 }
 
-/// Passes an entry for each input to `restore`, with the size and the bytes of its held output.
+/// Reads the outcome files of release 0.4.0 in `directory`. Calls `restore` with an entry for each recorded input, and
+/// with the size and the bytes of any output that is still to be printed.
 pub(super) fn read(
     directory: &Path,
     batch: &str,
@@ -45,7 +46,8 @@ pub(super) fn read(
     }
     if let Some(mut spool) = open(&directory.join(SPOOL))? {
         for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
-            // Without a logged success the task was not acknowledged, and runs again, or it was dropped.
+            // If no success is logged, the ending is unknown: the task either was not acknowledged and runs again, or
+            // was dropped.
             let ending = successes.set(position, false).then_some(Ending::Done);
             spool.seek(SeekFrom::Start(offset))?;
             restore(
@@ -60,13 +62,14 @@ pub(super) fn read(
     })
 }
 
-/// Returns the offset and the size of each output that is held and not printed.
+/// Returns the offset and the size of each output in `spool` that has not been printed, by input position.
 fn unprinted(spool: &mut BufReader<File>) -> io::Result<Table<(u64, u64)>> {
     let (length, mut held) = (spool.get_ref().metadata()?.len(), Table::default());
     while let Some(line) = read_text(spool)? {
         let offset = spool.stream_position()?;
         match parse(&line) {
-            // Only a rewritten file has long ranges, and no held output precedes them.
+            // Capping the range at `MAX_RANGE` is safe: only a rewritten file has longer ranges, and there no stored
+            // output precedes them.
             Some(("printed", first, end)) => {
                 for position in first..end.min(first.saturating_add(MAX_RANGE)) {
                     held.set(position, (0, 0));

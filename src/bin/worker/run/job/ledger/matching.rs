@@ -1,4 +1,5 @@
-//! Gives each input of a list its position in the job, by its value. No I/O.
+//! Recognizes the inputs of a new list by their hashes, and gives each the position (number) that it has in the job. No
+//! I/O.
 
 use super::Ledger;
 use ring::digest::{Context, SHA256, digest};
@@ -12,23 +13,23 @@ pub type Digest = [u8; 16];
 /// The placeholder for a digest that was lost in a power cut. It matches no input.
 pub const LOST: Digest = [0; 16];
 
-/// The error that a list's lines differ from the job's earlier group (`-n`) at this position.
+/// The error that, with `-n`, a new list's lines differ from the group of lines that the job has at this position.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch(pub u64);
 
-/// What the job knows of an input of the list.
+/// Whether an input of a new list is already known to the job that is resumed, and whether it has succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Match {
     New,
     /// The job has the input, which has not succeeded.
     Unfinished,
     Done,
-    /// The input is new to this job, but another job of the same command line has done it. The value is that job's
-    /// number.
+    /// The input is new to this job, but another job with the same command line has done it. The value is the index of
+    /// that other job.
     Inherited(u32),
 }
 
-/// The state of an input that the job had before this list.
+/// The state of an input that the job already had before it was resumed with a new input list.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
     Unfinished,
@@ -37,11 +38,12 @@ enum Standing {
     Delivered,
 }
 
-/// The inputs that were removed from a list because nothing is left to do for them.
+/// The inputs that were removed from a new input list because they have succeeded and have no output left to print.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Removed {
     pub count: u64,
-    /// The positions given to the new inputs that another job has done.
+    /// The positions assigned to inputs that are new to this job, but that another job with the same command line has
+    /// done.
     pub inherited: Vec<u64>,
 }
 
@@ -49,11 +51,12 @@ pub struct Removed {
 #[derive(Default)]
 pub struct Matcher {
     known: Known,
-    /// The successes of other jobs with the same command line. Each holds its job's number in place of a position.
+    /// The successful inputs of other jobs with the same command line. Here the `position` of each is the index of its
+    /// job.
     inherited: Values,
     /// The state of each earlier input, indexed by position.
     standings: Vec<Standing>,
-    /// The digests of the inputs that are new to the job, until they are taken.
+    /// The digests of the inputs that are new to the job, until `take_new` returns them.
     new: Vec<Digest>,
     /// The number of inputs in the job.
     inputs: u64,
@@ -98,7 +101,8 @@ impl Matcher {
         }
     }
 
-    /// Adds the `successes` of other jobs, so that they count as done. Each digest comes with its job's number.
+    /// Adds the `successes` of other jobs, so that those inputs count as done. Each is an input's digest and its job's
+    /// index.
     pub fn inherit(&mut self, successes: Vec<(Digest, u32)>) {
         let value = |(digest, job)| Value {
             digest,
@@ -143,7 +147,8 @@ impl Matcher {
         Ok(())
     }
 
-    /// Returns the record of an earlier input, unless nothing is left to do or to print.
+    /// Reports an input that the job already had to `observe`. Returns its `record`, unless the input has succeeded and
+    /// its output has been printed.
     fn keep(
         &mut self,
         record: ListRecord,
@@ -190,12 +195,13 @@ impl Matcher {
         None
     }
 
-    /// Whether the rest of the list could still cause a mismatch, because earlier groups remain to be found.
+    /// Whether the rest of the input list could still cause a `Mismatch`, because it has not yet repeated all the
+    /// groups of lines (`-n`) that the job had before.
     pub fn may_refuse(&self) -> bool {
         matches!(&self.known, Known::Groups(groups) if !groups.expected.is_empty())
     }
 
-    /// Fails if the list has ended in the middle of an earlier group.
+    /// Fails if the input list has ended in the middle of a group of lines (`-n`) that the job had before.
     pub fn check_end(&self) -> Result<(), Mismatch> {
         match &self.known {
             Known::Groups(groups) if groups.lines > 0 => Err(groups.mismatch()),
@@ -218,11 +224,12 @@ impl Matcher {
     }
 }
 
-/// The earlier inputs. Most lists begin with successes in their old order, which are found without a search.
+/// The inputs that a job had before, for lookup by digest. Most new lists begin with the successful inputs in their old
+/// order, so those are matched in sequence without a search.
 #[derive(Default)]
 struct Values {
     all: Vec<Value>,
-    /// The number of leading inputs that were found in their old order.
+    /// The number of entries at the start of `all` that the new list has matched in their old order.
     in_order: usize,
     /// Whether the inputs after the first `in_order` have been sorted by digest. Among equal digests, successes come
     /// first.
@@ -271,8 +278,8 @@ impl Values {
     }
 }
 
-/// Finds the earlier groups at the start of a list. A pipe or the end of a list may have cut any of them short,
-/// so each line is tried as the last of its group.
+/// Recognizes a job's earlier groups of lines (`-n`) at the start of a new input list. A group may have fewer than
+/// `size` lines, if a pipe or the end of a list cut it short, so the hash is compared after each line.
 struct Groups {
     expected: VecDeque<(u32, Digest)>,
     size: u32,
@@ -293,7 +300,8 @@ impl Groups {
         }
     }
 
-    /// Removes the lines of earlier groups from `body`, and returns the groups that they complete.
+    /// Removes from the start of `body` the lines that belong to the job's earlier groups of lines (`-n`), and returns
+    /// the groups that those lines complete.
     fn take(&mut self, body: &mut Vec<u8>) -> Result<Vec<ListRecord>, Mismatch> {
         let (mut found, mut taken) = (Vec::new(), 0);
         for line in body.split_inclusive(|byte| Some(byte) == body.last()) {

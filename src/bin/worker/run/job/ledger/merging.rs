@@ -1,4 +1,5 @@
-//! Combines the jobs of one line: the latest job that has an input decides whether that input is done. No I/O.
+//! Combines the jobs that have the same command line: the latest job that has an input decides whether that input is
+//! done. No I/O.
 //!
 //! A list may contain the same value several times, so the rule applies to each occurrence separately. Within a job,
 //! the occurrences that succeeded are numbered first.
@@ -8,7 +9,8 @@ use super::{Entry, Ledger};
 use crate::sink::Ending;
 use std::collections::HashMap;
 
-/// Merges jobs that are added from the latest to the oldest. The jobs are numbered from 0 in that order.
+/// Merges the outcomes of jobs with the same command line. The jobs are added from the latest to the oldest, and are
+/// numbered from 0 in that order.
 #[derive(Default)]
 pub struct Merger {
     /// The inputs of all jobs added so far, sorted by digest and occurrence.
@@ -26,23 +28,25 @@ struct Input {
     is_done: bool,
     /// The input's position in the job from which it was read.
     position: u32,
-    /// The continued job has the input.
+    /// Whether the job that is being resumed has this input.
     is_own: bool,
 }
 
-/// The effect that the other jobs of a command line have on the job that is continued.
+/// What the outcomes of other jobs with the same command line change for the job that is being resumed.
 #[derive(Debug, Default)]
 pub struct Verdicts {
-    /// The entries to apply to the continued job's ledger, for inputs where a newer job has a different result.
+    /// The entries that correct the resumed job's outcomes, for inputs where a newer job has a different result.
     pub entries: Vec<Entry>,
-    /// For each position whose input a newer job has done, the number of that job.
+    /// Maps the position of each input that a newer job has done to the index of that newer job.
     pub done_by: HashMap<u64, u32>,
-    /// The finished inputs that the continued job lacks, each with the number of the job that has done it.
+    /// The digests of inputs that another job has done and that the resumed job does not have, each with that job's
+    /// index.
     pub inherited: Vec<(Digest, u32)>,
 }
 
 impl Merger {
-    /// Adds the next older job. Its `digests` are in order of position from 1.
+    /// Adds a job that is older than all jobs added so far. `digests` are the hashes of its inputs, in order of
+    /// position from 1, and `ledger` has their outcomes.
     pub fn add(
         &mut self,
         digests: impl Iterator<Item = Digest>,
@@ -83,7 +87,8 @@ impl Merger {
             digest,
             occurrence: 0,
             job: self.jobs,
-            // Only the continued job can print the output that it holds.
+            // Another job's success counts only if its output was printed, because this run cannot print what that job
+            // has stored.
             is_done: if is_own {
                 ledger.has_succeeded(position.into())
             } else {

@@ -1,4 +1,5 @@
-//! The ledger of a run, which decides what is done. The broker only carries the tasks.
+//! The ledger of a job: the stored outcomes of its inputs. The ledger decides what is done, and the broker only carries
+//! the tasks.
 //!
 //! [`Ledger`] is a state machine without I/O. For each outcome, its owner takes the [`Step`] that the ledger
 //! chooses, stores the resulting [`Entry`], and applies it. Only then may the task be acknowledged. Applying
@@ -31,11 +32,11 @@ use crate::table::Table;
 use std::ops::Range;
 use turns::Turns;
 
-/// The first position for tasks that others have added to the job. Such tasks are numbered in the order of their
-/// outcomes.
+/// The first position (task number) for tasks that were added to the job's queue from outside its input list. Such
+/// tasks are numbered in the order of their outcomes.
 const FIRST_ADDED: u64 = 1 << 48;
 
-/// The most positions in one entry, which bounds the memory that a damaged line can claim.
+/// The maximum number of inputs that one stored entry may cover. It bounds the memory that a damaged entry can claim.
 const MAX_RANGE: u64 = 1 << 20;
 
 /// The order in which outputs are printed.
@@ -45,19 +46,21 @@ pub enum Order {
     OfList,
 }
 
-/// A fact that the ledger stores, so that it outlasts the session.
+/// An entry in the ledger, the file that keeps the outcomes of a job's inputs from one run to the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// The tasks have ended, and their output is written.
+    /// The tasks at these positions have ended, and their output has been printed.
     Settled(Range<u64>, Ending),
-    /// The task's output is stored in the job's state directory. If the ending is `None`, the task was either dropped
-    /// or will run again; release 0.4.0 did not record which.
+    /// The task at this position has ended, and its output is stored on disk to be printed later. If the ending is
+    /// `None`, the task was either dropped or will run again; release 0.4.0 did not record which.
     Held(u64, Option<Ending>),
-    /// The tasks have failed in an earlier session, and may run again. This entry also revokes a success.
+    /// The tasks at these positions have failed in an earlier run, and may run again. This overrides an earlier
+    /// success.
     Failed(Range<u64>),
-    /// A later list begins. The value is the number of inputs that the job had before that list.
+    /// `--resume COMMAND` has given the job a new input list. The value is the number of inputs that the job had
+    /// before.
     NewList(u64),
-    /// The inputs at these positions come next in the latest list.
+    /// The job's latest input list continues with the inputs at these positions.
     Listed(Range<u64>),
 }
 
@@ -83,16 +86,17 @@ pub enum Step {
     Hold,
 }
 
-/// The number of tasks with each ending.
+/// The number of a job's tasks with each kind of outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub done: u64,
     /// The tasks that succeeded after a retry. They are also counted in `done`.
     pub retried: u64,
     pub discarded: u64,
-    /// The dead letters of this session only, because the next session replays dead letters.
+    /// The number of tasks that became dead letters in this run. Earlier runs do not count, because resuming a job
+    /// replays its dead letters.
     pub dead: u64,
-    /// The inputs that have not succeeded and are missing from the latest list.
+    /// The number of inputs that have not succeeded, and that are no longer in the job's latest input list.
     pub unlisted: u64,
 }
 
@@ -116,11 +120,11 @@ impl Counts {
 pub struct Totals {
     pub inputs: Counts,
     pub added: Counts,
-    /// The number of outputs that are held in the job's state directory until they can be printed.
+    /// The number of task outputs that are stored on disk until they can be printed.
     pub held: u64,
-    /// The number of held outputs that belong to successful inputs.
+    /// The number of successful inputs whose output is stored on disk and not yet printed.
     pub held_successes: u64,
-    /// Somebody has added tasks to the job.
+    /// Whether tasks were added to the job's queue from outside its input list.
     pub is_shared: bool,
 }
 
@@ -129,7 +133,7 @@ struct State {
     ending: Option<Ending>,
     is_held: bool,
     is_unlisted: bool,
-    /// The task has failed in an earlier session, and has had no outcome since.
+    /// Whether the task has failed in an earlier run of the job, and has had no outcome since.
     has_failed: bool,
 }
 
@@ -138,7 +142,7 @@ impl State {
         self.ending.is_some_and(Ending::is_success)
     }
 
-    /// Whether the task has ended, and its output is written.
+    /// Whether the task has ended and its output has been printed.
     fn is_settled(self) -> bool {
         self.ending.is_some() && !self.is_held
     }
@@ -148,15 +152,17 @@ impl State {
 pub struct Ledger {
     states: Table<State>,
     totals: Totals,
-    /// The number of inputs in all lists, once the latest is sent.
+    /// The total number of the job's inputs, or `None` until its latest input list has been sent completely.
     length: Option<u64>,
     order: Order,
-    /// The printing order. Its current position is the first input whose output is not written yet.
+    /// The order in which the inputs print their output, with a cursor at the first input whose output is not printed
+    /// yet.
     turns: Turns,
-    /// The number of inputs before the latest list, or `None` if the job has had only one list.
+    /// The number of inputs that the job had before its latest input list, or `None` if it has had only one list.
     before_list: Option<u64>,
     next_added: u64,
-    /// Held outputs at this position or later may be printed without waiting for their turn.
+    /// The position from which stored outputs may be printed at once, without waiting for the outputs of earlier
+    /// inputs.
     due_from: u64,
     has_stdout: bool,
 }
@@ -206,12 +212,12 @@ impl Ledger {
         self.has_stdout
     }
 
-    /// Holds all further output for the next session.
+    /// Records that stdout cannot be written, so that all further output is stored for the job's next run.
     pub fn on_stdout_lost(&mut self) {
         self.has_stdout = false;
     }
 
-    /// Makes all held output due, because no further outcome can come.
+    /// Allows all stored output to be printed, because no earlier input can still deliver output that must come first.
     pub fn on_job_finished(&mut self) {
         self.due_from = 0;
     }
@@ -243,8 +249,8 @@ impl Ledger {
         ending.is_some_and(Ending::is_final)
     }
 
-    /// Returns the position under which to record an outcome. `input` is the task's position in the list, if it has
-    /// one. Any other task gets the next position for added tasks.
+    /// Returns the position under which to record a task's outcome. `input` is the task's position in the input list,
+    /// if it has one. A task from outside the list gets the next free position from `FIRST_ADDED` on.
     pub fn position(&self, input: Option<u64>) -> u64 {
         let list = 1..=self.length.unwrap_or(FIRST_ADDED - 1);
         let own = input.filter(|position| list.contains(position));
@@ -265,7 +271,8 @@ impl Ledger {
         }
     }
 
-    /// Returns the position of the held output to print next, and how its task has ended.
+    /// Returns the position and the ending of the task whose stored output is to be printed next, if any may be printed
+    /// now.
     pub fn next_due(&mut self) -> Option<(u64, Ending)> {
         if !self.has_stdout || self.totals.held == 0 {
             return None;
@@ -326,8 +333,8 @@ impl Ledger {
         }
     }
 
-    /// Resets the ledger for a later list. Of the first `inputs` positions, all but the successes become unlisted.
-    /// Added tasks are forgotten unless their output is held.
+    /// Prepares for a new input list. Each of the job's `inputs` that has not succeeded is marked as unlisted, until
+    /// the new list names it. Tasks from outside the list are forgotten, unless their output still waits to be printed.
     fn begin_list(&mut self, inputs: u64) {
         for position in 1..=inputs {
             let state = self.states.get(position);
@@ -396,7 +403,7 @@ impl Ledger {
         self.inputs_where(|state| state.ending.is_some_and(Ending::is_final))
     }
 
-    /// Returns the positions of the inputs that have failed in an earlier session.
+    /// Returns the positions of the inputs that have failed in an earlier run of the job.
     pub fn failed_earlier(&self) -> Vec<Range<u64>> {
         self.inputs_where(|state| state.has_failed)
     }

@@ -5,14 +5,15 @@ use rustix::fs::{FallocateFlags, IFlags, fallocate, ioctl_getflags, ioctl_setfla
 use rustix::io::Errno;
 use std::fs::File;
 
-/// Turns off copy-on-write for an empty `file` on btrfs. A block that was synced would otherwise need new space for its
-/// next entry. Other file systems refuse the flag, and the error is ignored.
+/// Turns off copy-on-write for an empty `file` on btrfs. Otherwise, writing again to a synced block would need new disk
+/// space, despite preallocation. Other file systems refuse the flag, and the error is ignored.
 #[cfg(target_os = "linux")]
 pub(super) fn write_in_place(file: &File) {
     let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
 }
 
-/// Allocates disk space. The file keeps its size, except on btrfs, which writes in place only within the size.
+/// Preallocates `size` bytes of disk space for `file` at `offset`. The file keeps its length, except on btrfs, which
+/// writes in place only within the file's length.
 #[cfg(target_os = "linux")]
 pub(super) fn allocate(file: &File, offset: u64, size: u64) -> Result<(), Errno> {
     let flags = match ioctl_getflags(file) {

@@ -1,4 +1,5 @@
-//! Writes a ledger to disk in groups, on a thread of its own, so that no task waits for the disk.
+//! Syncs the file of a job's outcomes to disk on a background thread, many entries at a time, so that no task waits for
+//! the disk.
 
 use super::digests;
 use crossbeam_channel::{Receiver, Sender, bounded};
@@ -38,11 +39,12 @@ impl Syncer {
         let (shared, mut directory) = (Arc::clone(&files), File::open(directory).ok());
         let started = spawn("ledger", move || {
             while pending.recv().is_ok() {
-                // A lone entry is synced at once, because the broker is about to forget its task.
+                // Sync first and pause afterwards, so that an isolated outcome reaches the disk at once: the broker is
+                // about to delete its task.
                 if let Err(error) = sync(&shared) {
                     let _ = report.try_send(error);
                 }
-                // Some file systems cannot sync a directory.
+                // The error is ignored, because some file systems cannot sync a directory.
                 let _ = directory.take().map(|directory| directory.sync_all());
                 thread::sleep(INTERVAL);
             }
@@ -63,7 +65,7 @@ impl Syncer {
             .unwrap_or_else(PoisonError::into_inner) = file;
     }
 
-    /// Asks for a sync soon.
+    /// Asks the background thread to sync the file soon, without waiting for it.
     pub fn request(&self) {
         let _ = self.requests.try_send(());
     }
@@ -77,11 +79,11 @@ impl Syncer {
     }
 }
 
-/// Syncs a redirected stdout, the digests and the journal, in that order. After a power cut, the ledger must not claim
-/// output that the output file has lost.
+/// Syncs a redirected stdout, the input hashes and the file of outcomes, in that order. The order ensures that after a
+/// power cut, no input is recorded as printed whose output is missing from the output file.
 fn sync(files: &Files) -> io::Result<()> {
     if let Some(stdout) = stdout_file() {
-        // A failure of stdout is reported by the next write.
+        // The error is ignored, because the next write to stdout reports it.
         let _ = stdout.sync_data();
     }
     files.digests.iter().try_for_each(File::sync_data)?;

@@ -3,10 +3,10 @@
 use super::MAX_RANGE;
 use std::ops::Range;
 
-/// A sequence of positions, with a cursor at the position whose turn it is.
+/// The positions of a job's inputs in the order in which their outputs are printed, with a cursor at the next to print.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
-    /// The sequence, as non-empty ranges.
+    /// The input positions in printing order, as non-empty ranges.
     ranges: Vec<Range<u64>>,
     index: usize,
     offset: u64,
@@ -21,7 +21,8 @@ impl From<Range<u64>> for Turns {
 }
 
 impl Turns {
-    /// Returns the position whose turn it is, or `None` if the cursor has passed all positions pushed so far.
+    /// Returns the position of the input whose output is printed next, or `None` if the cursor has passed all positions
+    /// pushed so far.
     pub fn current(&self) -> Option<u64> {
         Some(self.ranges.get(self.index)?.start + self.offset)
     }

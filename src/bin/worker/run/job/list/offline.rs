@@ -1,4 +1,4 @@
-//! Lists the jobs from their ledgers, when the private broker cannot start.
+//! Lists the jobs from their files on disk alone, for when the user's private local broker cannot start.
 
 use super::{Row, print};
 use crate::observe::Leftovers;
@@ -9,8 +9,8 @@ use work_queue::cli::Common;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-/// Prints the table of jobs from their ledgers. Unreadable jobs are left out silently, because the caller reports the
-/// broker's error next.
+/// Prints the table of jobs from the outcomes stored on disk, without a broker. Unreadable jobs are left out silently,
+/// because the caller reports the broker's error next.
 pub(super) fn print_from_ledgers(only: Option<&QueueName>, common: &Common, report: &mut Report) {
     let jobs = store(common, report).map(|store| store.jobs());
     let mut jobs = jobs.unwrap_or_default();

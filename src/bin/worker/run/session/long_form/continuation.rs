@@ -1,4 +1,5 @@
-//! Matches the list against the job that the line continues, and sends what is left.
+//! Matches a new input list against the job that `--resume COMMAND` continues, and sends the inputs that are left to
+//! run.
 
 use super::decision::{self, ListFacts, Step};
 use super::gather::Gathered;
@@ -22,7 +23,8 @@ use work_queue::base::{ExitCode, Fault, interrupt_handle, private_broker};
 use work_queue::output::{Report, Verbosity};
 
 impl Call<'_> {
-    /// Gives the list to the job at `index`. The `consulted` jobs decide which inputs are done.
+    /// Continues `gathered.jobs[index]` with this invocation's input list. `consulted` has the indexes of the jobs
+    /// whose outcomes decide which inputs are already done.
     pub(super) fn continue_job(
         mut self,
         mut gathered: Gathered,
@@ -120,7 +122,8 @@ impl Call<'_> {
     }
 
     /// Whether a broker that is already running has tasks or dead letters of `job`. Returns `false` if that is not
-    /// quick to find out, because a list without work must not start a broker, wait for a broker, or depend on hosts.
+    /// quick to find out, because a run with nothing to do must not start a broker, wait for a broker, or depend on
+    /// remote hosts.
     fn has_leftovers(&self, job: &Job, report: &Report) -> bool {
         let runs = |directory: PathBuf| private_broker::is_running(&directory).unwrap_or(false);
         let is_stopped = self.broker.is_private && !private::directory(report).is_ok_and(runs);

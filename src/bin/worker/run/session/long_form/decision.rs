@@ -5,61 +5,65 @@ use crate::run::job::record::Kinship;
 use crate::run::session::feed::Content;
 use std::cmp::Reverse;
 
-/// The maximum number of hidden jobs, and of jobs with a different command line, that are compared with a list.
+/// The maximum number of jobs of each of two kinds that are searched for inputs that would run again: superseded jobs
+/// with the same command line, and jobs with a similar command line.
 const MAX_SIMILAR: usize = 8;
 
-/// The facts from which a call's action is decided. Every job index in this module refers to `jobs`.
+/// The facts that decide whether `--resume COMMAND` starts a job, continues a job, or is refused. Every job index in
+/// this module refers to `jobs`.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     pub line: LineFacts,
-    /// The stored jobs that may concern the line, the latest first.
+    /// The stored jobs that may be related to this command line, the latest first.
     pub jobs: Vec<JobFacts>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LineFacts {
     pub is_named: bool,
-    /// Each input would be run as a command.
+    /// Whether no command was given, so that each input would itself be run as a command.
     pub lacks_command: bool,
-    /// The value of `-n`.
+    /// The value of `-n`, the maximum number of lines that are grouped into one input.
     pub group: Option<u32>,
-    /// `--joblog` names a file that is not empty.
+    /// Whether `--joblog` names a file that is not empty.
     pub has_used_joblog: bool,
-    /// The list goes on after the inputs that were compared with the jobs.
+    /// Whether the input list has more inputs than the sample that was compared with the stored jobs.
     pub has_unseen_inputs: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct JobFacts {
-    /// How the job relates to the command line. If the line names a job, only that job counts as having the same line.
+    /// How the job relates to this invocation's command line. If the invocation names a job, only that job is
+    /// `SameLine`.
     pub kinship: Option<Kinship>,
-    /// When the job got its latest list.
+    /// When the job started or was last resumed with an input list, in milliseconds since 1970.
     pub started_ms: u64,
-    /// This job hides the jobs of the same command line that started before this time, so their results no longer
-    /// count.
+    /// The results of jobs with the same command line that started before this time no longer count, because this job
+    /// has started over. In milliseconds since 1970.
     pub hides_before_ms: Option<u64>,
-    /// How many of the list's first inputs the job has. This is known only if the line has several jobs.
+    /// How many of the first inputs of the new list the job already has. This is counted only if several jobs have the
+    /// same command line.
     pub listed: usize,
     pub holds_output: bool,
-    /// The job belongs to the call's working directory.
+    /// Whether the job belongs to the current working directory.
     pub is_here: bool,
     pub has_same_command: bool,
     pub memory: Memory,
     pub has_ended: bool,
     pub is_running: bool,
     pub group: Option<u32>,
-    /// The job has written the file of `--joblog`.
+    /// Whether the job has written the file that this invocation's `--joblog` names.
     pub owns_joblog: bool,
 }
 
-/// What a job remembers of its inputs.
+/// Whether a job has stored the hashes of its inputs and, if not, why.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Memory {
     #[default]
     Digests,
-    /// The job has too many inputs.
+    /// The job has too many inputs to store all their hashes.
     TooLong,
-    /// The job is from release 0.5.0 or earlier.
+    /// The job is from release 0.5.0 or earlier, which stored no hashes of inputs.
     EarlierRelease,
 }
 
@@ -73,22 +77,22 @@ pub enum Action {
     },
     Continue {
         job: usize,
-        /// The jobs that decide which inputs are done, the latest first. They include `job`.
+        /// The indexes of the jobs whose outcomes decide which inputs are done, the latest first. They include `job`.
         consulted: Vec<usize>,
         similar: Vec<(usize, Similarity)>,
     },
 }
 
-/// Why an input that a job has done may run again. The first such input gets a warning.
+/// Why an input may run again although a stored job has done it. The first input that does so gets a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Similarity {
-    /// The job's results count, but the job may have the input under another spelling.
+    /// The job's results count, but the new list may spell the same input differently, such as `./a` for `a`.
     Spelling,
-    /// A newer job of the line has started over.
+    /// A newer job with the same command line has started over, without `--resume`.
     StartedOver,
-    /// The job has not printed the output, and another job is continued.
+    /// The job has stored the input's output but never printed it, and a different job is being resumed.
     HeldOutput,
-    /// The job does not remember its inputs.
+    /// The job is from an earlier release, which did not store which inputs it had.
     EarlierRelease,
     OtherReading,
     SameDirectory,
@@ -98,21 +102,21 @@ pub enum Similarity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     Running(usize),
-    /// No list can be matched against the job.
+    /// The job at this index lacks the hashes of its inputs, so a new input list cannot be matched against it.
     NoDigests(usize),
-    /// The job has another `-n`.
+    /// The job at this index has a different `-n`, so its inputs are different groups of lines.
     OtherGroups(usize),
-    /// The line has no command, and its list is probably meant for this job instead of being a list of commands.
+    /// No command was given, and the input list is probably meant for the job at this index, not a list of commands.
     MissingCommand(usize),
-    /// The file of `--joblog` belongs to this other job or, with `None`, to no job.
+    /// The file of `--joblog` belongs to the unrelated job at this index or, with `None`, to no job.
     ForeignJoblog(Option<usize>),
 }
 
-/// What a call does with the job that it continues, once it has read the start of its list.
+/// What `--resume COMMAND` does with the job that it continues, once it has read the start of the input list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Nothing,
-    /// Records the list, without a broker.
+    /// Every input is already done, so the new input list is only recorded, without contacting a broker.
     Conclude,
     Send,
 }
@@ -122,14 +126,15 @@ pub enum Step {
 pub struct ListFacts {
     pub content: Content,
     pub has_ended: bool,
-    /// Others have added tasks, which are in no list.
+    /// Whether tasks were or may be added to the job's queue from outside its input list.
     pub is_shared: bool,
-    /// The broker is running, and has tasks or dead letters that workers on this machine can remove.
+    /// Whether the broker is running, and has tasks or dead letters of the job that workers on this machine can remove.
     pub has_leftovers: bool,
 }
 
 pub fn decide(facts: &Facts) -> Action {
-    // A job of an earlier release that has ended has no work left, and does not record which inputs it has done.
+    // A finished job from an earlier release cannot be continued: it has no work left, and did not store which inputs
+    // it has done.
     let is_obsolete = |job: &JobFacts| job.memory == Memory::EarlierRelease && job.has_ended;
     let action = match facts.find(JobFacts::is_of_line) {
         Some(latest) if facts.line.is_named || !is_obsolete(&facts.jobs[latest]) => {
@@ -173,8 +178,8 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
         return Err(Refusal::Running(*running));
     }
     check_joblog(facts, &[&consulted[..], &hidden].concat())?;
-    // Prefer a job with held output, because only the continued job can print that output. Next, prefer the job that
-    // has most of the list, so that its name and the numbers of its inputs stay in use.
+    // Prefer a job with stored output that is not printed yet, because only resuming that job prints it. Next, prefer
+    // the job that has most of the new list's inputs, so that its name and the numbers of its inputs stay in use.
     let rank = |index: &usize| {
         let job = &facts.jobs[*index];
         (
@@ -199,7 +204,7 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     })
 }
 
-/// Fails if the list cannot be matched against the line's latest job.
+/// Fails if the job at `index` is running, or if a new input list cannot be matched against it.
 fn check_job(facts: &Facts, index: usize) -> Result<(), Refusal> {
     let job = &facts.jobs[index];
     if job.is_running {
@@ -213,7 +218,8 @@ fn check_job(facts: &Facts, index: usize) -> Result<(), Refusal> {
     }
 }
 
-/// Returns the indexes of the line's jobs whose results count, and of the jobs that a newer job hides.
+/// Splits the jobs with the same command line into those whose results count, and those that a newer job has
+/// superseded. Returns the indexes of both groups, in that order.
 fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
     let (mut consulted, mut hidden, mut since_ms) = (Vec::new(), Vec::new(), 0);
     for (index, job) in facts
@@ -223,7 +229,7 @@ fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
         .filter(|(_, job)| job.is_of_line())
     {
         if job.memory != Memory::Digests {
-            // This job's inputs are unknown, so it hides all older jobs.
+            // It is unknown which inputs this job has run again, so the results of all older jobs no longer count.
             since_ms = u64::MAX;
         } else if job.started_ms >= since_ms {
             consulted.push(index);

@@ -46,7 +46,8 @@ pub fn with_advice(fault: Fault, request: &Request) -> Fault {
     }
 }
 
-/// Returns the warning for a new job whose program gets the path of another program as its first argument.
+/// Returns a warning if the command's second word is the path of a program, because the first word may then be meant as
+/// the job's name. Programs that run other programs, such as `sudo`, get no warning.
 pub fn warning(request: &Request) -> Option<String> {
     let is_path = |word: &&OsString| word.as_encoded_bytes().contains(&b'/');
     let second = request
@@ -80,7 +81,7 @@ fn line_with_name(request: &Request) -> Option<(QueueName, String)> {
         return None;
     }
     typed.insert(at, "-q".into());
-    // The inputs are left out, because a glob may have produced thousands.
+    // Leave the inputs out of the suggested command line, because a glob may have produced thousands.
     let lists = typed.iter().position(|word| word == OsStr::new(":::"));
     typed.truncate(lists.unwrap_or(typed.len()));
     let words: Vec<Word> = typed.into_iter().map(Word::from).collect();

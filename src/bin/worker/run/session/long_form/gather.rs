@@ -1,4 +1,5 @@
-//! Collects the facts for the decision, from the stored jobs, their locks and the start of the list.
+//! Collects the facts that decide which job `--resume COMMAND` continues, from the stored jobs, their locks and the
+//! start of the input list.
 
 use super::Call;
 use super::decision::{Facts, JobFacts, LineFacts, Memory};
@@ -20,13 +21,14 @@ use work_queue::output::Report;
 #[derive(Default)]
 pub struct Gathered {
     pub facts: Facts,
-    /// The jobs that the facts describe, in the same order.
+    /// The stored jobs, in the same order as their descriptions in `facts.jobs`.
     pub jobs: Vec<Job>,
     /// The state directories of the jobs whose record cannot be read.
     pub damaged: Vec<PathBuf>,
-    /// The index and the lock of the line's latest job. `None` if that job is running or this is a dry run.
+    /// The index and the lock of the latest job with the same command line. `None` if there is no such job, if it is
+    /// running, or in a dry run.
     lock: Option<(usize, Lock)>,
-    /// The list, if it has been opened to tell the line's jobs apart.
+    /// The input list, if it has already been opened to choose among several jobs with the same command line.
     list: Option<OpenList>,
 }
 
@@ -79,7 +81,7 @@ impl Gathered {
         self.list.take().map_or_else(open, Ok)
     }
 
-    /// Releases the lock of a job that is not continued.
+    /// Releases the lock on the existing job, for when a new job is started instead.
     pub fn unlock(&mut self) {
         self.lock = None;
     }
@@ -110,7 +112,8 @@ impl Gathered {
         Ok(())
     }
 
-    /// Adds the facts that are needed to choose among the line's `own` jobs.
+    /// Compares the start of the input list with each job that has the same command line, and adds the results to
+    /// `facts`. `own` has the indexes of those jobs.
     fn compare_with_list(
         &mut self,
         own: &[usize],
@@ -149,8 +152,8 @@ impl Gathered {
     }
 }
 
-/// Returns how many groups of `job` the `sample` begins with. This needs a matcher, because the groups of a list that
-/// has grown have different sizes.
+/// Returns how many of the groups of lines (`-n`) of `job` the `sample` begins with. Comparing hashes is not enough,
+/// because a list that has grown may be split into groups differently.
 fn count_groups(job: &Job, mut sample: VecDeque<ListRecord>) -> Result<usize, Fault> {
     let (mut matcher, mut count) = (job.matcher(&Ledger::new(Order::AsFinished))?, 0);
     let assigned = matcher.assign(&mut sample, &mut |_, found| {

@@ -72,7 +72,8 @@ pub fn compare_lines(
             display(&old.command)
         ));
     } else if has_work && old.end.is_none() {
-        // The user may have pasted a printed resume line outside the script that set up the job's environment.
+        // Check the environment, because the user may have pasted a suggested `--resume` command into a shell that
+        // lacks the job's variables or functions.
         old.needs.check(name)?;
     }
     if old.output() != line.output() {

@@ -1,4 +1,4 @@
-//! The errors, warnings and notes that the long form of `--resume` prints.
+//! The errors, warnings and notes that `--resume COMMAND` prints.
 
 use super::Call;
 use super::decision::{Refusal, Similarity};

@@ -1,4 +1,4 @@
-//! `--resume COMMAND`: finds the job of the line, and runs what is left of the list.
+//! `--resume COMMAND`: finds the job that has this command line, and runs the inputs that have not succeeded.
 //!
 //! `gather` collects the facts about the stored jobs, and `decision` chooses the action without I/O. This module starts
 //! a new job, and `continuation` continues an existing job. `messages` has the text for each decision, and `line`
@@ -31,7 +31,7 @@ use work_queue::new_task::NewTaskArgs;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-/// One invocation of the long form of `--resume`.
+/// One invocation of `worker run --resume COMMAND`.
 struct Call<'a> {
     request: &'a Request,
     name: Option<&'a QueueName>,
@@ -40,9 +40,9 @@ struct Call<'a> {
     broker: &'a Broker,
     plan: Plan,
     list: NewTaskArgs,
-    /// The record that a new job would get from the line.
+    /// The record that a new job would get from this invocation's command line.
     line: Record,
-    /// `None` in a dry run.
+    /// The lock that keeps other processes with the same command line from starting a job too. `None` in a dry run.
     line_lock: Option<LineLock>,
 }
 
@@ -102,7 +102,8 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
 }
 
 impl Call<'_> {
-    /// Starts a new job. The line may be meant to correct the `unfinished` job.
+    /// Starts a new job. `unfinished` is the index of an unfinished job whose command the user may have meant to
+    /// correct, and which is then mentioned in a note.
     fn start(
         self,
         mut gathered: Gathered,
@@ -138,8 +139,8 @@ impl Call<'_> {
         new.run(self.request, self.common, report)
     }
 
-    /// Prepares the warning about repeated inputs, which a `similar` job or a job with a damaged record has already
-    /// done.
+    /// Prepares the check that warns if an input runs again although a `similar` job, or a job with a damaged record,
+    /// has already done it.
     fn repeats(
         &self,
         gathered: &Gathered,

@@ -1,4 +1,4 @@
-//! Warns about skipped inputs whose files have changed since the previous call.
+//! Warns about inputs that `--resume` skips although their files have changed since the previous run.
 
 use super::directories::Directories;
 use super::previous::{Previous, Seen, write_private};
@@ -20,45 +20,46 @@ use work_queue::new_task::ListRecord;
 use work_queue::output::Report;
 use work_queue::task::line;
 
-/// The number of skipped inputs up to which every input is checked. A system call for each of a million inputs would
-/// take longer than the rest of the call, so the distance between further checks doubles after every
-/// [`CHECKS_PER_STEP`] checks.
+/// The number of skipped inputs up to which every input is checked for a changed file. A system call for each of a
+/// million inputs would take longer than the rest of the run, so the distance between further checks doubles after
+/// every [`CHECKS_PER_STEP`] checks.
 const FULLY_CHECKED: u64 = 20_000;
 const CHECKS_PER_STEP: u64 = 1_000;
 
 /// The file in the job's state directory that lists the changed files, one per line.
 const LISTING: &str = "changed";
 
-/// The maximum number of files that the warning names.
+/// The maximum number of files that the warning about changed files names.
 const MAX_NAMED: usize = 3;
 
-/// The maximum number of file names that are checked among the columns of an input or the lines of a group.
+/// The maximum number of file names in one input that are checked for changes. An input may have a name in each column
+/// or line.
 const MAX_NAMES_PER_INPUT: usize = 8;
 
 pub struct Changes {
-    /// The commands' working directory, unless that is only known on the hosts.
+    /// The commands' working directory, or `None` if it is a relative `--workdir` on the remote hosts.
     base: Option<PathBuf>,
-    /// An input is a group of lines.
+    /// Whether each input is a group of lines (`-n`).
     has_groups: bool,
     syntax: Syntax,
     directories: Directories,
-    /// The previous call of each job of the line, the latest first.
+    /// What the previous run of each job with this command line has seen, the latest job first.
     previous_calls: Vec<Option<Previous>>,
-    /// The index of the continued job among those jobs.
+    /// The index in `previous_calls` of the job that is being resumed.
     continued: usize,
-    /// For each position whose input a newer job has done, the index of that job.
+    /// Maps the position of each input that a newer job has done to that job's index in `previous_calls`.
     done_by: HashMap<u64, u32>,
     inputs: u64,
     sample: Sample,
-    /// For each input that the continued job has had, whether this list has it.
+    /// For each input that the resumed job had before, whether the new input list has it too.
     is_listed: Vec<bool>,
-    /// A changed file of each skipped input, until the warning is printed.
+    /// One changed file for each skipped input that has any. The warning about these files empties the vector.
     changed: Vec<PathBuf>,
     /// The file that receives all names in `changed` if there are too many for the warning.
     listing: Option<PathBuf>,
 }
 
-/// Chooses the skipped inputs that are checked.
+/// Chooses which of the skipped inputs are checked for changed files.
 #[derive(Default)]
 struct Sample {
     skipped: u64,
@@ -68,8 +69,8 @@ struct Sample {
 }
 
 impl Changes {
-    /// Creates the check for a call with the record `line`. It knows no previous call until [`Self::compare_with`] is
-    /// called.
+    /// Creates the check for changed input files, for the command line that the record `line` describes. It finds no
+    /// change until [`Self::compare_with`] has loaded the earlier runs.
     pub fn new(line: &Record) -> Self {
         let (workdir, command) = (line.workdir(), line.work().command_args());
         let base = workdir.map_or(Some(".".into()), |it| it.is_absolute().then_some(it));
@@ -89,9 +90,9 @@ impl Changes {
         }
     }
 
-    /// Loads what the previous calls of `jobs` have seen. Call this before the ledger of the continued job is written.
-    /// `inputs` is the number of inputs that this job has had. `continued` and the values of `done_by` are indexes into
-    /// `jobs`.
+    /// Loads what the previous runs of `jobs` have seen. `jobs[continued]` is being resumed, and has had `inputs`
+    /// inputs. The values of `done_by` are also indexes into `jobs`. Call this before the resumed job's outcomes are
+    /// written, because their file's modification time marks the end of its previous run.
     pub fn compare_with(
         &mut self,
         jobs: &[&Job],
@@ -175,7 +176,7 @@ impl Changes {
         }
     }
 
-    /// Stores what this call has seen, for the next call of `job`.
+    /// Stores which directories and inputs this run has seen, so that the next run of `job` can detect changed files.
     pub fn remember(&self, job: &Job) {
         let previous = self
             .previous_calls
@@ -249,7 +250,8 @@ fn change_time(metadata: &Metadata) -> Option<SystemTime> {
         seconds,
         metadata.ctime_nsec().try_into().ok()?,
     ));
-    // A backup with hard links changes the ctime of every file, so such a file is also judged by its other times.
+    // Creating a hard link, as some backups do, changes the ctime. So a file with several links counts as changed only
+    // if its modification or creation time is recent too.
     if metadata.nlink() > 1 {
         return changed.min(metadata.modified().ok().max(metadata.created().ok()));
     }

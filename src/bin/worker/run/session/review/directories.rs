@@ -6,17 +6,18 @@ use crate::run::job::store::file_name;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// The maximum number of directories that a call inspects. A job remembers twice as many. A file in any other directory
-/// is judged by the closest remembered directory above it.
+/// The maximum number of directories that one run fingerprints to detect that they were replaced. A job stores twice as
+/// many fingerprints. A file in any other directory is judged by the closest stored directory above it.
 const MAX_DIRECTORIES: usize = 64;
 
-/// The directories as they are during this call.
+/// The current fingerprints of the directories that contain the input files, for detecting a replaced directory.
 pub struct Directories {
     /// The commands' working directory.
     base: PathBuf,
     /// Each inspected path with its fingerprint, which is `None` if the path cannot be read.
     seen: Vec<(PathBuf, Option<String>)>,
-    /// The fingerprints of remembered directories, by the digests of their names.
+    /// A cache of the current fingerprints of directories that earlier runs have stored, keyed by the hashes of their
+    /// names.
     fingerprints: HashMap<String, Option<String>>,
 }
 
@@ -66,8 +67,8 @@ impl Directories {
         })
     }
 
-    /// Returns the directories to remember, with this call's directories before the `earlier` ones, and whether any has
-    /// changed.
+    /// Returns the directory fingerprints to store for the next run, with this run's directories before the `earlier`
+    /// ones. Also returns whether any of the `earlier` directories has been replaced.
     pub fn after(&self, earlier: &Seen) -> (Vec<(String, String)>, bool) {
         let seen = self.seen.iter();
         let seen = seen.filter_map(|(path, fingerprint)| Some((key(path), fingerprint.clone()?)));

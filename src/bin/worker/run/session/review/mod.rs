@@ -21,7 +21,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
-/// The checks on the inputs of one list. Clones share their state, and the thread that reads the list has a clone.
+/// The checks that warn if an input runs again although it was done, or is skipped although its file has changed.
+/// Clones share their state, and the thread that reads the input list has a clone.
 #[derive(Clone)]
 pub struct Review(Arc<Mutex<State>>);
 
@@ -40,7 +41,8 @@ impl Review {
         })))
     }
 
-    /// Returns a function that checks each record passed to it. The review stays locked until that function is dropped.
+    /// Returns a function that checks each input passed to it. The shared state stays locked until that function is
+    /// dropped.
     pub fn observer(&self) -> impl FnMut(&ListRecord, Match) {
         let mut state = self.state();
         move |record, found| {
@@ -51,14 +53,15 @@ impl Review {
         }
     }
 
-    /// Warns about the changed files that have been found since the last call of this function.
+    /// Warns about the skipped inputs whose files have changed, as far as they were found since the last call of this
+    /// function.
     pub fn warn_about_changes(&self) {
         let state = &mut *self.state();
         state.changes.warn(&state.report);
     }
 
-    /// Prints any remaining warning, and stores what this call has seen in `job`. Call this when the list has ended or
-    /// has been abandoned.
+    /// Prints any remaining warning, and stores in `job` what the next run needs to detect changed files. Call this
+    /// when the input list has ended or has been abandoned.
     pub fn finish(&self, job: &Job) {
         self.warn_about_changes();
         self.state().changes.remember(job);

@@ -1,4 +1,5 @@
-//! What the previous calls of a job have seen of its files. Only a warning uses this data, so errors are ignored.
+//! What the previous runs of a job have seen of its input files. Only the warning about changed files uses this data,
+//! so errors are ignored.
 
 use crate::run::job::ledger::Journal;
 use crate::run::job::store::Job;
@@ -12,34 +13,35 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const FILE: &str = "seen.json";
 
-/// The maximum number of remembered ranges of inputs that the latest list did not have. Inputs in any earlier range
-/// count as listed.
+/// The maximum number of stored ranges of inputs that were absent from the job's latest input list. The ranges with the
+/// lowest positions are dropped first, and their inputs then count as present.
 const MAX_ABSENCES: usize = 1000;
 
-/// What a call has seen of the job's files, as stored for the next call.
+/// What a run has seen of the job's input files, as stored so that the next run can detect changes.
 #[derive(Clone, Default, Deserialize, PartialEq, Serialize)]
 pub struct Seen {
     /// For each directory named in an input, a digest of its name and the fingerprint of the directory that the name
     /// led to.
     pub directories: Vec<(String, String)>,
-    /// The ranges of positions that the latest list did not have, in order. Each comes with the end time of the last
-    /// call that listed it.
+    /// The ranges of input positions that were absent from the job's latest input list, in order. Each comes with the
+    /// end time of the last run whose list had those inputs.
     absences: Vec<(Range<u64>, SystemTime)>,
 }
 
 pub struct Previous {
     pub seen: Seen,
-    /// When the previous call has ended.
+    /// When the job's previous run ended.
     ended: SystemTime,
 }
 
 impl Previous {
-    /// Loads the previous call of `job`. Call this before the job's ledger is written, because the ledger's
-    /// modification time serves as the end of that call. That time follows every success, even in a call that was
-    /// killed, and it comes from a file system's clock, as the times of the inputs do.
+    /// Loads what the previous run of `job` has seen. Call this before the job's file of outcomes is written, because
+    /// its modification time serves as the end of that run. That time follows every success, even in a run that was
+    /// killed, and it comes from a file system's clock, as the times of the input files do.
     pub fn of(job: &Job) -> Option<Self> {
         let written = Journal::modified(job.path()).ok()?;
-        // A file system that keeps only whole seconds has rounded the time down.
+        // A time without a fraction suggests a file system that rounds down to whole seconds, so a second is added
+        // below.
         let is_rounded = written.duration_since(UNIX_EPOCH).ok()?.subsec_nanos() == 0;
         let bytes = fs::read(job.file(FILE)).unwrap_or_default();
         Some(Self {
@@ -48,8 +50,8 @@ impl Previous {
         })
     }
 
-    /// Returns the end time of the last call whose list had the input at `position`. Without a position, returns the
-    /// end time of the previous call.
+    /// Returns the end time of the job's last run whose input list had the input at `position`. Without a position,
+    /// returns the end time of the previous run.
     pub fn listed_at(&self, position: Option<u64>) -> SystemTime {
         let absences = &self.seen.absences;
         let absence = position.and_then(|position| {
@@ -61,9 +63,9 @@ impl Previous {
 }
 
 impl Seen {
-    /// Builds the data to store for the next call. `is_listed` says for each earlier position, from 1 on, whether this
-    /// call's list had that input. If `has_moved`, a directory name leads elsewhere now, so every file that was not
-    /// listed counts as new.
+    /// Builds the data to store for the job's next run. `is_listed` says for each earlier input, from position 1 on,
+    /// whether this run's list had it. `has_moved` says that a directory of the inputs was replaced, in which case
+    /// every file that was not in this run's list later counts as changed.
     pub fn after_call(
         directories: Vec<(String, String)>,
         previous: Option<&Previous>,

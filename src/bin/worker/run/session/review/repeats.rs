@@ -1,4 +1,4 @@
-//! Warns once if a call repeats an input that a similar job has done.
+//! Warns once if an input is about to run although a job with a similar command line has done it.
 
 use super::spellings::Spellings;
 use crate::run::job::ledger::matching::{Digest, Match, digest_of};
@@ -7,10 +7,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use work_queue::task::line;
 
-/// What follows the name of a repeated input in the warning.
+/// The texts that explain, in a warning, why an input runs again although another job has done it.
 pub struct Explanation {
-    /// The text for an input that the job has under the same spelling. `None` if the job's successes are skipped
-    /// anyway, so that an input runs again only if the list has it more often.
+    /// The explanation for an input that the earlier job has under the same spelling. `None` if that job's successes
+    /// are skipped anyway, so that such an input runs again only if the new list has it more often.
     pub same_spelling: Option<String>,
     pub other_spelling: String,
 }
@@ -18,16 +18,18 @@ pub struct Explanation {
 #[derive(Default)]
 pub struct Repeats {
     sources: Vec<Source>,
-    /// The warning for any input that runs, if a job cannot tell what it has done.
+    /// A warning to print before the first input runs, whichever it is, because an earlier job cannot tell which inputs
+    /// it has done.
     unconditional: Option<String>,
     spellings: Spellings,
 }
 
 struct Source {
-    /// The directory with the job's ledger.
+    /// The state directory of the earlier job, which has its outcomes and the hashes of its inputs.
     path: PathBuf,
     explanation: Explanation,
-    /// The first 64 bits of the digest of each success, sorted. They are read only when an input is about to run.
+    /// The first 64 bits of the hash of each successful input, sorted. `None` until an input is about to run and they
+    /// are read.
     successes: Option<Vec<u64>>,
 }
 
@@ -39,7 +41,7 @@ impl Repeats {
         }
     }
 
-    /// Compares inputs with the successes of the job in `path`.
+    /// Adds the job whose state directory is `path` to the jobs that are searched for inputs that would run again.
     pub fn compare_with(&mut self, path: &Path, explanation: Explanation) {
         self.sources.push(Source {
             path: path.to_owned(),
@@ -52,7 +54,7 @@ impl Repeats {
         self.unconditional.get_or_insert(warning);
     }
 
-    /// Returns the warning if the input `body` is the first that is repeated.
+    /// Returns a warning if the input `body` is about to run although an earlier job has done it. Warns only once.
     pub fn check(&mut self, body: &[u8], found: Match) -> Option<String> {
         if !matches!(found, Match::New | Match::Unfinished) {
             return None;

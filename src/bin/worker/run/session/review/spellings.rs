@@ -8,7 +8,7 @@ const MAX_PATH: usize = 4096;
 
 #[derive(Default)]
 pub struct Spellings {
-    /// The names of the commands' working directory.
+    /// The paths of the commands' working directory: as typed and, if that differs, with symbolic links resolved.
     directories: Vec<PathBuf>,
     /// Each directory that seems to have moved: where it is now, and where it was.
     moves: Vec<(PathBuf, PathBuf)>,

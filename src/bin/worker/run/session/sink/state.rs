@@ -1,4 +1,4 @@
-//! Prints or holds each output, writes its entry, and halts the job if either fails.
+//! Prints each task's output or stores it for later, records the outcome on disk, and halts the job if a write fails.
 
 use super::State;
 use crate::run::job::destination;
@@ -16,8 +16,8 @@ use work_queue::output::stdout_fault;
 pub const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
 impl State {
-    /// Runs `change`, and then maintains the journal. Halts the job if `change` cannot write the journal, or if the
-    /// disk is nearly full.
+    /// Runs `change`, and then compacts the journal (the file of outcomes) and reserves space for it as needed. Halts
+    /// the job if `change` cannot write the journal, or if the disk is nearly full.
     pub(super) fn update(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) {
         if self.is_closed {
             return;
@@ -53,7 +53,8 @@ impl State {
         self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
         self.on_verdict(position);
-        // Print stderr now, because a next session may never come. If it does come, it prints the text again.
+        // If stdout is lost, the output is stored for the job's next run. Print its stderr now all the same, because
+        // that run may never come. If it does come, it prints the text again.
         if !self.ledger.has_stdout() {
             stdout::print_stderr(&self.report, &output.stderr);
         } else if let (Entry::Held(..), Some(failure)) = (&entry, &outcome.failure) {
@@ -70,7 +71,7 @@ impl State {
         let recovered = self
             .failures
             .on_outcome(position, outcome.failure.as_deref());
-        // Without `--quiet`, the failure had a line of its own.
+        // Report the recovery only under `--quiet`. Otherwise, the failed attempt has already been logged.
         if let Some(text) =
             recovered.filter(|_| self.report.is_quiet() && outcome.ending.is_success())
         {
@@ -82,8 +83,8 @@ impl State {
         Ok(())
     }
 
-    /// Takes back the successes of inputs whose replies are suspect. They count as failed, so the next session that
-    /// has the list runs them again.
+    /// Revokes the successes of the inputs at `positions`, for which a persistent command may have given wrong replies.
+    /// They count as failed, so they run again when the job is resumed with its input list.
     pub(super) fn revoke(&mut self, positions: &[u64]) -> io::Result<()> {
         for position in positions {
             if self.ledger.has_succeeded(*position) {
@@ -102,7 +103,7 @@ impl State {
         }
     }
 
-    /// Prints the lines of a running task if its output is due, and otherwise keeps them.
+    /// Prints the output `lines` of a running task if it is that task's turn to print, and otherwise buffers them.
     pub(super) fn on_lines(&mut self, input: Option<u64>, lines: &Output) {
         match self.ledger.step(self.ledger.position(input)) {
             Step::Discard => {}
@@ -115,7 +116,8 @@ impl State {
         }
     }
 
-    /// Prints the buffered lines of a running task whose turn has come.
+    /// Prints the buffered output lines of a running task that no longer has to wait for earlier inputs
+    /// (`--keep-order`).
     fn print_due_lines(&mut self) {
         let is_due =
             |input: &&Option<u64>| self.ledger.step(self.ledger.position(**input)) == Step::Print;
@@ -134,8 +136,8 @@ impl State {
         }
     }
 
-    /// Adds the outcome to the job log. Call this before the ledger's entry is written, so that a crash may repeat a
-    /// line of the log but never skips a line.
+    /// Adds the outcome to the `--joblog` file. Call this before the outcome is stored in the job's state, so that a
+    /// crash may repeat a line of the log but never skips a line.
     fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &Output) {
         let Some((joblog, attempt)) = self.joblog.as_mut().zip(outcome.attempt.as_ref()) else {
             return;
@@ -183,8 +185,8 @@ impl State {
         Ok(())
     }
 
-    /// Prints the stderr of failed and unfinished inputs that is still waiting for its turn. That turn will never come,
-    /// because the next session runs those inputs again.
+    /// Prints the stderr of failed and unfinished inputs that `--keep-order` has held back. It would otherwise never be
+    /// printed, because resuming the job runs those inputs again.
     pub(super) fn print_remaining_errors(&mut self) {
         for position in std::mem::take(&mut self.held_errors) {
             if let Ok((mut output, size)) = self.journal.held(position) {
@@ -205,9 +207,9 @@ impl State {
         }
     }
 
-    /// Handles a write `error` on stdout, after which all output is held. A closed terminal does not stop the run,
-    /// because SIGHUP decides that. A closed pipe ends the run at once, unless a Ctrl+C has closed it and has requested
-    /// a drain. Any other error drains the run.
+    /// Handles a write `error` on stdout, after which all output is stored for the next run. A closed terminal does not
+    /// stop the run, because SIGHUP decides that. A closed pipe terminates the running tasks, unless Ctrl+C has closed
+    /// it. After any other error, running tasks finish and no further task starts.
     fn lose_stdout(&mut self, error: &io::Error) {
         self.ledger.on_stdout_lost();
         let fault = stdout_fault(error);
