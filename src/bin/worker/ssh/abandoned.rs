@@ -1,5 +1,5 @@
-//! Holds the tunnels of broken sessions open. An open tunnel keeps the broker from requeuing the session's tasks
-//! until their commands have ended or are suspended.
+//! Keeps a remote worker's tunnelled broker connections open after its ssh session has broken. This keeps the broker
+//! from requeuing the worker's tasks until their commands have ended or are suspended.
 
 use super::keeper::Keeper;
 use super::session::Session;
@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 use work_queue::base::spawn;
 
 struct Held {
-    /// The host's position, and the process ID of its worker.
+    /// The index of the host, and the process ID of its worker.
     worker: (usize, Option<u32>),
     until: Instant,
-    /// The process of a session that is being shut down cleanly. Its exit shows that the commands have ended.
+    /// The `ssh` process, if the session is being shut down cleanly. Its exit shows that the host's commands have
+    /// ended.
     process: Option<Child>,
     _tunnel: Tunnel,
 }
@@ -30,8 +31,9 @@ impl Held {
 pub(super) struct Abandoned(Vec<Held>);
 
 impl Abandoned {
-    /// Closes `session`, and holds its `tunnel` open until the `lease` has ended and the host has had time to
-    /// terminate the commands. The host may learn of the closed session just before the lease ends.
+    /// Closes the ssh `session`, but keeps the broker connections in its `tunnel` open while the host may still run
+    /// commands. That is for `lease` after the last renewal, plus the time to terminate the commands, because the host
+    /// may learn of the closed session just before the lease ends.
     pub fn hold(
         &mut self,
         worker: (usize, Option<u32>),
@@ -52,7 +54,8 @@ impl Abandoned {
         });
     }
 
-    /// Ends a `session` that still works, and holds its tunnel until its worker has exited or its `lease` is over.
+    /// Ends an ssh `session` that still works. Keeps the broker connections in its `tunnel` open until the worker has
+    /// exited, or until `lease`, the time for which the host may run commands without a renewal, is over.
     pub fn hold_until_exit(
         &mut self,
         host: usize,
@@ -67,7 +70,8 @@ impl Abandoned {
         });
     }
 
-    /// Requeues the tasks of a worker that is known to be gone.
+    /// Closes the broker connections that were kept open for a `worker` that is known to be gone, which requeues its
+    /// tasks.
     pub fn release(&mut self, worker: (usize, Option<u32>)) {
         self.0.retain(|held| held.worker != worker);
     }
@@ -76,8 +80,8 @@ impl Abandoned {
         self.0.retain_mut(Held::is_needed);
     }
 
-    /// Keeps releasing expired tunnels on a thread after the launcher has returned. If this process exits first,
-    /// the keeper process releases them.
+    /// Starts a thread that closes each remaining tunnel when it is no longer needed, for use after the main loop of
+    /// `-S` has returned. If this process exits first, a helper process (`keeper`) does that instead.
     pub fn release_in_background(mut self) {
         let _ = spawn("tunnels", move || {
             while !self.0.is_empty() {

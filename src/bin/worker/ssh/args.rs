@@ -44,7 +44,8 @@ impl RemoteArgs {
         !self.sshlogin.is_empty() || !self.sshloginfile.is_empty()
     }
 
-    /// Whether `word` continues the last name of `-S`, as `node2` does after `-S node{1..3}`.
+    /// Whether `word` looks like a host that follows the last host of `-S`: their names differ only in a final number.
+    /// This happens when the shell expands `-S node{1..3}` into several words.
     pub fn is_next_host(&self, word: &str) -> bool {
         let stem = |name: &str| {
             name.trim_end_matches(|c: char| c.is_ascii_digit())

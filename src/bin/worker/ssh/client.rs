@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const CHANGED_KEY: &str = "REMOTE HOST IDENTIFICATION HAS CHANGED";
 
-/// What the user's configuration says about a host.
+/// What the user's ssh configuration says about a host.
 #[derive(Default)]
 pub(super) struct SshConfig {
     pub connect_timeout: Option<Duration>,
@@ -42,25 +42,27 @@ impl SshConfig {
 
 /// Builds the `ssh` command that runs `sh` on `host`.
 pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
-    // The launcher decides when a silent host is lost. The long keepalive only ends an ssh whose launcher was
-    // killed.
+    // This program detects silent hosts itself, so the keepalive limit is long. It only serves to end an `ssh` that is
+    // left behind after this process was killed.
     let minutes = MAX_SUSPENSION.as_secs() / 60;
     let timeouts = format!(
         "ConnectTimeout={} ServerAliveInterval=60 ServerAliveCountMax={minutes}",
         connect_timeout.as_secs().max(1)
     );
-    // These override settings for interactive logins. An open shared connection is still used.
+    // Override settings that the user may have configured for interactive logins. An open shared connection
+    // (`ControlMaster`) is still used.
     let overrides =
         "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=INFO";
     let mut command = Command::new("ssh");
     for option in timeouts.split(' ').chain(overrides.split(' ')) {
         command.arg("-o").arg(option);
     }
-    // `BatchMode` does not reach the ssh for a jump host. This makes its prompts fail too.
+    // `BatchMode` is not passed on to the `ssh` that connects to a jump host, so make its prompts fail with an askpass
+    // program that always fails.
     command
         .env("SSH_ASKPASS_REQUIRE", "force")
         .env("SSH_ASKPASS", "false");
-    // Every login shell understands this command.
+    // The user's login shell may be any shell, but all of them understand `exec /bin/sh`.
     command.args(["-T", "--", host, "exec /bin/sh"]);
     command
 }

@@ -1,11 +1,12 @@
-//! The clock in which the launcher and an agent express a lease.
+//! The clock that the local `worker -S` process and its agent on a host share, to agree on how long the host may run
+//! commands.
 //!
 //! Each end advances its own copy to any time that it receives. So the copies stay together although their
 //! machines drift or sleep, and a message that was delayed shows its age.
 
 use std::time::{Duration, Instant};
 
-/// A clock that measures the time since the session's worker started.
+/// Measures the time since a host's worker started. Both ends of the ssh session keep such a clock in step.
 #[derive(Clone, Copy)]
 pub(super) struct SessionClock {
     started: Instant,
@@ -29,7 +30,7 @@ impl SessionClock {
         self.at(Instant::now())
     }
 
-    /// Advances this clock to `time`, which the other end has sent, if this clock is behind.
+    /// Advances this clock to `time`, which the other end of the ssh session has sent, if this clock is behind.
     pub fn observe(&mut self, time: Duration) {
         self.advance = self.advance.saturating_add(time.saturating_sub(self.now()));
     }

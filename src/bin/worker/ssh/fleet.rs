@@ -1,5 +1,5 @@
-//! The launcher's requests to the queue's workers, through the broker. They run on a thread, since the broker
-//! may be as unreachable as the hosts.
+//! The requests that `worker -S` sends to the queue's workers through the broker. They run on a thread, since the
+//! broker may be as unreachable as the hosts.
 
 use crate::requests::{Client, Request, Survey, WorkerState, WorkerStatus};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::spawn;
 use work_queue::queues::QueueName;
 
-/// How long a worker may take to reply. One that is slower is found by a later survey.
+/// How long to wait for the workers' replies to a status request. A slower worker is counted by a later request.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Fleet {
@@ -44,7 +44,8 @@ fn free_workers(survey: &Survey) -> usize {
     let is_free = |worker: &&WorkerStatus| {
         worker.state == WorkerState::Active && worker.running + worker.prefetched < worker.slots
     };
-    // While tasks are waiting, a free slot is only a short gap between two tasks.
+    // Count no worker as free if a task was waiting or a worker left during the status request (`saw_movement`). While
+    // tasks are waiting, a free slot is only a short gap between two tasks.
     survey
         .workers()
         .filter(is_free)

@@ -1,4 +1,4 @@
-//! Limits how many sessions do something at once.
+//! A counting semaphore that limits how many ssh sessions log in or upload at once.
 
 use super::protocol::PING_INTERVAL;
 use crossbeam_channel::{Receiver, Sender, bounded};

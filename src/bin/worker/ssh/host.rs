@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::str::FromStr;
 use work_queue::cli::positive;
 
-/// The most hosts that a range may name. Each takes an ssh process.
+/// The maximum number of hosts that a range such as `node[1-9]` may name. Each host needs its own `ssh` process.
 const MAX_HOSTS: usize = 10_000;
 
 const SLOTS_ADVICE: &str = "write a host's slots before its name, as in 4/node1";
@@ -15,9 +15,9 @@ const SLOTS_ADVICE: &str = "write a host's slots before its name, as in 4/node1"
 pub struct Host {
     /// The destination for `ssh`, or `:` for this machine.
     pub(super) name: String,
-    /// The sum of the numbers before `/`.
+    /// The sum of the slot counts that were given for this host, such as the 8 in `8/node1`.
     pub(super) slots: u16,
-    /// The number of entries without a slot count. Each such entry adds `--concurrency` slots.
+    /// How often the host was named without a slot count. Each such mention adds `--concurrency` slots.
     pub(super) shares: u16,
 }
 
@@ -91,8 +91,8 @@ impl HostList {
     }
 }
 
-/// Merges the `entries` with the same name, and keeps the order of first appearance. Two workers on a host would
-/// use the same slot numbers, and so the same GPUs.
+/// Merges the `entries` with the same name, and keeps the order of first appearance. A host gets only one worker,
+/// because two workers would use the same slot numbers, and so the same GPUs.
 pub(super) fn merged(entries: Vec<Host>) -> Vec<Host> {
     let mut hosts: Vec<Host> = Vec::new();
     let mut positions = HashMap::new();
@@ -111,7 +111,7 @@ pub(super) fn merged(entries: Vec<Host>) -> Vec<Host> {
     hosts
 }
 
-/// Refuses what ssh would take for an option, or for a host that the user does not mean.
+/// Fails if ssh would take the host `name` for an option, or if `name` looks like a typing mistake.
 fn check_destination(entry: &str, name: &str) -> Result<(), String> {
     let problem = if name.is_empty() {
         "a host's name is empty"

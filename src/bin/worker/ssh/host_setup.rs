@@ -1,4 +1,4 @@
-//! Turns the launcher's command line and environment into what each host runs.
+//! Turns the command line and the environment of `worker -S` into what each host runs.
 
 use super::args::RemoteArgs;
 use super::gate::Gate;
@@ -26,7 +26,7 @@ use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
 use work_queue::output::marked::MARK_VARIABLE;
 
-/// The options that do not reach a worker as they were given.
+/// The options of `worker -S` that are not passed on unchanged to the workers on the hosts.
 const LAUNCHER_OPTIONS: &str = "sshlogin sshloginfile workdir env url password-file cacert color";
 
 /// The size limit of `--cacert`. For comparison, a system's whole CA bundle has about 220 KiB.
@@ -39,7 +39,8 @@ const PROXY_LOGINS: usize = 8;
 /// RabbitMQ's default heartbeat. A connection uses the shorter of the broker's and the client's heartbeat.
 const BROKER_HEARTBEAT: Duration = Duration::from_secs(60);
 
-/// A shorter lease could expire on a link that works.
+/// The minimum time for which a host may run commands without a renewal from this machine. A shorter time could expire
+/// even though the network works.
 const MIN_LEASE: Duration = Duration::from_millis(1750);
 
 /// The command line of `worker -S`.
@@ -55,23 +56,24 @@ pub struct Config<'a> {
 /// What a worker must know about the host that `-S` runs it on. It travels as JSON in a hidden option.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Hosted {
-    /// The name that the user gave the host, unless it is the launcher's machine.
+    /// The name that the user gave the host in `-S`, or `None` for the local machine (`:`).
     pub alias: Option<String>,
-    /// The worker has these slots, and `shares` times its `--concurrency`.
+    /// The number of slots that `-S` gives the host explicitly. The worker adds `shares` times its `--concurrency`.
     pub slots: u16,
     pub shares: u16,
-    /// The launcher carries the connections to the broker, and decides when they have failed.
+    /// Whether the worker's broker connections are tunnelled through ssh. If so, the `worker -S` process at the other
+    /// end decides when they have failed.
     pub is_tunnelled: bool,
-    /// Other hosts work on the job, and get the tasks that the broker requeues.
+    /// Whether other hosts work on the same job, and so get the tasks that the broker requeues.
     pub has_peers: bool,
-    /// Present if the launcher is a `worker run`.
+    /// The job's settings if the worker was started by `worker run -S`, or `None` for a plain `worker -S`.
     pub run: Option<JobSettings>,
 }
 
 impl Hosted {
-    /// Whether a worker must wait for the launcher to confirm each outcome. Without a tunnel, a task's
-    /// acknowledgement could overtake its outcome. In a job that may halt, the next task could start before the
-    /// halt arrives.
+    /// Whether a remote worker must wait for `worker run` to confirm that it has recorded each outcome. This is needed
+    /// without an ssh tunnel to the broker, where a task's acknowledgement could overtake its outcome. It is also
+    /// needed with `--halt`, where the next task could start before the halt arrives.
     pub(super) fn needs_receipts(is_tunnelled: bool, run: &JobSettings) -> bool {
         !is_tunnelled || run.may_halt()
     }
@@ -85,14 +87,14 @@ impl FromStr for Hosted {
     }
 }
 
-/// What all hosts have in common.
+/// The settings from which the worker on every host of `-S` is started.
 pub(super) struct HostSetup {
-    /// `None` if no host needs ssh.
+    /// Copies this executable to the hosts and starts it there. `None` if no host needs ssh.
     pub installer: Option<Installer>,
     pub proxy_logins: Gate,
     /// The unique text that distinguishes the workers' own messages from the output of their commands.
     pub mark: String,
-    /// See [`Hosted::run`].
+    /// The job's settings under `worker run -S`, or `None` for a plain `worker -S`. They become [`Hosted::run`].
     pub run: Option<JobSettings>,
     connect_timeout: Duration,
     heartbeat: Duration,
@@ -109,7 +111,8 @@ pub(super) struct HostSetup {
 }
 
 impl HostSetup {
-    /// Builds the job from the launcher's command line. The workers colour their lines on stdout if `report` would.
+    /// Builds the hosts' settings from the command line of `worker -S`. The workers colour their lines on stdout if
+    /// `report` would.
     pub fn new(config: &Config, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;
         let [_, (_, cacert), (_, cert), _] = common.files();
@@ -151,19 +154,20 @@ impl HostSetup {
         })
     }
 
-    /// Returns how long a host may be silent before another worker takes over. The broker allows a connection the
-    /// same time.
+    /// Returns how long a host may be silent before another worker takes over its tasks. This is two heartbeat
+    /// intervals, the same time for which the broker tolerates a silent connection.
     pub fn silence_timeout(&self) -> Duration {
         self.heartbeat * 2
     }
 
-    /// Returns how long a host may run its commands while the launcher receives nothing from it. The lease ends
-    /// shortly before another worker could get the host's tasks.
+    /// Returns the lease: how long a host may go on running commands while this machine receives nothing from it. The
+    /// lease ends shortly before another worker could get the host's tasks.
     pub fn lease(&self) -> Duration {
         let takeover = if self.is_tunnelled() {
             self.silence_timeout().min(MAX_SUSPENSION)
         } else {
-            // The broker waits for two heartbeats, of which one may have passed when the link fails.
+            // The broker closes a connection after two missed heartbeats. One interval may already have passed when the
+            // network fails, so only one is certain.
             self.heartbeat.min(BROKER_HEARTBEAT)
         };
         MIN_LEASE.max(takeover * 7 / 8)
@@ -176,7 +180,8 @@ impl HostSetup {
         configured.unwrap_or(self.connect_timeout)
     }
 
-    /// Builds a connector for the launcher itself. The password file is not read again, as it may be a pipe.
+    /// Builds a connector for this process's own connections to the broker. It reuses the parsed URLs, because the
+    /// password file may be a pipe that cannot be read again.
     pub fn connector(
         &self,
         common: &Common,
@@ -191,12 +196,13 @@ impl HostSetup {
         self.options.iter().any(|option| option.name == name)
     }
 
-    /// Whether hosts reach any node of the broker through the launcher.
+    /// Whether any broker node has a loopback address, so that the hosts must reach it through the ssh tunnel.
     pub fn has_tunnel(&self) -> bool {
         self.nodes.iter().any(|(_, node)| node.is_loopback())
     }
 
-    /// Whether hosts reach the broker only through the launcher.
+    /// Whether all broker nodes have loopback addresses, so that the hosts reach the broker only through the ssh
+    /// tunnel.
     pub fn is_tunnelled(&self) -> bool {
         self.nodes.iter().all(|(_, node)| node.is_loopback())
     }
@@ -221,7 +227,7 @@ impl HostSetup {
         (self.is_tunnelled() && self.nodes.iter().all(is_down)).then(|| try_login(node).err())?
     }
 
-    /// Builds the assignment that tells the agent on `host` how to run its worker.
+    /// Builds the message that tells the agent (this program's helper process on `host`) how to run the worker there.
     pub fn assignment(&self, host: &Host, predecessor: Option<Predecessor>) -> Assignment {
         let mark = (MARK_VARIABLE.into(), self.mark.clone().into());
         Assignment {
@@ -242,9 +248,9 @@ impl HostSetup {
         }
     }
 
-    /// Whether the commands need a long connect timeout. That is so if they connect through the tunnel, which
-    /// stalls while the launcher's stdout is blocked. The timeout is left alone if the URL sets it, or if there is
-    /// another node to try.
+    /// Whether the tasks' commands need a long timeout for connecting to the broker (`--pass-url`). They do if they
+    /// connect through the ssh tunnel, which stalls while this process's stdout is blocked. The timeout is left alone
+    /// if the URL sets it, or if there is another node to try.
     fn commands_must_wait(&self) -> bool {
         let needs_no_timeout =
             |node: &Endpoint| node.is_loopback() && node.options.connect_timeout.is_none();
@@ -300,7 +306,8 @@ impl HostSetup {
         let mut arguments: Vec<OsString> = options.map(|option| option.word.clone()).collect();
         arguments.extend(self.cacert.as_ref().map(|_| "--cacert=/dev/stdin".into()));
         if self.commands_must_wait() && !self.has_option("connect-timeout") {
-            // The URL's timeout is not meant for the worker.
+            // The long timeout that was added to the URL is meant only for the tasks' commands, so give the worker the
+            // normal timeout explicitly.
             arguments
                 .push(format!("--connect-timeout={}ms", self.connect_timeout.as_millis()).into());
         }
@@ -310,7 +317,8 @@ impl HostSetup {
     }
 }
 
-/// Whether a variable belongs to the job, and so has the launcher's value on all hosts.
+/// Whether the environment variable `name` is a `TASK_` variable. Every host gets these from the machine that runs
+/// `-S`.
 pub(super) fn is_setting(name: &OsString) -> bool {
     name.as_encoded_bytes().starts_with(b"TASK_")
 }

@@ -1,4 +1,4 @@
-//! The launcher's side of `bootstrap.sh`: copies this executable to the hosts that lack it.
+//! The local counterpart of `bootstrap.sh`: copies this executable to the hosts that lack it.
 
 use super::gate::Gate;
 use super::notice::{Listener, Notice};
@@ -19,10 +19,11 @@ use work_queue::base::concurrently;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Precedes the lines of `bootstrap.sh`.
+/// The prefix of each line that `bootstrap.sh` prints, which distinguishes it from the output of login scripts.
 const PREFIX: &str = "work-queue: ";
 
-/// The time that a busy machine gets to compress the executable, while the host has nothing to say.
+/// The extra time before a host counts as silent while this machine, which may be busy, compresses the executable for
+/// it.
 const COMPRESSION_ALLOWANCE: Duration = Duration::from_secs(30);
 
 const CACHE_REMEDY: &str =
@@ -30,11 +31,12 @@ const CACHE_REMEDY: &str =
 
 pub(super) struct Installer {
     executable: Vec<u8>,
-    /// The executable after `gzip`, unless that has failed. Only the first upload waits for it.
+    /// The executable compressed with `gzip`, or `None` if that has failed. It is computed at the first upload.
     compressed: OnceLock<Option<Vec<u8>>>,
     /// The text of `bootstrap.sh`, followed by the call of its main function without the last argument.
     script: String,
-    /// A gate for each home directory, which admits one upload at a time. Several hosts may share a home directory.
+    /// A semaphore for each remote home directory, which admits one upload at a time. Several hosts may share a home
+    /// directory.
     homes: Mutex<HashMap<String, Gate>>,
 }
 
@@ -43,7 +45,7 @@ impl Installer {
     pub fn new(cache: Option<&str>) -> Result<Self> {
         let executable = env::current_exe().and_then(fs::read);
         let executable = executable.context("cannot read this executable")?;
-        // The name of the build contains a hash, since versions are not unique.
+        // The copy on a host is named after the version and a hash, because different builds can have the same version.
         let digest = ring::digest::digest(&ring::digest::SHA256, &executable);
         let hash = BASE64_URL_SAFE_NO_PAD.encode(digest.as_ref());
         let (script, size) = (include_str!("bootstrap.sh"), executable.len());
@@ -59,8 +61,9 @@ impl Installer {
         })
     }
 
-    /// Runs `bootstrap.sh` until the agent is ready, and skips what login scripts print. Their last line may
-    /// lack a newline. `on_login` is called when the script has started.
+    /// Runs `bootstrap.sh` in the host's shell, and answers it until this executable runs there and reports that it is
+    /// ready. The output of login scripts is skipped, even if its last line lacks a newline. `on_login` is called when
+    /// `bootstrap.sh` has started.
     pub fn start_agent(
         &self,
         stdin: &mut impl Write,
@@ -80,7 +83,8 @@ impl Installer {
                 ("hello", _) => on_login(),
                 ("missing", rest) => {
                     let (name, format) = rest.split_once(' ').unwrap_or((rest, ""));
-                    // Another host may have filled this home meanwhile, so the script looks again first.
+                    // Wait for the turn to upload, and then let the script check again: another host that shares this
+                    // home directory may have received the executable meanwhile.
                     if turn.is_none() {
                         turn = Some(self.gate(name).enter(|| listener(Notice::Waiting)));
                         stdin.write_all(b"check\n")?;
@@ -120,7 +124,7 @@ impl Installer {
         stdin.write_all(format!("{format} {}\n", bytes.len()).as_bytes())?;
         for chunk in bytes.chunks(MAX_CHUNK) {
             stdin.write_all(chunk)?;
-            // A slow copy is no sign of a hang.
+            // Report progress after each chunk, so that a slow upload does not make the host count as silent.
             listener(Notice::Waiting);
         }
         Ok(())

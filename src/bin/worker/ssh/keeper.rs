@@ -1,4 +1,5 @@
-//! A helper process that holds the tunnels' connections to the broker after the launcher's death.
+//! The keeper: a helper process that keeps the hosts' tunnelled broker connections open after the launcher (the local
+//! `worker -S` process) has died.
 //!
 //! The broker would otherwise requeue the tasks while the hosts still run their commands. A connection is
 //! held until its session's process has exited, which follows the worker's exit, or until the lease has ended.
@@ -27,14 +28,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The size of a control message with one descriptor.
 const SPACE: usize = rustix::cmsg_space!(ScmRights(1));
 
-/// A connection, which is held until a deadline or, without one, as long as its session's process exists.
+/// A broker connection that is kept open until the deadline `until` or, without one, while the process `session`
+/// exists.
 struct Held {
     socket: OwnedFd,
     session: Pid,
     until: Option<Instant>,
 }
 
-/// The launcher's end of the keeper's stdin.
+/// A handle to the keeper, a helper process that keeps the hosts' tunnelled broker connections open if this process
+/// dies. `socket` is connected to the keeper's stdin.
 pub(super) struct Keeper {
     socket: UnixStream,
     lease: Duration,
@@ -58,8 +61,8 @@ impl Keeper {
         })
     }
 
-    /// Sends a duplicate of `socket` to the keeper. From then on, dropping `socket` does not close the connection,
-    /// but a shutdown does.
+    /// Sends a duplicate of `socket` to the keeper process. From then on, dropping `socket` does not close the
+    /// connection, but a shutdown does.
     pub fn share(&self, socket: &TcpStream, session: Pid) {
         let (mut space, sockets) = ([MaybeUninit::uninit(); SPACE], [socket.as_fd()]);
         let mut control = SendAncillaryBuffer::new(&mut space);
@@ -67,7 +70,8 @@ impl Keeper {
         self.send(session, self.lease + REQUEUE_TIME, &mut control);
     }
 
-    /// Tells the keeper to hold the connections of a closed `session` for `time`, even if the launcher exits.
+    /// Tells the keeper process to keep the broker connections of a closed ssh `session` open for `time`, even if this
+    /// process exits.
     pub fn hold(&self, session: Pid, time: Duration) {
         self.send(session, time, &mut SendAncillaryBuffer::default());
     }
@@ -79,12 +83,14 @@ impl Keeper {
             milliseconds.to_ne_bytes(),
         ];
         let parts = parts.each_ref().map(|part| IoSlice::new(part));
-        // Never block or fail here: a working connection matters more than the keeper's copy of it.
+        // Never block or fail here: that the broker connection works matters more than that the helper process gets a
+        // duplicate of its socket.
         let _ = sendmsg(&self.socket, &parts, control, SendFlags::DONTWAIT);
     }
 }
 
-/// Runs the keeper process: collects sockets until the launcher is gone, and then holds them while they are needed.
+/// Runs the keeper process. It collects broker sockets from its parent, `worker -S`, until the parent is gone. It then
+/// keeps them open while the hosts may still run commands, so that their tasks are not requeued early.
 pub fn keep_connections() {
     let (mut held, mut limit) = (Vec::<Held>::new(), Duration::ZERO);
     while let Some((session, time, socket)) = receive() {
@@ -118,8 +124,8 @@ fn is_alive(process: Pid) -> bool {
     test_kill_process(process).is_ok() && !stat.is_ok_and(|stat| stat.contains(") Z "))
 }
 
-/// Receives the launcher's next message: a session's process ID, a time and possibly a socket. Returns `None` once
-/// the launcher is gone.
+/// Receives the parent process's next message from stdin: the ID of an `ssh` process, how long to keep its broker
+/// connections open, and possibly a socket. Returns `None` once the parent is gone.
 fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
     let (mut space, mut id, mut milliseconds) = ([MaybeUninit::uninit(); SPACE], [0; 4], [0; 4]);
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -129,7 +135,7 @@ fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
         RecvAncillaryMessage::ScmRights(mut sockets) => sockets.next(),
         _ => None,
     });
-    // At the end of the stream, the ID stays 0.
+    // At the end of the stream, nothing was read and `id` is still 0, so this returns `None`.
     let session = Pid::from_raw(i32::from_ne_bytes(id))?;
     let time = Duration::from_millis(u32::from_ne_bytes(milliseconds).into());
     Some((session, time, socket))

@@ -1,4 +1,5 @@
-//! The launcher's main loop. It passes events to the supervisor, and carries out its actions.
+//! The main loop of the launcher, the local `worker -S` process. It passes the hosts' events to the supervisor, and
+//! carries out the actions that the supervisor decides on.
 
 mod frames;
 
@@ -31,20 +32,20 @@ use work_queue::output::Report;
 
 enum Input {
     Signal(Request),
-    /// A notice from a host's session with this serial number.
+    /// A notice from an ssh session, with the index of its host and the serial number of the session.
     Session(usize, u64, Notice),
     FreeWorkers(Option<usize>),
-    /// `worker run` has a notice.
+    /// Wakes the main loop, because `worker run` has a notice to forward to the hosts.
     Wake,
 }
 
-/// A host's current session.
+/// The current ssh session to a host, with its tunnel and its output.
 struct Connection {
     serial: u64,
     session: Session,
     tunnel: Tunnel,
     transcript: Transcript,
-    /// How many outcomes of this session `worker run` has recorded.
+    /// How many task outcomes from this ssh session `worker run` has recorded.
     recorded: u64,
     /// How many of the recorded outcomes have been confirmed to the worker.
     receipted: u64,
@@ -54,20 +55,21 @@ struct Launcher<'a> {
     job: Arc<HostSetup>,
     hosts: &'a [Host],
     connections: Vec<Option<Connection>>,
-    /// Each host's latest worker.
+    /// The process ID and machine name of the latest worker on each host.
     workers: Vec<Option<Predecessor>>,
-    /// The slots that `worker concurrency` or a signal has given each host. Its next worker starts with them.
+    /// Each host's number of slots, if `worker concurrency` or a signal has changed it. The host's next worker starts
+    /// with that number.
     changed_slots: Vec<Option<u16>>,
     fates: Vec<HostFate>,
     last_serial: u64,
     abandoned: Abandoned,
     keeper: Option<Arc<Keeper>>,
-    /// The host that has started on each machine.
+    /// Maps each machine's own host name to the index of the first `-S` host whose worker started on that machine.
     machines: HashMap<String, usize>,
     fleet: Fleet,
     supervisor: Supervisor,
     output: Output<'a>,
-    /// Present under `worker run`.
+    /// Passes the task outcomes to `worker run`. `None` for a plain `worker -S`.
     outcomes: Option<Outcomes<'a>>,
     outbox: Sender<Input>,
 }
@@ -86,7 +88,7 @@ pub fn run(
     if let Some(fault) = job.check_tunnel_targets() {
         report.warn(&fault.to_string());
     }
-    // No frames are queued, so a slow reader of stdout holds back the hosts.
+    // The channel has no buffer, so that a slow reader of stdout slows down the hosts instead of filling memory.
     let (outbox, inbox) = bounded(0);
     let interrupt = forward_signals(&outbox)?;
     revoke_on_suspend(report.bar())?;
@@ -95,7 +97,7 @@ pub fn run(
         supervisor: Supervisor::new(
             hosts.len(),
             Settings {
-                // The ledger of `worker run` knows what has failed, even on a lost host.
+                // `worker run` counts the failures itself from the recorded outcomes, even those of a lost host.
                 counts_failures: config.settings.counts_failures && sink.is_none(),
                 ..config.settings
             },
@@ -132,7 +134,8 @@ pub fn run(
     };
     let mut next_tick = Instant::now() + TICK;
     loop {
-        // The next frame may carry the acknowledgement of a task that could not be recorded.
+        // Stop before reading more from the hosts if outcomes can no longer be recorded. The next message could carry
+        // the acknowledgement of an unrecorded task to the broker.
         if launcher.pass_on_notices().is_break() {
             return Ok(ExitCode::NOT_ACCEPTED);
         }
@@ -153,8 +156,8 @@ pub fn run(
                 next_tick = Instant::now() + TICK;
             }
         }
-        // Workers would acknowledge tasks whose output is lost. Ctrl+C on `| tee log` is no error,
-        // but `worker run` must then leave the tasks for `--resume`.
+        // Stop if stdout has failed, or workers would acknowledge tasks whose output is lost. After a signal, as with
+        // Ctrl+C on `| tee log`, only `worker run` stops here, because it must leave those tasks for `--resume`.
         if let Some(fault) = launcher.output.failure() {
             if !launcher.supervisor.was_signalled() || sink.is_some() {
                 return Err(fault.clone().into());
@@ -216,7 +219,7 @@ impl Launcher<'_> {
                 Some(Event::Ping)
             }
             Notice::Frame(frame) => self.on_frame(index, frame),
-            // The supervisor names a host only at its first failure.
+            // Log every failure under `--verbose`, because the normal warning appears only at a host's first failure.
             Notice::Failed(failure) => {
                 self.output
                     .detail(host, &format!("its session has ended: {failure}"));
@@ -234,7 +237,8 @@ impl Launcher<'_> {
         else {
             return;
         };
-        // A task is not finished until its JSON event is written.
+        // Record no outcome once writing to stdout has failed, because a task is not finished until its JSON event is
+        // written.
         let messages = connection.transcript.messages.drain(..);
         for (message, output) in messages.filter(|_| self.output.failure().is_none()) {
             connection.recorded += u64::from(outcomes.pass(&message, &output));
@@ -255,7 +259,8 @@ impl Launcher<'_> {
                 connection.session.send(Request::Notice(notice.clone()));
             }
         }
-        // A receipt lets its worker start the next task, so it must follow a halt.
+        // Confirm the recorded outcomes only after the notices above. A confirmation lets a worker start its next task,
+        // so any halt must arrive first.
         for connection in self.connections.iter_mut().flatten() {
             if connection.receipted < connection.recorded && self.job.sends_receipts() {
                 connection.receipted = connection.recorded;
@@ -292,7 +297,8 @@ impl Launcher<'_> {
                 Action::Announce(change, text) => {
                     self.fates[index] = match (change, self.fates[index]) {
                         (Change::Lost, _) | (Change::Refused, HostFate::Returned) => HostFate::Lost,
-                        // A worker that lacks the program has started, but has not worked.
+                        // A worker that did not find the command's program has started, but has run no task, so its
+                        // host was not used.
                         (Change::Refused, HostFate::Worked) => HostFate::LeftOut,
                         (_, fate) => fate,
                     };
@@ -377,7 +383,8 @@ impl Launcher<'_> {
     }
 }
 
-/// However the launcher ends, no task may reach another worker while its command still runs.
+/// Keeps the hosts' tunnelled broker connections open on an early exit, so that no task is requeued while its command
+/// still runs.
 impl Drop for Launcher<'_> {
     fn drop(&mut self) {
         if self.supervisor.is_finished() {

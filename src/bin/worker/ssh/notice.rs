@@ -1,19 +1,20 @@
-//! What the threads of a session tell the launcher.
+//! What the threads of an ssh session report to the main loop of `worker -S`.
 
 use super::protocol::Frame;
 use super::supervisor::Failure;
 use std::time::Duration;
 
-/// What a session reports.
+/// What the threads of an ssh session report to the main loop of `worker -S`.
 pub(super) enum Notice {
-    /// The session is busy or waiting for its turn, so the host must not be considered silent.
+    /// The ssh session is uploading or waiting for its turn to log in or upload, so the host must not be considered
+    /// silent.
     Waiting,
     /// The login may take this much longer than usual.
     Connecting(Duration),
-    /// The host gets a copy of this many bytes.
+    /// This executable is being copied to the host. The value is the size of the upload in bytes.
     Copying(usize),
     Frame(Frame),
-    /// The session has ended without a last frame.
+    /// The ssh session has ended without a message that says how the worker exited.
     Failed(Failure),
 }
 

@@ -1,4 +1,5 @@
-//! Passes the outcomes of all hosts to the sink of a `worker run`, and keeps the hosts up to date with it.
+//! Passes the task outcomes of all hosts to `worker run`, and tells the hosts which inputs are finished and when to
+//! halt.
 
 use super::protocol::Request;
 use super::uplink::Message;
@@ -8,14 +9,14 @@ use rangemap::RangeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-/// Finished inputs are announced at once, but no more often than this. Otherwise each short task would cost a
-/// message to every host.
+/// The minimum time between two messages that tell the hosts which inputs are finished. Without it, each short task
+/// would cost a message to every host.
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
-    /// The notices so far, for hosts that start later.
+    /// The notices from `worker run` that were already sent to the hosts, kept for hosts that start later.
     standing: Vec<Notice>,
     unannounced: RangeSet<u64>,
     next_announcement: Instant,
@@ -32,8 +33,8 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Returns the first requests of a session: the finished inputs, `Notice::Recorded(0)` to end that list, and
-    /// all earlier notices.
+    /// Returns the messages that a newly connected host gets first: the finished inputs, `Notice::Recorded(0)` to end
+    /// that list, and all earlier notices.
     pub fn greeting(&self) -> impl Iterator<Item = Request> {
         let notices = finished(&self.sink.finished()).into_iter();
         let notices = notices.chain([Notice::Recorded(0)]);

@@ -15,21 +15,23 @@ use work_queue::base::Fault;
 use work_queue::output::marked::{Piece, Splitter, Tag};
 use work_queue::output::{Report, SpillBuffer, Totals};
 
-/// How many bytes of one stream wait in memory. The start of a longer line moves to a temporary file.
+/// The maximum number of bytes of a worker's stdout or stderr that are buffered in memory. The start of a longer line
+/// moves to a temporary file.
 const MEMORY_LIMIT: usize = 4 * 1024 * 1024;
 
 /// The bytes of one worker's stream that cannot be printed yet.
 #[derive(Default)]
 struct Pending {
-    /// The start of a long line.
+    /// The start of a line that is too long to keep in memory. `bytes` continues it.
     start: SpillBuffer,
     bytes: Vec<u8>,
-    /// The worker is in the middle of a task's output, so whole lines wait too.
+    /// Whether the worker is in the middle of sending one task's output, so that even complete lines must wait for its
+    /// end.
     is_held: bool,
 }
 
 impl Pending {
-    /// Appends `chunk`, and takes the whole lines.
+    /// Appends `chunk`, and removes and returns the complete lines that may be printed now.
     fn push(&mut self, chunk: &[u8]) -> Self {
         self.bytes.extend_from_slice(chunk);
         let is_large = self.bytes.len() >= MEMORY_LIMIT;
@@ -40,7 +42,8 @@ impl Pending {
             Some(newline) => newline + 1,
             None if is_large => {
                 self.start.push(&mem::take(&mut self.bytes));
-                // Without a temporary file, a torn line is better than a lost one.
+                // If the temporary file cannot be written, return the incomplete line for printing: splitting it is
+                // better than losing it.
                 match self.start.make_room() {
                     Ok(()) => return Self::default(),
                     Err(_) => 0,
@@ -56,7 +59,7 @@ impl Pending {
         }
     }
 
-    /// Takes the whole lines that were held.
+    /// Removes and returns the complete lines that were held back until the end of a task's output.
     fn release(&mut self) -> Self {
         self.is_held = false;
         self.push(&[])
@@ -71,27 +74,30 @@ pub(super) enum Stream {
 
 const STREAMS: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
 
-/// What one worker has sent. The arrays have an element for each [`Stream`].
+/// The parsing state and the findings for the output of one remote worker. The arrays have an element for each
+/// [`Stream`].
 pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
-    /// The message whose task output is arriving, the output so far, and the task's stream that the next bytes
-    /// belong to.
+    /// The task output that is being received: its header, the output so far, and whether the next bytes belong to the
+    /// task's stdout or stderr.
     task: Option<(Message, sink::Output, Stream)>,
-    /// The messages for `worker run` whose output has arrived, until the launcher takes them.
+    /// The task outcomes and progress reports that have arrived completely, each with its output, until they are passed
+    /// to `worker run`.
     pub messages: Vec<(Message, sink::Output)>,
-    /// The worker has printed that it waits for tasks.
+    /// Whether the worker has printed that it waits for tasks.
     has_waited: bool,
-    /// The worker has given up a task.
+    /// Whether a task has failed permanently on this worker.
     pub has_given_up: bool,
-    /// The failed attempts, and the warnings about consumers that do not reply, until the launcher takes them.
+    /// The number of failed attempts that the worker has reported since the main loop last read this field.
     pub failures: u32,
+    /// The worker's warnings about consumers that do not reply, until the main loop takes them.
     pub silent_consumers: Vec<String>,
-    /// `None` until the worker stops, and if it has failed to start.
+    /// Why the worker has stopped. `None` while it runs, and if it has failed to start.
     pub reason: Option<Reason>,
     pub error: Option<String>,
     pub lacks_program: bool,
-    /// The worker's latest number of slots, if that has changed.
+    /// The worker's new number of slots, if it has reported a change.
     pub slots: Option<u16>,
 }
 
@@ -114,10 +120,10 @@ impl Transcript {
     }
 }
 
-/// The launcher's stdout or stderr.
+/// This process's stdout or stderr, to which the lines of all workers are written.
 #[derive(Default)]
 struct Sink {
-    /// A worker has exited after a line without a newline.
+    /// Whether the last line written lacks its newline, as happens when a worker exits in the middle of a line.
     is_line_open: bool,
 }
 
@@ -146,7 +152,8 @@ pub(super) struct Output<'a> {
     stderr: Sink,
     has_waited: bool,
     has_copied: bool,
-    /// The number of stop signals so far. The launcher explains each signal once, so that the workers need not.
+    /// The number of stop signals so far. This process prints a note for each, so the workers' own notes are then
+    /// suppressed.
     stops: u32,
     /// The sum of the totals of the workers that have exited.
     totals: Option<Totals>,
@@ -167,7 +174,7 @@ impl<'a> Output<'a> {
         }
     }
 
-    /// Returns the report for printing a launcher message, after completing any unterminated line on stderr.
+    /// Returns the `Report` for printing a message of this process, after completing any unterminated line on stderr.
     pub fn report(&mut self) -> &Report {
         self.close_line();
         self.report
@@ -178,7 +185,7 @@ impl<'a> Output<'a> {
         let _ = self.stderr.close_line(io::stderr());
     }
 
-    /// Reports what has become of a host.
+    /// Prints `text` and a JSON event to say that `host` has not started, has gone silent, is lost or has returned.
     pub fn announce(&mut self, host: &str, change: Change, text: &str) {
         let line = format!("{host}: {text}");
         match change {
@@ -190,7 +197,7 @@ impl<'a> Output<'a> {
         self.report.flush();
     }
 
-    /// Prints a step of a host under `--verbose`.
+    /// Prints `text` after the name of `host`, but only under `--verbose`.
     pub fn detail(&mut self, host: &str, text: &str) {
         if self.report.is_verbose() {
             self.report().detail(&format!("{host}: {text}"));
@@ -216,7 +223,7 @@ impl<'a> Output<'a> {
         self.report().note(text);
     }
 
-    /// See [`Report::output_loss`].
+    /// Returns the error if output to stdout was lost. See [`Report::output_loss`].
     pub fn failure(&self) -> Option<&Fault> {
         self.report.output_loss()
     }
@@ -297,7 +304,8 @@ impl<'a> Output<'a> {
         from.error.take()
     }
 
-    /// Prints the whole lines of a worker that is lost. Its totals are unknown.
+    /// Prints the complete lines that are still buffered for a lost worker, and notes that the totals will not include
+    /// it.
     pub fn abandon(&mut self, mut from: Transcript) {
         for stream in STREAMS {
             self.print(stream, from.pending[stream as usize].release());
@@ -315,7 +323,7 @@ impl<'a> Output<'a> {
         }
     }
 
-    /// Names the hosts that were lost or left out, whose warnings may be far up in a long log.
+    /// Prints which hosts were lost or never used. This repeats earlier warnings, which may be far up in a long log.
     pub fn print_fates(&mut self, fates: &sink::HostFates) {
         if !self.report.is_json() {
             for line in fates.remarks() {
@@ -336,7 +344,7 @@ impl<'a> Output<'a> {
                     self.report.output_failed(&error);
                 }
             }
-            // A failure of stderr cannot be reported anywhere.
+            // The error is ignored, because a failure to write to stderr cannot be reported anywhere.
             Stream::Stderr => {
                 let write = || self.stderr.write(io::stderr(), &start, &bytes);
                 let _ = self.report.bar().suspend(write);

@@ -1,4 +1,5 @@
-//! What the launcher and an agent send to each other, over the stdin and stdout of `ssh`.
+//! The messages between the launcher (the local `worker -S` process) and an agent (its helper process on a host), over
+//! the stdin and stdout of `ssh`.
 //!
 //! The agent prints [`READY`], and the launcher sends an [`Assignment`] as a line of JSON. Then the launcher
 //! sends [`Request`]s, and the agent [`Frame`]s. Each is a tag, the payload's length, and the payload. Neither
@@ -11,16 +12,17 @@ use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
-/// Ends the output of login scripts and of `bootstrap.sh`.
+/// The line that this program prints when it has started on a host. Anything before it comes from login scripts or
+/// `bootstrap.sh`.
 pub(super) const READY: &str = "work-queue: ready";
 
-/// How often each side shows that it is alive.
+/// How often each end of an ssh session sends a message to show that it is alive.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a host may be silent or suspended before its work is given up in any case.
+/// The maximum time for which a host may be silent, or its commands suspended, before its tasks are taken from it.
 pub(super) const MAX_SUSPENSION: Duration = Duration::from_secs(60 * 60);
 
-/// The most bytes of output, or of a connection, in one message. This is the capacity of a pipe on Linux.
+/// The maximum number of bytes of output or of tunnelled data in one message. This is the capacity of a pipe on Linux.
 pub(super) const MAX_CHUNK: usize = 64 * 1024;
 
 /// The tags that start a message. Output and tunnel data are sent as raw bytes, and everything else as JSON.
@@ -29,38 +31,40 @@ const DATA: u8 = 1;
 const STDOUT: u8 = 2;
 const STDERR: u8 = 3;
 
-/// How to run the worker.
+/// The first message to a host, which says how to run the worker there.
 #[derive(Clone, Deserialize, Serialize)]
 pub(super) struct Assignment {
-    /// The paths to try as the working directory, in order. A relative path starts at the agent's working
-    /// directory.
+    /// The paths to try as the worker's working directory, in order. A relative path starts at the directory in which
+    /// this program was started on the host.
     pub directories: Vec<OsString>,
-    /// The first directory is created if it is missing.
+    /// Whether the first of `directories` is created if it is missing.
     pub creates_directory: bool,
     pub arguments: Vec<OsString>,
     pub environment: Vec<(OsString, OsString)>,
-    /// The URLs of the broker's nodes, each with whether it is reached through the launcher.
+    /// The URLs of the broker's nodes, each with whether the node is reached through the ssh tunnel.
     pub nodes: Vec<(String, bool)>,
-    /// The commands need `new_task`.
+    /// Whether the commands may send tasks (`--pass-url`), and so need `new_task` on their `PATH`.
     pub sends_tasks: bool,
-    /// The worker belongs to a `worker run`, and reads its notices.
+    /// Whether the worker was started by `worker run`, and so needs a pipe for its notices, such as a halt.
     pub gets_notices: bool,
-    /// The worker's stdin. It must not be secret, as it passes through a temporary file.
+    /// The content of the worker's stdin. It must not be secret, as it passes through a temporary file.
     pub stdin: Option<Vec<u8>>,
-    /// How long the commands may run after the time of a [`Request::Renew`].
+    /// How long the commands may run after the time in the latest [`Request::Renew`]. After that, they are suspended.
     pub lease: Duration,
-    /// The job's previous worker on this host, which may have missed the end of its session.
+    /// The job's previous worker on this host. It may still be running, if it has not noticed that its ssh session
+    /// ended.
     pub predecessor: Option<Predecessor>,
 }
 
 #[derive(Clone, Deserialize, Serialize)]
 pub(super) struct Predecessor {
     pub pid: u32,
-    /// One name of `-S` may lead to several machines.
+    /// The host name of the machine on which the worker ran. It is needed because one name in `-S` may lead to several
+    /// machines.
     pub machine: String,
 }
 
-/// An event of a tunnelled connection. The first field is the connection's ID.
+/// An event of a broker connection that is tunnelled through ssh. The first field is the connection's ID.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Packet {
     /// The worker connects to the node with this position in [`Assignment::nodes`].
@@ -72,7 +76,7 @@ pub(super) enum Packet {
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Request {
     Ping,
-    /// The launcher takes no frames, because its stdout is blocked.
+    /// The local `worker -S` process is not reading the host's messages, because its own stdout is blocked.
     Stalled,
     /// Sends TERM to the worker. Each further TERM makes the worker stop more forcefully.
     Stop,
@@ -80,10 +84,10 @@ pub(super) enum Request {
     RemoveSlot,
     /// Passes a notice of `worker run` to the worker.
     Notice(Notice),
-    /// Starts a new lease at this time of the session's clock. The launcher gives the tasks to no other worker
-    /// until that lease ends.
+    /// Renews the host's lease (its permission to run commands), starting at this time of the `SessionClock`. The
+    /// host's tasks go to no other worker until that lease ends.
     Renew(Duration),
-    /// Ends the lease now, because the launcher is being suspended.
+    /// Makes the host suspend its commands at once, because the local `worker -S` process is being suspended (Ctrl+Z).
     Revoke,
     Tunnel(Packet),
 }
@@ -91,13 +95,13 @@ pub(super) enum Request {
 #[derive(Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Frame {
     Ping,
-    /// The [`Assignment::predecessor`] and its commands have ended.
+    /// The previous worker on this host, [`Assignment::predecessor`], and its commands have ended.
     PredecessorGone,
-    /// Replaces [`Self::Ping`] once the worker runs.
+    /// The periodic sign of life from a host whose worker is running. Before that, the host sends [`Self::Ping`].
     Heartbeat {
-        /// The time of the session's clock.
+        /// The current time on the host's `SessionClock`.
         now: Duration,
-        /// For how long the lease has not been renewed, if the commands are suspended.
+        /// If the commands are suspended, the time since their permission to run (the lease) was last renewed.
         outage: Option<Duration>,
     },
     /// The worker's process has started, on the machine with this name.
@@ -113,7 +117,7 @@ pub(super) enum Frame {
     Exited(u8),
     /// This signal has terminated the worker.
     Killed(u8),
-    /// The agent has stopped the worker, because the launcher was silent.
+    /// The host has stopped its worker, because nothing arrived from the local `worker -S` process.
     Abandoned,
 }
 
@@ -152,7 +156,7 @@ impl Frame {
         }
     }
 
-    /// Whether the agent sends nothing after this.
+    /// Whether this is the host's last message in its ssh session.
     pub fn is_last(&self) -> bool {
         matches!(
             self,

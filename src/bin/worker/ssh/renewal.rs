@@ -1,5 +1,5 @@
-//! The launcher's side of a lease. The launcher renews a lease only while frames arrive from the host. It therefore
-//! knows the latest time at which the lease can end, even if renewals are still in transit.
+//! Renews a host's lease, its time-limited permission to run commands. The lease is renewed only while messages arrive
+//! from the host, so this side knows the latest time at which it can end, even if renewals are still in transit.
 
 use super::clock::SessionClock;
 use super::protocol::{Frame, PING_INTERVAL, Request};
@@ -10,14 +10,15 @@ use std::time::Instant;
 use work_queue::base::Fault;
 use work_queue::output::progress::JobBar;
 
-/// Ctrl+Z concerns all sessions, and must work while the launcher's loop is blocked.
+/// Whether Ctrl+Z is suspending this process. It is a static because the threads of all ssh sessions must see it, even
+/// while the main loop is blocked.
 static IS_SUSPENDING: AtomicBool = AtomicBool::new(false);
 
-/// Makes Ctrl+Z suspend the hosts' commands at once, instead of when their leases end.
+/// Makes Ctrl+Z suspend the hosts' commands at once, instead of only when the hosts notice this process's silence.
 pub(super) fn revoke_on_suspend(bar: &JobBar) -> Result<(), Fault> {
     on_suspend(bar, |stop| {
         IS_SUSPENDING.store(true, Ordering::SeqCst);
-        // Each session sends its next request meanwhile.
+        // Wait until each ssh session has sent its next periodic message, which tells its host to suspend the commands.
         thread::sleep(PING_INTERVAL * 3 / 2);
         stop();
         IS_SUSPENDING.store(false, Ordering::SeqCst);
@@ -25,13 +26,13 @@ pub(super) fn revoke_on_suspend(bar: &JobBar) -> Result<(), Fault> {
 }
 
 pub(super) struct Renewals {
-    /// `None` until the worker has started.
+    /// The clock that is shared with the host. `None` until the host's worker has started.
     clock: Option<SessionClock>,
     is_closed: bool,
-    /// When the last frame was delivered. This is `None` while a frame waits for the launcher, because the
-    /// launcher's own delay must not count as silence of the host.
+    /// When the host's last message was handed to the main loop. `None` while a message is waiting for the main loop,
+    /// because that delay must not count as silence of the host.
     heard_at: Option<Instant>,
-    /// The start of the latest lease.
+    /// When the host's lease (its time-limited permission to run commands) was last renewed.
     renewed_at: Instant,
 }
 
@@ -45,7 +46,8 @@ impl Renewals {
         }
     }
 
-    /// Call this before `frame` is passed to the launcher, and [`Self::on_delivered`] after that.
+    /// Notes that `frame` has arrived from the host. Call this before the frame is passed to the main loop, and
+    /// [`Self::on_delivered`] afterwards.
     pub fn on_frame(&mut self, frame: &Frame) {
         self.heard_at = None;
         match (frame, &mut self.clock) {
@@ -66,8 +68,8 @@ impl Renewals {
         self.clock.is_some() && self.heard_at.is_none()
     }
 
-    /// Returns the next renewal, or a revocation during Ctrl+Z. A host counts as alive until its next heartbeat is
-    /// due.
+    /// Returns the message that renews the host's lease (its permission to run commands), or revokes it during Ctrl+Z.
+    /// The new lease starts now, but no later than when the host's next heartbeat was due.
     pub fn renew(&mut self) -> Option<Request> {
         let (clock, now) = (self.clock.filter(|_| !self.is_closed)?, Instant::now());
         if IS_SUSPENDING.load(Ordering::SeqCst) {
@@ -77,7 +79,7 @@ impl Renewals {
         Some(Request::Renew(clock.at(self.renewed_at)))
     }
 
-    /// Ends the renewals, and returns the start of the last lease.
+    /// Stops renewing the host's lease (its permission to run commands), and returns the time of the last renewal.
     pub fn close(&mut self) -> Instant {
         self.is_closed = true;
         self.renewed_at

@@ -24,20 +24,21 @@ use work_queue::base::spawn;
 /// How long ssh may take to explain a closed connection. A `ProxyCommand` may keep stderr open.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How many packets from the broker wait for a slow link. Further ones stay in their sockets.
+/// The maximum number of packets from the broker that are queued for a slow ssh connection. Further data stays in the
+/// sockets.
 const PACKETS_IN_FLIGHT: usize = 16;
 
 /// The exit code of ssh for its own errors.
 const SSH_ERROR: i32 = 255;
 
-/// The process of a session, which is started on another thread.
+/// The state of the `ssh` process for a host. Another thread starts the process, so it may not exist yet.
 enum Process {
     NotStarted,
     Running(Child),
     Closed,
 }
 
-/// Dropping a session kills its process, which makes the agent stop the worker.
+/// One `ssh` connection that runs a worker on a host. Dropping it kills `ssh`, which makes the host stop the worker.
 pub(super) struct Session {
     process: Arc<Mutex<Process>>,
     requests: Sender<Request>,
@@ -79,12 +80,12 @@ impl Session {
         })
     }
 
-    /// Queues `request` for the agent without blocking.
+    /// Queues `request` for sending to the host, without blocking.
     pub fn send(&self, request: Request) {
         let _ = self.requests.send(request);
     }
 
-    /// Returns the process ID of `ssh`, or of the local agent.
+    /// Returns the process ID of `ssh` or, for the local host `:`, of the helper process that runs in its place.
     pub fn pid(&self) -> Option<Pid> {
         match &*lock(&self.process) {
             Process::Running(child) => Some(Pid::from_child(child)),
@@ -92,12 +93,13 @@ impl Session {
         }
     }
 
-    /// Stops renewing the host's lease, and returns the time of the last renewal.
+    /// Stops renewing the host's lease (its permission to run commands), and returns the time of the last renewal.
     pub fn end_renewals(&self) -> Instant {
         lock(&self.renewals).close()
     }
 
-    /// Closes the session's stdin instead of killing its process, which then exits after the worker.
+    /// Ends the session by closing the stdin of `ssh` instead of killing it. Returns the process, which exits once the
+    /// remote worker has exited.
     pub fn detach(self) -> Option<Child> {
         match std::mem::replace(&mut *lock(&self.process), Process::Closed) {
             Process::Running(child) => Some(child),
@@ -105,7 +107,7 @@ impl Session {
         }
     }
 
-    /// Returns a function that sends packets to the agent's end of the tunnel.
+    /// Returns a function that sends packets of the tunnelled broker connections to the host.
     pub fn emitter(&self) -> Emit {
         let packets = self.packets.clone();
         Arc::new(move |packet| packets.send(packet).map_err(io::Error::other))
@@ -117,7 +119,7 @@ impl Drop for Session {
         if let Process::Running(mut child) =
             std::mem::replace(&mut *lock(&self.process), Process::Closed)
         {
-            // The group includes a `ProxyCommand`, or the local agent's worker.
+            // Kill the whole process group, which includes any `ProxyCommand` or, for the local host `:`, the worker.
             let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
             let _ = child.wait();
         }
@@ -128,7 +130,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Writes requests, tunnel packets and lease renewals to the agent's `stdin` until the session ends.
+/// Writes `requests`, tunnel `packets` and periodic `renewals` to the `stdin` of `ssh`, until the session ends.
 fn write_requests(
     stdin: &mut ChildStdin,
     requests: &Receiver<Request>,
@@ -143,7 +145,8 @@ fn write_requests(
             recv(ticks) -> _ => {
                 let renewal = lock(renewals).renew();
                 renewal.unwrap_or(Request::Ping).write(stdin)?;
-                // Any frame takes a moment, so one sample is no sign of a stall.
+                // Handing a message to the main loop always takes a moment, so report a stall only if two ticks in a
+                // row see it.
                 let is_blocked = lock(renewals).is_delivering();
                 if std::mem::replace(&mut was_blocked, is_blocked) && is_blocked {
                     Request::Stalled.write(stdin)?;
@@ -153,7 +156,7 @@ fn write_requests(
     }
 }
 
-/// The thread that starts a session's process, and reads its stdout.
+/// The state of the thread that starts the `ssh` process for a host, and reads its stdout.
 struct Link {
     job: Arc<HostSetup>,
     host: Host,
@@ -162,18 +165,18 @@ struct Link {
     renewals: Arc<Mutex<Renewals>>,
     /// The lines on stderr, which come from ssh and from login scripts.
     messages: Receiver<String>,
-    /// `bootstrap.sh` has started.
+    /// Whether the login has succeeded, so that `bootstrap.sh` has started on the host.
     has_logged_in: bool,
     listener: Listener,
 }
 
 impl Link {
-    /// Starts the agent, and passes its frames to the listener until the last frame. The caller converts an error
-    /// into a [`Failure`] with [`Self::explain`].
+    /// Starts this program on the host, and passes each of its messages to `listener` until the last. The caller
+    /// converts an error into a [`Failure`] with [`Self::explain`].
     fn run(&mut self, requests: Receiver<Request>, packets: Receiver<Packet>) -> Result<()> {
         let (mut stdin, mut stdout) = self.start_agent()?;
         let messages: Vec<_> = self.messages.try_iter().collect();
-        // ssh may log in all the same, but would forward no port to such a host.
+        // ssh may log in despite a changed host key, but it would refuse to forward ports. Refuse the tunnel likewise.
         if let Some(failure) = client::changed_key(&messages).filter(|_| self.job.has_tunnel()) {
             return Err(failure.into());
         }
@@ -181,7 +184,8 @@ impl Link {
             serde_json::to_vec(&self.job.assignment(&self.host, self.predecessor.take()))?;
         assignment.push(b'\n');
         stdin.write_all(&assignment)?;
-        // Renewals need their own thread: the others block while stdout is full.
+        // Write on a separate thread, so that the host still gets its renewals while this thread is blocked by a full
+        // stdout.
         let renewals = Arc::clone(&self.renewals);
         spawn("ssh stdin", move || {
             let _ = write_requests(&mut stdin, &requests, &packets, &renewals);
@@ -190,7 +194,8 @@ impl Link {
             let frame = Frame::read(&mut stdout)?;
             let is_last = frame.is_last();
             if matches!(frame, Frame::Ping | Frame::Heartbeat { .. }) {
-                // The session has outlived these messages, so they do not explain its end.
+                // The host is still alive, so discard the stderr lines so far: they cannot explain a later end of the
+                // session.
                 self.messages.try_iter().for_each(drop);
             }
             lock(&self.renewals).on_frame(&frame);
@@ -227,7 +232,8 @@ impl Link {
     }
 
     fn spawn(&mut self, mut command: Command) -> Result<(ChildStdin, BufReader<ChildStdout>)> {
-        // In the terminal's process group, Ctrl+C would close the connection.
+        // Give the process its own group. In the terminal's process group, Ctrl+C would terminate it and close the
+        // connection.
         command.process_group(0).env_remove("AMQP_URL");
         command.env_remove(work_queue::cli::CONCEALED);
         command

@@ -1,4 +1,4 @@
-//! One end of the connections that a session carries between a worker and the broker.
+//! One end of the tunnel that carries a remote worker's broker connections within its ssh session.
 //!
 //! The launcher holds the broker's end itself instead of using `ssh -R`. This lets the launcher decide when a
 //! silent host's tasks are requeued, and print a task's output before the broker gets the acknowledgement. It also
@@ -16,14 +16,16 @@ use work_queue::base::spawn;
 /// two.
 const MAX_CONNECTIONS: usize = 2000;
 
-/// Sends a packet to the other end, and may block. Fails once the session has ended.
+/// A function that sends a packet to the other end of the tunnel, and may block. It fails once the ssh session has
+/// ended.
 pub(super) type Emit = Arc<dyn Fn(Packet) -> io::Result<()> + Send + Sync>;
 
 /// One end of a session's tunnelled connections. Dropping it closes each connection after the bytes already
 /// received have been written.
 pub(super) struct Tunnel {
     emit: Emit,
-    /// The bytes that wait for each socket. AMQP's own windows limit them.
+    /// For each connection ID, the queue of bytes to write to its socket. The queues are unbounded, because AMQP's own
+    /// flow control limits them.
     connections: HashMap<u32, Sender<Vec<u8>>>,
 }
 
@@ -47,7 +49,7 @@ impl Tunnel {
             self.connections.len() < MAX_CONNECTIONS,
         );
         self.connections.insert(id, sender);
-        // Without a thread, the worker's attempt to connect times out.
+        // If the thread cannot be started, the error is ignored, and the worker's attempt to connect times out.
         let _ = spawn("tunnel out", move || {
             let socket = if has_room {
                 connect()
@@ -71,7 +73,7 @@ impl Tunnel {
         self.connections.clear();
     }
 
-    /// Takes a packet from the other end. Never blocks.
+    /// Handles a packet from the other end of the tunnel. Never blocks.
     pub fn receive(&mut self, packet: Packet) {
         match packet {
             Packet::Data(id, bytes) => drop(self.connections.get(&id).map(|it| it.send(bytes))),
@@ -94,14 +96,15 @@ fn carry(
         let mut buffer = vec![0; MAX_CHUNK];
         while let Ok(count @ 1..) = reader.read(&mut buffer) {
             if emit(Packet::Data(id, buffer[..count].to_vec())).is_err() {
-                // Closing a socket with unread bytes could discard what was written to it.
+                // The ssh session has ended, but keep reading: closing a socket with unread bytes could discard what
+                // was written to it.
                 let _ = io::copy(&mut reader, &mut io::sink());
             }
         }
         let _ = emit(Packet::Close(id));
     });
     reading.map_err(io::Error::other)?;
-    // The reader reports a broken connection.
+    // A write error is ignored, because the reading thread notices the broken connection and reports it.
     let _ = chunks.iter().try_for_each(|chunk| socket.write_all(&chunk));
     let _ = socket.shutdown(Shutdown::Write);
     Ok(())

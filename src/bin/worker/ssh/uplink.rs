@@ -1,5 +1,5 @@
-//! The sink of a worker that `worker run -S` has started. Outcomes go to the launcher through stdout, and its
-//! notices arrive from the agent through a pipe, as JSON lines.
+//! Reports the task outcomes of a worker that `worker run -S` has started on a host. The outcomes go to `worker run`
+//! through stdout, and its notices arrive through an inherited pipe, as JSON lines.
 
 use super::host_setup::Hosted;
 use crate::sink::{
@@ -17,7 +17,7 @@ use work_queue::base::{Fault, Kind, spawn};
 use work_queue::output::marked::{NOTICES_VARIABLE, Tag};
 use work_queue::output::{Report, Verbosity};
 
-/// The header that a worker sends to the launcher before a piece of a task's output.
+/// The header that a remote worker sends to `worker run` before a piece of a task's output.
 #[derive(Deserialize, Serialize)]
 pub(super) enum Message {
     Progress(Progress),
@@ -29,14 +29,14 @@ pub struct Uplink {
     needs_receipts: bool,
     report: Report,
     finished: RefCell<Vec<Range<u64>>>,
-    /// The pipe, until the worker subscribes.
+    /// The pipe on which the notices of `worker run` arrive, until `subscribe` moves it to a reading thread.
     pipe: RefCell<Option<BufReader<File>>>,
     notices: (Sender<Notice>, Receiver<Notice>),
 }
 
 impl Uplink {
-    /// Opens the uplink, and waits for the list of finished inputs. Returns `None` if the launcher is a plain
-    /// `worker -S` and not a `worker run`.
+    /// Opens this remote worker's channel to `worker run`, and waits for the list of finished inputs. Returns `None` if
+    /// the worker was started by a plain `worker -S`.
     pub fn open(hosted: &Hosted, report: &Report) -> Result<Option<Self>, Fault> {
         let Some(mut settings) = hosted.run.clone() else {
             return Ok(None);
@@ -114,12 +114,12 @@ impl OutcomeSink for Uplink {
     }
 
     fn report(&self, progress: &Progress, output: &Output) {
-        // The next outcome notices that the launcher is gone.
+        // The error is ignored, because `record` gets the same error at the next outcome and handles it.
         let _ = self.write(&Message::Progress(progress.clone()), output);
     }
 }
 
-/// Opens the inherited pipe anew, so that commands do not inherit it.
+/// Reopens the inherited pipe for notices and closes the original descriptor, so that commands do not inherit the pipe.
 fn open_pipe() -> io::Result<File> {
     let number = env::var(NOTICES_VARIABLE).map_err(io::Error::other)?;
     let descriptor: RawFd = number.parse().map_err(io::Error::other)?;

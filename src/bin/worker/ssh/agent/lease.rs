@@ -13,8 +13,8 @@ pub(super) enum Decision {
     Abandon,
 }
 
-/// The period during which the commands may run without a renewal from the launcher. All times are on the session's
-/// clock.
+/// The period during which a host may run commands without a renewal from `worker -S`. All times are readings of the
+/// `SessionClock`.
 pub(super) struct Lease {
     duration: Duration,
     renewed_at: Duration,
@@ -47,7 +47,7 @@ impl Lease {
         self.is_revoked = false;
     }
 
-    /// Ends the lease until the next renewal.
+    /// Makes the permission to run commands count as expired until the next renewal.
     pub fn revoke(&mut self) {
         self.is_revoked = true;
     }

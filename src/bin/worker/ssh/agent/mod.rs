@@ -1,5 +1,6 @@
-//! The launcher's counterpart on a host. It runs the worker, relays its output and its connections, and
-//! forwards signals. It suspends the commands while the launcher is silent, and stops them when it is gone.
+//! The agent: the process that the launcher (the user's `worker -S` process) starts on each host. It runs the worker,
+//! relays its output and its connections, and forwards signals. It suspends the commands while the launcher is silent,
+//! and stops them when the launcher is gone.
 
 mod lease;
 mod notices;
@@ -32,14 +33,15 @@ use work_queue::cli::disable_process_inspection;
 /// The pause after each signal to the worker, which treats signals less than 100 ms apart as a single signal.
 const SIGNAL_GAP: Duration = Duration::from_millis(250);
 
-/// How long an abandoned worker has to terminate its commands: the default `--kill-after`, and a second.
+/// How long a worker has to terminate its commands after the ssh session is lost: the default `--kill-after` plus a
+/// second.
 const KILL_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// While the launcher is silent or stalled, the worker gets URG at least this often, which restarts its
-/// `--idle-timeout`.
+/// The longest interval between two SIGURG signals to the worker while the other end of the ssh session is silent or
+/// stalled. Each signal restarts the worker's `--idle-timeout`.
 const STALL_TIME: Duration = PING_INTERVAL.saturating_mul(3);
 
-/// What the agent's threads share.
+/// The state shared by the threads of the agent, the process that runs and supervises the worker on a host of `-S`.
 struct Agent {
     worker: Pid,
     clock: Mutex<SessionClock>,
@@ -50,7 +52,8 @@ struct Agent {
     is_abandoned: AtomicBool,
 }
 
-/// Runs the worker that the launcher on stdin asks for.
+/// Runs this process as the agent on a host of `-S`: reads from stdin how to start the worker, starts it, and relays
+/// its output and connections until it exits.
 pub fn serve_launcher() -> Result<()> {
     disable_process_inspection();
     let mut launcher = File::from(io::stdout().as_fd().try_clone_to_owned()?);
@@ -59,7 +62,7 @@ pub fn serve_launcher() -> Result<()> {
         .lines()
         .next()
         .context("the launcher is gone")??;
-    // The parser's message might quote the password.
+    // Discard the JSON error, because its message might quote the broker's password.
     let assignment = serde_json::from_str::<Assignment>(&line).ok();
     let assignment = assignment.context("the launcher has another version")?;
     predecessor::end(&assignment, &mut launcher);
@@ -71,7 +74,8 @@ pub fn serve_launcher() -> Result<()> {
         Ok(started) => started,
         Err(error) => return Ok(Frame::Refused(format!("{error:#}")).write(&mut launcher)?),
     };
-    // The launcher's clock starts with this frame, and must not be ahead.
+    // Start this clock before sending `Started`, at which the other end starts its own, so that the other clock is
+    // never ahead.
     let (machine, clock) = (predecessor::machine(), SessionClock::start());
     Frame::Started {
         pid: worker.id(),
@@ -100,7 +104,8 @@ pub fn serve_launcher() -> Result<()> {
     let status = agent.relay_output(&mut worker)?;
     let byte = |number: Option<i32>| number.and_then(|number| u8::try_from(number).ok());
     let last = match byte(status.code()) {
-        // The worker's exit code would say that it was asked to stop.
+        // If this process has stopped the worker after losing contact, report that. The exit code would look like a
+        // stop that the user requested.
         _ if agent.is_abandoned.load(Ordering::SeqCst) => Frame::Abandoned,
         Some(code) => Frame::Exited(code),
         None => Frame::Killed(byte(status.signal()).unwrap_or_default()),
@@ -112,7 +117,7 @@ impl Agent {
     fn accept(&self, node: usize, listener: &TcpListener) {
         for socket in listener.incoming() {
             let Ok(socket) = socket else {
-                // No descriptor is free.
+                // `accept` fails when no file descriptor is free, so wait before trying again.
                 thread::sleep(PING_INTERVAL);
                 continue;
             };
@@ -123,8 +128,8 @@ impl Agent {
         }
     }
 
-    /// Starts a thread that reads stdin, and returns a receiver for the launcher's requests. The thread forwards
-    /// tunnel packets and notices itself, and sends a ping to the receiver in place of each.
+    /// Starts a thread that reads the requests of `worker -S` from stdin, and returns a receiver for them. The thread
+    /// forwards tunnel packets and notices itself, and sends a ping to the receiver in place of each.
     fn read_requests(
         self: &Arc<Self>,
         notices: Option<Sender<Notice>>,
@@ -149,7 +154,8 @@ impl Agent {
         Ok(requests)
     }
 
-    /// Signals the worker on request, or as the lease says. Stops it when the requests end.
+    /// Sends the worker the signals that `requests` ask for, and suspends it while no renewals arrive. Terminates the
+    /// worker when the requests end.
     fn serve_requests(&self, requests: &Receiver<Request>) {
         let mut stops = 0;
         loop {
@@ -173,7 +179,8 @@ impl Agent {
             match decision {
                 Some(Decision::Suspend) => self.signal(Signal::TSTP),
                 Some(Decision::Continue) => {
-                    // The worker first learns whether the broker has closed its connection meanwhile.
+                    // Pause before continuing, so that the worker first learns whether the broker closed its connection
+                    // during the suspension.
                     thread::sleep(SIGNAL_GAP);
                     self.signal(Signal::CONT);
                 }
@@ -197,17 +204,19 @@ impl Agent {
     /// received.
     fn abandon(&self, stops: u32) {
         self.is_abandoned.store(true, Ordering::SeqCst);
-        // Suspended commands may be running elsewhere by now, so they get no time to write anything.
+        // If the worker is suspended, kill it at once: its tasks may be running elsewhere by now, so its commands must
+        // not write anything more.
         if lock(&self.lease).outage(self.now()).is_some() || self.is_worker_frozen() {
             self.signal(Signal::KILL);
         } else {
             lock(&self.tunnel).close_all();
-            // The second signal terminates the commands, and requeues their tasks.
+            // Bring the number of TERM signals to two. At the second, the worker terminates its commands and requeues
+            // their tasks.
             (stops..2).for_each(|_| self.signal(Signal::TERM));
         }
         thread::sleep(KILL_TIMEOUT);
-        // The worker's watchdog kills the commands. Exit here, since the main thread may be blocked on a dead
-        // connection.
+        // Kill the worker if it is still running; its watchdog process then kills the commands. Exit from this thread,
+        // since the main thread may be blocked on a dead connection.
         let _ = kill_process(self.worker, Signal::KILL);
         process::exit(1);
     }
@@ -226,7 +235,8 @@ impl Agent {
         thread::sleep(SIGNAL_GAP);
     }
 
-    /// Relays output and pings until the worker exits. Write errors are left to [`Self::serve_requests`].
+    /// Relays the worker's output and sends heartbeats until the worker exits. Write errors are ignored, because
+    /// [`Self::serve_requests`] handles the loss of the connection.
     fn relay_output(&self, worker: &mut Child) -> Result<ExitStatus> {
         let mut next_ping = Instant::now() + PING_INTERVAL;
         while self
@@ -235,7 +245,8 @@ impl Agent {
         {
             let mut ping = None;
             if Instant::now() >= next_ping {
-                // A command's background process may keep a pipe open after the worker has exited.
+                // Check for the worker's exit explicitly, because a command's background process may keep the output
+                // pipes open.
                 if let Some(status) = worker.try_wait()? {
                     return Ok(status);
                 }
@@ -243,8 +254,8 @@ impl Agent {
                 let now = self.now();
                 let outage = lock(&self.lease).outage(now);
                 ping = Some(Frame::Heartbeat { now, outage });
-                // Omit the heartbeat if the worker is frozen, since a tunnelled connection has no AMQP heartbeat to
-                // reveal that.
+                // Send no heartbeat if the worker process is stopped, so that the host counts as silent. A tunnelled
+                // broker connection has no AMQP heartbeat that would reveal it.
                 ping.take_if(|_| self.is_worker_frozen());
             }
             let _ = self.upstream.send(ping.as_ref());

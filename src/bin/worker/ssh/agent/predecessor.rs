@@ -20,7 +20,8 @@ pub(super) fn machine() -> String {
     names.nodename().to_string_lossy().into_owned()
 }
 
-/// Terminates the previous worker if it ran on this machine, and tells the `launcher` if it is certainly gone.
+/// Terminates the job's previous worker if it ran on this machine. If it is certainly gone, writes that to `launcher`,
+/// the connection to `worker -S`.
 pub(super) fn end(assignment: &Assignment, launcher: &mut File) {
     let predecessor = assignment.predecessor.as_ref();
     let Some(pid) = predecessor
@@ -32,7 +33,8 @@ pub(super) fn end(assignment: &Assignment, launcher: &mut File) {
     kill(pid, &assignment.arguments, launcher);
     if is_gone(pid, &assignment.arguments) {
         let _ = Frame::PredecessorGone.write(launcher);
-        // The broker requeues the tasks meanwhile, so that the new worker does not find the queue empty.
+        // Give the broker time to requeue the previous worker's tasks, so that the new worker does not find the queue
+        // empty.
         thread::sleep(PING_INTERVAL);
     }
 }
@@ -45,8 +47,8 @@ fn is_gone(pid: u32, arguments: &[OsString]) -> bool {
     !exists || (fs::read(format!("/proc/{pid}/cmdline")).is_ok() && find(pid, arguments).is_none())
 }
 
-/// Kills the previous worker unless it exits within `KILL_TIMEOUT`. The wait lets the worker's own agent finish
-/// terminating the commands.
+/// Kills the job's previous worker, `pid`, unless it exits within `KILL_TIMEOUT`. The wait lets an orderly shutdown
+/// that is in progress finish terminating the commands.
 fn kill(pid: u32, arguments: &[OsString], launcher: &mut File) {
     let deadline = Instant::now() + KILL_TIMEOUT;
     let find = || find(pid, arguments);

@@ -1,4 +1,4 @@
-//! Starts the worker of an assignment.
+//! Starts the worker on a host, as the `Assignment` from `worker -S` describes.
 
 use super::notices;
 use crate::helper::Role;
@@ -18,7 +18,7 @@ use work_queue::base::{Endpoint, Scheme};
 
 pub(super) struct Started {
     pub worker: Child,
-    /// A listener for each node that the worker reaches through the launcher.
+    /// The index and the local listening socket of each broker node that the worker reaches through the ssh tunnel.
     pub listeners: Vec<(usize, TcpListener)>,
     pub notices: Option<Sender<Notice>>,
 }

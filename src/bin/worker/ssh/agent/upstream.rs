@@ -1,4 +1,4 @@
-//! Sends the worker's output, and everything else, to the launcher.
+//! Sends the worker's output and all other messages from a host to `worker -S`.
 
 use crate::ssh::protocol::{Frame, MAX_CHUNK};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -9,15 +9,16 @@ use std::process::Child;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// The number of reads that is enough to empty the largest pipe.
+/// The maximum number of consecutive reads from one of the worker's output pipes. It is enough to empty the largest
+/// pipe.
 const MAX_READS: usize = 16;
 
-/// One of the worker's output pipes, and the frame that carries its bytes.
+/// One of the worker's output pipes, and the function that wraps its bytes in a message.
 struct Pipe(File, fn(Vec<u8>) -> Frame);
 
 pub(super) struct Upstream {
     pipes: Vec<Pipe>,
-    /// The launcher, and a buffer for reading.
+    /// The connection to `worker -S` (this process's stdout), and a buffer for reading the worker's pipes.
     writer: Mutex<(File, Vec<u8>)>,
 }
 
@@ -41,8 +42,8 @@ impl Upstream {
         })
     }
 
-    /// Sends what the worker has printed so far, and then `frame`. An acknowledgement thus never overtakes
-    /// its task's output.
+    /// Sends what the worker has printed so far, and then `frame`. This order ensures that a task's acknowledgement,
+    /// tunnelled in `frame`, never overtakes the task's output.
     pub fn send(&self, frame: Option<&Frame>) -> io::Result<()> {
         let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let (launcher, buffer) = &mut *writer;
@@ -52,7 +53,7 @@ impl Upstream {
                 let Ok(count @ 1..) = (&*pipe).read(buffer) else {
                     break;
                 };
-                // After an error the pipes are still read, or the worker could not exit.
+                // Keep reading the pipes after a write error, or the worker would block on a full pipe and never exit.
                 written = written.and(carrier(buffer[..count].to_vec()).write(launcher));
                 if count < buffer.len() {
                     break;

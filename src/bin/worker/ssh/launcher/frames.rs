@@ -1,4 +1,4 @@
-//! Turns the frames of a host's agent into output and into events for the supervisor.
+//! Turns the messages (frames) that arrive from a host into output and into events for the supervisor.
 
 use super::Launcher;
 use crate::sink::HostFate;
@@ -71,7 +71,8 @@ impl Launcher<'_> {
                     .error
                     .take()
                     .unwrap_or_else(|| format!("signal {signal} ended its worker"));
-                // A worker handles TERM from before it connects.
+                // A worker installs its TERM handler before it connects, so if TERM has killed it, it had not taken a
+                // task yet.
                 match signal.into() {
                     SIGTERM => Event::NotStarted(Failure::transient(text)),
                     _ => Event::Terminated(Failure::transient(text)),
@@ -97,7 +98,7 @@ impl Launcher<'_> {
         Some(event)
     }
 
-    /// Warns if two names lead to one machine, whose tasks would then share slot numbers.
+    /// Warns if two host names in `-S` lead to the same machine, whose tasks would then share slot numbers.
     fn check_machine(&mut self, index: usize, machine: String) {
         let first = *self.machines.entry(machine).or_insert(index);
         if first != index && self.job.has_option("process-slot-var") {

@@ -86,7 +86,8 @@ impl Supervisor {
             self.given_up = self.given_up.max(GivenUp::Unknown);
             self.act(index, Action::Abandon);
         }
-        // With `--until-done`, the other workers wait for the tasks by themselves.
+        // With `--until-done`, a worker itself waits for a lost host's tasks to be requeued, so the next worker need
+        // not be delayed that long.
         let requeue_time = if self.settings.until_done {
             MIN_BACKOFF
         } else {
@@ -98,11 +99,13 @@ impl Supervisor {
         }
     }
 
-    /// Schedules the requeuing of a lost host's tasks for after its lease. The host may not know that its session
-    /// has ended, so it may run the commands until then.
+    /// Records that the tasks of the lost host `index` return to the queue only after its lease (its time-limited
+    /// permission to run commands) has ended. The host may not know that it is disconnected, so it may run them until
+    /// then.
     fn await_lease(&mut self, index: usize) {
         let host = &mut self.hosts[index];
-        // The last renewal may follow the last frame by a ping's interval, and `heard_at` is rounded down.
+        // Use the latest possible time of the last renewal: it may be a `PING_INTERVAL` after the host's last message,
+        // and `heard_at` is rounded down to a `TICK`.
         let renewed_at = host.heard_at + PING_INTERVAL + TICK;
         let requeued_at = self.now.max(renewed_at + self.link.lease) + REQUEUE_TIME;
         host.absence.on_lost(requeued_at);
@@ -140,7 +143,8 @@ impl Supervisor {
             trouble.has_retry = false;
         }
         if !is_ending && (host.was_lost || failure.may_pass) {
-            // A worker that started sooner might find the queue empty, and exit.
+            // Wait until the lost worker's tasks are requeued. A worker that started sooner might find the queue empty,
+            // and exit.
             let earliest = if was_running {
                 requeue_time
             } else {
@@ -162,7 +166,8 @@ impl Supervisor {
         }
     }
 
-    /// Stops a worker that outlasts the finished job. It has joined too late to learn of the end, or hangs.
+    /// Stops the worker on host `index` if it is still running well after the job has finished. Such a worker either
+    /// started too late to learn of the end, or hangs.
     pub(super) fn dismiss_if_late(&mut self, index: usize) {
         let Some(finished_at) = self.finished_at else {
             return;

@@ -1,4 +1,4 @@
-//! What the supervisor receives and returns.
+//! The events and settings that the supervisor of the `-S` hosts receives, and the actions that it returns.
 
 use crate::ssh::protocol::Request;
 use std::fmt;
@@ -11,13 +11,14 @@ use work_queue::base::ExitCode;
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     pub until_done: bool,
-    /// Each host has its own number of tasks to run, so none is skipped for being slow to start.
+    /// Whether `--max-tasks` was given. Each host then has its own number of tasks to run, so the job also waits for
+    /// hosts that are slow to start.
     pub has_max_tasks: bool,
-    /// `--fail` depends on what each worker has given up.
+    /// Whether the exit code must reflect tasks that failed permanently on any host (`--fail`).
     pub counts_failures: bool,
     /// How long a worker may need to close persistent commands and to end its turn under `--rate`.
     pub closing_time: Duration,
-    /// How long to go on while all hosts are lost.
+    /// How long to keep trying to reconnect while all hosts are lost.
     pub retry_for: RetryFor,
 }
 
@@ -28,7 +29,7 @@ pub struct Link {
     pub silence_timeout: Duration,
     /// How long a silent host's commands keep running.
     pub lease: Duration,
-    /// The host reaches the broker only through the launcher.
+    /// Whether the hosts reach the broker only through the ssh tunnel.
     pub is_tunnelled: bool,
 }
 
@@ -77,11 +78,12 @@ pub struct Exit {
 }
 
 impl Exit {
-    /// Whether the exit describes the job, as opposed to a problem of its host.
+    /// Whether the worker's exit reports a result of the job, as opposed to a problem of its host.
     pub fn is_normal(&self, reason: Reason) -> bool {
         match self.code {
             ExitCode::DONE | ExitCode::NOT_ACCEPTED | ExitCode::INTERRUPTED => true,
-            // Without an error of the worker, this is the result of `--fail`.
+            // Unless the worker itself has failed, this code means that tasks have failed under `--fail`, which is a
+            // normal result.
             ExitCode::FAILURE => reason != Reason::Failed,
             _ => false,
         }
@@ -92,23 +94,24 @@ impl Exit {
 #[derive(Clone, Copy, Debug, EnumString, PartialEq, Eq)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Reason {
-    /// It has found nothing to do.
+    /// The worker has found no more tasks to run.
     #[strum(serialize = "empty", serialize = "idle", serialize = "done")]
     NoTasks,
     MaxTasks,
-    /// A signal, or `worker stop`.
+    /// A signal or `worker stop` has asked the worker to exit.
     #[strum(serialize = "signal", serialize = "interrupted")]
     Requested,
     Failed,
 }
 
-/// What a host's session reports.
+/// What the ssh session to a host reports.
 #[derive(Debug)]
 pub enum Event {
     Ping,
     /// The login may take this much longer than usual.
     Connecting(Duration),
-    /// The host is reachable again, after it has received no renewal for this long.
+    /// The host is reachable again, and has suspended its commands because it heard nothing from this machine for this
+    /// long.
     Suspended(Duration),
     /// The host's lost worker and its commands have ended, and their tasks are requeued.
     PredecessorGone,
@@ -117,30 +120,31 @@ pub enum Event {
     Exited(Exit, Reason),
     /// The worker has ended before it could take a task.
     NotStarted(Failure),
-    /// The worker was killed by a signal or stopped by its agent, and the agent has sent all of its output.
+    /// The worker was killed by a signal, or stopped by its host after losing contact. All of its output has arrived.
     Terminated(Failure),
-    /// The session has ended. A worker may still be running.
+    /// The ssh session has ended. The worker may still be running on the host.
     Failed(Failure),
 }
 
-/// What the launcher does for a host.
+/// An action that the main loop of `worker -S` must carry out for a host.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action {
     Connect,
     Send(Request),
     Disconnect,
-    /// Precedes [`Self::Disconnect`] if the worker may still be running.
+    /// Gives up a host whose worker may still be running, but keeps its tunnelled broker connections open for a while.
+    /// [`Self::Disconnect`] follows.
     Abandon,
     /// Counts the queue's workers that could take over this host's tasks.
     CountFree,
     Announce(Change, String),
     Warn(String),
-    /// A worker's own warning, which `--quiet` suppresses.
+    /// Prints a warning that came from a worker. Unlike `Warn`, it is suppressed by `--quiet`.
     Relay(String),
     Note(String),
 }
 
-/// What has become of a host, by the name of its JSON event.
+/// A change in a host's state that is reported to the user. Each variant serializes to the name of its JSON event.
 #[derive(Clone, Copy, Debug, IntoStaticStr, PartialEq, Eq)]
 pub enum Change {
     #[strum(serialize = "host_refused")]

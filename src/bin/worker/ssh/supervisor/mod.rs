@@ -40,21 +40,22 @@ pub(super) const TICK: Duration = Duration::from_millis(250);
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// How long the end of a finished job waits for a worker's next sign of life.
+/// How long a host may be silent after the job has finished, before it is no longer waited for.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long to wait for a worker's next sign of life after a signal. This is longer than `EXIT_TIMEOUT`, because
-/// giving up on a host then terminates its running tasks.
+/// How long a host may be silent after a stop signal, before it counts as lost. This is longer than `EXIT_TIMEOUT`,
+/// because giving up on a host then terminates its running tasks.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The minimum time that a login may take, however short `--heartbeat` is.
+/// The minimum timeout for an ssh login. It applies if the timeout derived from `--heartbeat` is shorter.
 const MIN_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A host counts as recovered once its worker has run this long. If the worker fails sooner, the backoff is not
 /// reset.
 const RECOVERY_TIME: Duration = Duration::from_secs(2);
 
-/// How long a worker that has learnt of the loss of its launcher may take to end its commands and requeue their tasks.
+/// How long a remote worker may take to end its commands and requeue their tasks, once it knows that its ssh session is
+/// lost.
 pub(super) const REQUEUE_TIME: Duration = Duration::from_secs(7);
 
 pub(super) const LOGIN_HINT: &str =
@@ -68,14 +69,14 @@ enum Phase {
     Over,
 }
 
-/// The end of a worker that may have left tasks behind.
+/// The loss or abnormal exit of a worker, which may have left unfinished tasks behind.
 #[derive(Clone, Copy)]
 struct Trouble {
     /// The worker's exit code, or `None` if it was lost.
     code: Option<ExitCode>,
-    /// When its tasks are back in the queue.
+    /// The time at which the worker's tasks are back in the queue.
     requeued_at: Duration,
-    /// The host is still owed the one try that follows a loss.
+    /// Whether the host is still due the one reconnection attempt that follows the loss of its worker.
     has_retry: bool,
 }
 
@@ -83,7 +84,7 @@ struct Trouble {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum GivenUp {
     No,
-    /// A worker's last output has not arrived.
+    /// A worker was lost before all its output arrived, so it is unknown whether one of its tasks failed.
     Unknown,
     Yes,
 }
@@ -94,12 +95,12 @@ struct HostState {
     heard_at: Duration,
     printed_at: Duration,
     backoff: Backoff,
-    /// The user has been told of the current failure of this host.
+    /// Whether the user has been told of the current failure of this host.
     is_named: bool,
     was_lost: bool,
-    /// The user has been told that this host is silent.
+    /// Whether the user has been told that this host is silent.
     is_silent: bool,
-    /// The worker on this host has exited because the queue was empty, although the job may go on.
+    /// Whether the worker on this host has exited because the queue was empty, although the job may go on.
     has_left_idle: bool,
     is_dismissed: bool,
     trouble: Option<Trouble>,
@@ -112,7 +113,7 @@ pub(super) struct Supervisor {
     takeover: Takeover,
     hosts: Vec<HostState>,
     now: Duration,
-    /// When a worker last ran.
+    /// The last time at which any host had a running worker and was not silent.
     active_at: Duration,
     /// When a worker found the job finished.
     finished_at: Option<Duration>,
@@ -120,9 +121,9 @@ pub(super) struct Supervisor {
     /// from a silent host.
     retired_at: Duration,
     signals: u32,
-    /// The normal exit that counts for the job.
+    /// The job's result so far: the worst of the workers' normal exits, or `None` if no worker has exited normally.
     result: Option<Exit>,
-    /// A worker has exited on request.
+    /// Whether any worker has exited because of a signal or `worker stop`.
     was_asked_to_stop: bool,
     given_up: GivenUp,
     consumer_reports: Vec<ConsumerReport>,
@@ -204,12 +205,12 @@ impl Supervisor {
         }
     }
 
-    /// Notes that a worker has given up a task.
+    /// Records that a task has failed permanently on some worker.
     pub fn on_given_up(&mut self) {
         self.given_up = GivenUp::Yes;
     }
 
-    /// Passes a signal on to all running workers.
+    /// Sends `request` to all running workers. After a stop request, hosts without a worker are no longer tried.
     pub fn on_request(&mut self, request: &Request) {
         self.signals += u32::from(*request == Request::Stop);
         for index in 0..self.hosts.len() {
@@ -221,7 +222,8 @@ impl Supervisor {
         }
     }
 
-    /// Ends the job as a signal does, but sends no request, because `worker run` tells the workers about the halt.
+    /// Handles `--halt`: ends the job as a stop signal does, but sends nothing to the workers, because `worker run`
+    /// tells them about the halt itself.
     pub fn on_halt(&mut self) {
         self.signals += 1;
         for index in 0..self.hosts.len() {
@@ -302,7 +304,7 @@ impl Supervisor {
         }
     }
 
-    /// Gives up the hosts that have no worker.
+    /// Stops trying to connect to the hosts that have no running worker.
     fn skip_idle_hosts(&mut self) {
         for index in 0..self.hosts.len() {
             let HostState {

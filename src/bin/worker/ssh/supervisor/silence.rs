@@ -11,26 +11,27 @@ use work_queue::base::rounded;
 /// How long a host may be silent before the user is told.
 const NOTICE_TIME: Duration = Duration::from_secs(6);
 
-/// How long a host may take to be heard once TCP has resent its data.
+/// How long to wait for a message from a host after a network outage, beyond the time until TCP retransmits.
 const RETURN_TIME: Duration = Duration::from_secs(5);
 
-/// How often the free workers are counted while a host is overdue.
+/// How often the workers with a free slot are counted while a host has been silent for longer than its timeout.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The longest interval between TCP retransmissions on Linux. Below this limit, the next retransmission comes at
-/// most as long after an outage as the outage lasted.
+/// The longest interval between TCP retransmissions on Linux. After a shorter outage, the next retransmission comes
+/// within the length of that outage.
 const MAX_RETRANSMISSION_TIME: Duration = Duration::from_secs(120);
 
 /// The progress of moving the tasks of silent hosts to free workers. All silent hosts share this state.
 #[derive(Default)]
 pub(super) struct Takeover {
-    /// Until then, no host is given up for a free worker.
+    /// The earliest time at which a silent host's tasks may be moved to a free worker.
     not_before: Duration,
     is_counting: bool,
 }
 
 impl Supervisor {
-    /// Applies the rules for a host that has a worker, while the job is not ending.
+    /// Checks how long host `index` has been silent, and warns about it or gives it up as needed. Call this only for a
+    /// host with a running worker, while the job is not ending.
     pub(super) fn check_silence(&mut self, index: usize) {
         let silence = self.silence(index);
         if silence > NOTICE_TIME && !std::mem::replace(&mut self.hosts[index].is_silent, true) {
@@ -45,8 +46,8 @@ impl Supervisor {
         {
             self.on_suspension(index);
         }
-        // If the other workers reported their exit during this silence, no worker will become free, and the
-        // launcher's own network is working.
+        // If the other workers exited during this host's silence, waiting longer is pointless: no worker will become
+        // free, and their exit messages show that this machine's network works.
         let is_left_over = self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
         let limit = match self.settings.retry_for {
             _ if is_left_over => self.link.silence_timeout,
@@ -67,13 +68,13 @@ impl Supervisor {
         }
     }
 
-    /// Gives up one overdue host for each of the `free` workers. If their number is unknown, gives up all overdue
-    /// hosts, provided that some other host still responds.
+    /// Gives up one host that has been silent for too long for each of the `free` workers, which take over the tasks.
+    /// If `free` is unknown, gives up all such hosts, provided that some other host still responds.
     pub fn on_free_workers(&mut self, free: Option<usize>) {
         let free = free.unwrap_or(if self.hears_any_host() { usize::MAX } else { 0 });
         let overdue = (0..self.hosts.len()).filter(|index| self.is_overdue(*index));
         let lost: Vec<usize> = overdue.take(free).collect();
-        // The free workers must have got the lost tasks before they are counted again.
+        // After giving up a host, let the free workers receive its requeued tasks before they are counted again.
         let pause = if lost.is_empty() {
             SURVEY_INTERVAL
         } else {
@@ -86,14 +87,15 @@ impl Supervisor {
         self.takeover.not_before = self.takeover.not_before.max(self.now + pause);
     }
 
-    /// Postpones takeovers after a host has returned from `outage`. Other hosts may have had the same outage, and
-    /// need time to return too.
+    /// Postpones giving up silent hosts, after one host has returned from an `outage` of this length. The others may
+    /// have had the same outage, and need time to return too.
     pub(super) fn on_return(&mut self, outage: Duration) {
         let until = self.now + outage.min(MAX_RETRANSMISSION_TIME) + RETURN_TIME;
         self.takeover.not_before = self.takeover.not_before.max(until);
     }
 
-    /// Records any sign of life.
+    /// Records that a message has arrived from host `index`, and tells the user if the host had been reported as
+    /// silent.
     pub(super) fn on_heard(&mut self, index: usize) {
         let silence = self.silence(index);
         let host = &mut self.hosts[index];

@@ -10,13 +10,16 @@ use work_queue::base::counted;
 /// The minimum time between two reminders that a suspended command may hold a lock.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A host that has missed this many heartbeats explains a missing reply.
+/// The number of heartbeats that a host must have missed to be blamed when workers warn about a consumer that does not
+/// reply.
 const MISSED_HEARTBEATS: u32 = 3;
 
-/// How long a report of a consumer that does not reply waits for a host to turn out silent.
+/// How long a worker's warning about a consumer that does not reply is held back, in case a silent host turns out to be
+/// the cause.
 const ATTRIBUTION_TIME: Duration = Duration::from_secs(3);
 
-/// How long after a lost host's tasks are requeued another worker may still report its consumer.
+/// How long after a lost host's tasks are requeued a warning about a consumer that does not reply is still blamed on
+/// that host.
 const REPORT_DELAY: Duration = Duration::from_secs(15);
 
 /// A worker's warning about a consumer that does not reply.
@@ -26,16 +29,16 @@ pub(super) struct ConsumerReport {
     received_at: Duration,
 }
 
-/// What one host's absence means for the others.
+/// Tracks how a silent or lost host may affect the other hosts, so that warnings can name it as the cause.
 #[derive(Default)]
 pub(super) struct Absence {
     suspended_at: Option<Duration>,
     reminded_at: Option<Duration>,
     /// The number of attempts that failed on other hosts while this host's commands were suspended.
     failures: u64,
-    /// Until when the broker counts the consumer of its lost worker.
+    /// The time until which the broker still counts this host's lost worker as a consumer.
     consumes_until: Option<Duration>,
-    /// When this host was last reported as a consumer that does not reply. That happens once for each silence.
+    /// When the user was last told that this host's worker does not reply. The user is told once per period of silence.
     named_at: Option<Duration>,
 }
 
@@ -63,7 +66,8 @@ impl Supervisor {
         }
     }
 
-    /// Notes that an attempt has failed on some host.
+    /// Records that a task's attempt has failed on some host, and warns that the suspended commands of silent hosts may
+    /// hold a lock that the task needs.
     pub fn on_task_failed(&mut self) {
         let now = self.now;
         for index in 0..self.hosts.len() {
@@ -86,7 +90,8 @@ impl Supervisor {
         }
     }
 
-    /// Takes the warning of the worker on host `index` about a consumer that does not reply.
+    /// Queues a warning from the worker on host `index` about a consumer that does not reply, for
+    /// `check_consumer_reports`.
     pub fn on_silent_consumer(&mut self, index: usize, text: String) {
         self.consumer_reports.push(ConsumerReport {
             host: index,
@@ -110,7 +115,8 @@ impl Supervisor {
         }
     }
 
-    /// Names the hosts whose worker is a consumer that does not reply. Returns whether there are any.
+    /// Prints a note for each silent or recently lost host, whose worker still counts as a consumer but does not reply.
+    /// Returns whether there is such a host.
     fn name_silent_consumers(&mut self) -> bool {
         let mut is_explained = false;
         for index in 0..self.hosts.len() {
