@@ -6,13 +6,13 @@ use super::{Ack, Action, Event, HoldCause, Worker};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long a delivery may wait for a turn under `--rate` before it is released. By default the
+/// How long a delivered task may wait to start under `--rate` before the worker returns it to the queue. By default the
 /// broker revokes a delivery after 30 minutes, and the task must also run in that time.
 const MAX_PERMIT_WAIT: Duration = Duration::from_secs(10 * 60);
 
-/// How long a task that must run alone waits after all other tasks have left the worker. If the task killed the
-/// worker before the broker had received the acknowledgements of the released tasks, each released task would exist
-/// twice.
+/// How long a task that may be killing its workers waits to start, after the worker has replaced all its other tasks by
+/// copies in the queue. If the task killed the worker before the broker had received the acknowledgements of the
+/// originals, each of those tasks would exist twice.
 const LONE_TASK_DELAY: Duration = Duration::from_secs(1);
 
 /// Why no task may start.
@@ -24,12 +24,12 @@ pub(super) enum Blocker {
     CircuitBreaker,
     /// A task that may be killing its workers runs alone, or waits until it can run alone.
     LoneTask,
-    /// No additional slot may be used until the next check of `--min-memory` allows it.
+    /// `--min-memory` allows no additional running task until the next check of the available memory.
     Memory,
     RateLimit,
 }
 
-/// The permission to start one task under `--rate`.
+/// The state of the worker's request for permission to start one task under `--rate`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Permit {
     #[default]
@@ -38,19 +38,19 @@ enum Permit {
     Granted,
 }
 
-/// The external conditions that restrict starts.
+/// The state that decides whether a task may start: pauses, the `--rate` permit, and tasks that must run alone.
 #[derive(Debug, Default)]
 pub(super) struct Admission {
-    /// The active holds, each with its explanation.
+    /// The external reasons, such as a pause, for which no task may start now, each with its explanation for the user.
     holds: BTreeMap<HoldCause, String>,
     /// When the current pause began.
     paused_at: Option<Instant>,
     permit: Permit,
-    /// When the last other task left the worker, if the remaining task must run alone.
+    /// When the worker got rid of all its tasks except one that must run alone, because it may be killing its workers.
     vacated_at: Option<Instant>,
-    /// The task that started last ran alone. Tasks that were redelivered together with a task that kills workers
-    /// arrive in a row, and each must run alone too. So the worker takes one task at a time, instead of prefetching
-    /// and releasing other tasks for each of them.
+    /// Whether the task that started last had to run alone, on suspicion of killing its workers. The tasks that were
+    /// redelivered together with such a task arrive in a row, and each must run alone too. So while this is set, the
+    /// worker takes one task at a time, instead of prefetching tasks only to return them to the queue.
     pub follows_lone_task: bool,
 }
 
@@ -91,7 +91,8 @@ impl Worker {
         Ok(remaining)
     }
 
-    /// Whether the consumer that [`Action::Consume`] has requested may start now.
+    /// Whether a consumer may start now: the worker is not stopping, and nothing external, such as a pause, holds it
+    /// up.
     pub fn may_consume(&self) -> bool {
         !self.is_stopping() && self.admission.holds.is_empty()
     }
@@ -105,19 +106,21 @@ impl Worker {
         self.is_held(HoldCause::Paused) || self.is_held(HoldCause::HostBusy)
     }
 
-    /// Whether the worker must stop consuming and leave its prefetched tasks to others.
+    /// Whether the worker must stop consuming and leave its prefetched tasks to other workers. This is the case during
+    /// a pause, and while an open circuit breaker allows no start.
     pub(super) fn is_suspended(&self) -> bool {
         self.is_paused() || (self.health.is_probing() && self.health.blocks_starts())
     }
 
-    /// Whether the running task, or the task that starts next, must be the only task that the worker holds. If that
-    /// task kills the worker, no other task is then redelivered with it.
+    /// Whether the running task, or the task that starts next, must be the only task in the worker because it may be
+    /// killing its workers. If it kills this worker too, no other task is then redelivered with it.
     pub(super) fn has_lone_task(&self) -> bool {
         let firsts = [IN_SLOT, STARTABLE].map(|stages| self.tasks.first(stages));
         !self.tally.cannot_copy && firsts.into_iter().flatten().any(|held| held.runs_alone)
     }
 
-    /// Whether exactly one task waits for a slot, while no other task runs, is being copied or can arrive.
+    /// Whether the worker has exactly one task, which waits for a slot: no task runs, no copy of a task is being
+    /// published, and the consumer has stopped.
     fn holds_one_task(&self) -> bool {
         self.phase() == Phase::Stopped
             && self.running() == 0
@@ -131,13 +134,15 @@ impl Worker {
         self.holds_one_task() && (has_waited || self.admission.follows_lone_task)
     }
 
-    /// Returns when the task that must run alone may start, if that time is in the future.
+    /// Returns when a task that must run alone (it may be killing its workers) may start, if that time is in the
+    /// future.
     pub(super) fn lone_task_deadline(&self) -> Option<Instant> {
         let deadline = self.admission.vacated_at? + LONE_TASK_DELAY;
         (self.now < deadline).then_some(deadline)
     }
 
-    /// If a task is to run alone, stops consuming and releases all other waiting tasks.
+    /// If a task must run alone because it may be killing its workers, stops consuming and returns all other waiting
+    /// tasks to the queue.
     pub(super) fn vacate_if_needed(&mut self) {
         let vacated_at = self.admission.vacated_at.take();
         if !self.has_lone_task() {
@@ -176,7 +181,7 @@ impl Worker {
         let was_paused = self.is_paused();
         self.admission.holds.remove(&cause);
         if was_paused && !self.is_paused() && !self.is_stopping() {
-            // Time spent paused is not idle time: there may have been work.
+            // `--idle-timeout` starts again, because tasks may have been waiting in the queue during the pause.
             self.exit.reset_idle_timer(self.now);
             if let Some(paused_at) = self.admission.paused_at.take() {
                 self.health.on_resume(paused_at, self.now);
@@ -192,12 +197,12 @@ impl Worker {
         }
     }
 
-    /// Starts a task with the permit, unless the permit has expired. An unused permit is discarded, because saving
-    /// it would allow a burst of starts later.
+    /// Uses a permit from the rate limiter (`--rate`) to start one task, unless the permit has expired. An unused
+    /// permit is discarded, because saving it would allow a burst of starts later.
     pub(super) fn on_permit(&mut self, expires: Instant) {
         self.admission.permit = Permit::Granted;
         if self.now <= expires && !self.is_stopping() {
-            // A task whose command could not be started goes before the waiting ones.
+            // A task whose command has failed to start gets the `--rate` permit before the tasks that wait for a slot.
             if let Some(held) = self.tasks.take_first(&[Stage::Unstarted]) {
                 self.retry_start(held);
             }
@@ -206,7 +211,7 @@ impl Worker {
         self.spend_permit();
     }
 
-    /// Whether a task has a free slot, and waits only because of `--rate`.
+    /// Whether a task could start in a free slot, and waits only because of `--rate`.
     pub(super) fn awaits_turn(&self) -> bool {
         self.settings.start_interval.is_some() && !self.is_full() && self.tasks.has(STARTABLE)
     }
@@ -221,7 +226,8 @@ impl Worker {
         }
     }
 
-    /// Returns when the first waiting task must be released because it has waited too long for a permit.
+    /// Returns when the first waiting task must go back to the queue, because it has waited too long to start under
+    /// `--rate`.
     pub(super) fn permit_wait_deadline(&self) -> Option<Instant> {
         let may_release = self.settings.ack == Ack::After && !self.tally.cannot_copy;
         if self.admission.permit != Permit::Requested

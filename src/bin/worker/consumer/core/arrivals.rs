@@ -10,13 +10,13 @@ use work_queue::amqp::AckToken;
 use work_queue::base::{Fault, Kind};
 use work_queue::task::headers;
 
-/// A task with this delivery count on a quorum queue is dead-lettered before the queue discards it
-/// silently, which RabbitMQ 4.0 and later do at 20 by default. The margin is for workers that die
-/// before the dead letter is confirmed.
+/// The delivery count at which the worker dead-letters a task from a quorum queue. By default, such a queue silently
+/// discards a task at 20 deliveries (since RabbitMQ 4.0). The margin is for workers that die before the dead letter is
+/// confirmed.
 const MAX_DELIVERY_COUNT: u64 = 15;
 
-/// How long the worker holds a task whose dead letter the broker refuses. By default the broker revokes a delivery
-/// after 30 minutes.
+/// How long the worker keeps a failed task that the broker refuses to accept as a dead letter, before it requeues the
+/// task. This is less than the 30 minutes after which the broker revokes a delivery by default.
 const MAX_STUCK_AGE: Duration = Duration::from_secs(20 * 60);
 
 impl Worker {
@@ -24,8 +24,8 @@ impl Worker {
         self.estimator.record_delivery(&job.task);
         self.consumer.delivered(token);
         self.exit.on_delivery(&job.task, job.redelivered, self.now);
-        // The redelivered flag is not enough: a killed broker may forget a delivery, and RabbitMQ 4.3 counts no
-        // redelivery after it has cancelled the consumer itself.
+        // A task can be a repeat without having the redelivered flag: a killed broker may forget a delivery, and
+        // RabbitMQ 4.3 counts no redelivery after it has cancelled the consumer itself.
         let may_be_repeat = job.redelivered
             || self.recently_finished.expects_any(self.now)
             || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
@@ -42,8 +42,8 @@ impl Worker {
         }
     }
 
-    /// Stops a worker without a command that has received an input of a `worker run`. Its simulated work would
-    /// otherwise count as a success of that input.
+    /// Stops the worker with an error, because it has no command but has received an input of a `worker run`. Its
+    /// simulated work would otherwise count as a success of that input.
     fn leave_input_of_run(&mut self, held: Held) {
         self.put(Stage::Ready, held);
         let queue = &self.settings.queue;
@@ -56,15 +56,16 @@ impl Worker {
         self.stop.forbid_starts();
     }
 
-    /// Merges the delivery `new` with the same task in progress here, and returns whether there was such a task.
-    /// The task continues with the new token. The old delivery was revoked or is a copy, so it is acknowledged.
+    /// If the delivery `new` is a task that this worker already has in progress, merges the two and returns true. The
+    /// task continues with the acknowledgement token of `new`. The old delivery was revoked or is a surplus copy, so it
+    /// is acknowledged.
     pub(super) fn merge_duplicate(&mut self, new: &Held) -> bool {
-        // Tasks without a unique ID may only look the same.
+        // Without a unique ID, two different tasks may look the same, so they are never merged.
         if !new.job.task.has_generated_id() {
             return false;
         }
         let is_original = |held: &Held| {
-            // A task that is being replaced by a copy must not absorb that copy.
+            // If the worker is replacing a task by a copy, the new delivery may be that copy, and must not be merged.
             let is_replaced = !held.settlement.disposition.ends_attempt() && held.token.is_some();
             !is_replaced && is_same_task(&held.job.task, &new.job.task)
         };
@@ -76,10 +77,12 @@ impl Worker {
         true
     }
 
-    /// Chooses the stage of a task that may have been delivered before.
+    /// Decides what happens to a task that may have been delivered before: it waits, is skipped as already done, is
+    /// replaced by a copy that counts the redelivery, or is dead-lettered.
     pub(super) fn classify_redelivery(&mut self, mut held: Held) {
         let count = redeliveries(&held.job);
-        // A single redelivery does not show that the task kills workers, because any crash or restart causes one.
+        // A task must run alone after half of its allowed redeliveries, but never after just one: any crash or restart
+        // causes a redelivery, so one does not show that the task kills workers.
         let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
         held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
         let task = &held.job.task;
@@ -107,8 +110,8 @@ impl Worker {
         }
     }
 
-    /// Runs a task again whose dead letter the broker has refused, or requeues the task if it has been held too
-    /// long.
+    /// Tries again with a failed task that the broker has refused to accept as a dead letter. Requeues the task instead
+    /// if the worker has held it too long.
     pub(super) fn retry_stuck(&mut self, held: Held) {
         if held.delivered_at + MAX_STUCK_AGE <= self.now {
             self.requeue(held);
@@ -119,7 +122,8 @@ impl Worker {
         }
     }
 
-    /// Returns the report for the task's dead letter, if the task was redelivered too often.
+    /// Returns the failure report with which to dead-letter the task if it was redelivered too often, and otherwise
+    /// `None`.
     fn redelivery_limit_report(&self, held: &Held) -> Option<AttemptReport> {
         let count = redeliveries(&held.job);
         let limit = u64::from(self.settings.max_redeliveries);
@@ -132,7 +136,8 @@ impl Worker {
         Some(AttemptReport::not_run(reason))
     }
 
-    /// Whether redeliveries are counted, which requires publishing copies.
+    /// Whether the worker counts redeliveries. It needs permission to publish for that, because the count is a header
+    /// in a copy of the task.
     pub(super) fn counts_redeliveries(&self) -> bool {
         self.settings.max_redeliveries > 0 && !self.tally.cannot_copy
     }

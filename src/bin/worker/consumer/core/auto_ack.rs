@@ -1,7 +1,7 @@
-//! Puts the tasks that a stopping worker with `--ack auto` has not run back into the queue.
+//! Returns unstarted tasks to the queue when a worker with `--ack auto` stops.
 //!
-//! The broker sends such a worker the whole queue, whatever the prefetch, and deletes each task on delivery.
-//! Requeueing therefore has no effect, so the worker publishes a copy of each task.
+//! The broker sends such a worker the whole queue, whatever the prefetch, and deletes each task on delivery. Requeueing
+//! therefore has no effect, so the worker publishes a copy of each task.
 
 use super::consumer::Phase;
 use super::settlement::AttemptReport;
@@ -10,7 +10,7 @@ use super::{Disposition, PublishOutcome, TaskEvent, Worker};
 use work_queue::base::counted;
 
 impl Worker {
-    /// Publishes the waiting tasks in order, once no more can arrive or start.
+    /// Publishes all unstarted tasks back to the queue, in order, once no further task can arrive or start.
     pub(super) fn republish_waiting(&mut self) {
         let has_stopped = matches!(self.phase(), Phase::Stopped | Phase::Disconnected);
         if has_stopped && self.may_start().is_err() && !self.tally.cannot_copy {
@@ -27,7 +27,8 @@ impl Worker {
     pub(super) fn on_republished(&mut self, held: Held, outcome: PublishOutcome) {
         match outcome {
             PublishOutcome::Confirmed(_) => {
-                // Publishing a long queue may take longer than the timeout, so each confirm restarts the timeout.
+                // Publishing a long queue back may take longer than a stopping worker waits for confirms, so each
+                // confirm restarts that wait.
                 self.stop.restart_confirm_timeout();
                 self.report_task(&held, TaskEvent::Returned);
                 return;
@@ -41,7 +42,8 @@ impl Worker {
         self.put(Stage::Ready, held);
     }
 
-    /// Discards the tasks that have no confirmed copy, and warns that they are lost.
+    /// Discards the tasks that could not be published back to the queue under `--ack auto`, and warns that they are
+    /// lost.
     pub(super) fn report_lost_tasks(&mut self) {
         let lost = self.tasks.take_all(WAITING).len() + self.tasks.take_all(SETTLING).len();
         if lost > 0 {

@@ -27,13 +27,13 @@ impl TaskBudget {
         self.limit.is_some()
     }
 
-    /// How many more tasks may start.
+    /// Returns how many more tasks may start under `--max-tasks`.
     pub fn remaining(&self) -> usize {
         self.limit
             .map_or(usize::MAX, |limit| limit.saturating_sub(self.started))
     }
 
-    /// Whether the last attempt that the budget allows has finished.
+    /// Whether as many attempts have finished as `--max-tasks` allows.
     pub fn is_spent(&self) -> bool {
         self.limit.is_some_and(|limit| self.finished >= limit)
     }

@@ -31,7 +31,7 @@ impl CancelledTasks {
         }
     }
 
-    /// Whether `task` is cancelled. A task that was sent or replayed after the cancellation is not.
+    /// Whether a user has cancelled `task`. A cancellation does not apply to a task that was sent or replayed after it.
     pub fn has(&self, task: &Task) -> bool {
         let latest = self
             .by_id(task)
@@ -42,8 +42,8 @@ impl CancelledTasks {
 
     fn by_id(&self, task: &Task) -> Option<u64> {
         let at = *self.ids.get(task.id())?;
-        // A generated ID is unique, so it matches even if the clocks disagree. The exception is an ID that `--id`
-        // has reused, which shows in a task timestamp that is later than the time in the ID.
+        // A generated ID is unique, so its cancellation applies even if the clocks of the hosts disagree. The exception
+        // is an ID that was reused with `--id`: the task's timestamp is then later than the time encoded in the ID.
         let timestamp = task.properties.timestamp().unwrap_or(0);
         let is_reused = task.sent_at() < UNIX_EPOCH.checked_add(Duration::from_secs(timestamp));
         (!is_reused || timestamp <= at).then_some(at)

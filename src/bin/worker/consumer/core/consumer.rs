@@ -24,7 +24,7 @@ use strum::VariantArray as _;
 use work_queue::amqp::{AckToken, Prefetch};
 use work_queue::base::Fault;
 
-/// Larger batches of acknowledgements or results would save little.
+/// The maximum number of acknowledgements or results in one batch. Larger batches would save little.
 const MAX_BATCH: usize = 1000;
 
 impl Worker {
@@ -33,7 +33,7 @@ impl Worker {
         u16::try_from(self.consumer.limit).unwrap_or(0).into()
     }
 
-    /// How many unsettled tasks the worker may hold across all its consumers.
+    /// Returns how many unacknowledged tasks the worker may hold across all its consumers.
     fn capacity(&self) -> usize {
         match self.settings.prefetch {
             _ if self.takes_one_at_a_time() => 1,
@@ -47,8 +47,8 @@ impl Worker {
         self.health.is_probing() || self.admission.follows_lone_task
     }
 
-    /// Returns the size of a full batch of acknowledgements or results. This is half of the capacity beyond the
-    /// slots, so that new deliveries arrive before the prefetched tasks run out.
+    /// Returns how many acknowledgements or results make a full batch. This is half of the tasks that the worker may
+    /// prefetch beyond its slots, so that new deliveries arrive before the prefetched tasks run out.
     pub(super) fn batch_size(&self) -> usize {
         (self.capacity().saturating_sub(self.settings.slots) / 2).clamp(1, MAX_BATCH)
     }
@@ -57,8 +57,8 @@ impl Worker {
         self.consumer.requeue_is_free = requeue_is_free;
         self.exit
             .on_opened(self.settings.loss_detection_time, requeue_is_free, self.now);
-        // With `x-single-active-consumer`, replacing the consumer would activate another worker
-        // while a task still runs here.
+        // Automatic prefetch is turned off if the queue may have `x-single-active-consumer`. Changing the prefetch
+        // replaces the consumer, which would activate another worker while a task still runs here.
         if has_unknown_arguments && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
             self.estimator = Estimator::new(PrefetchMode::Fixed);
             self.long_tasks = LongTasks::default();
@@ -66,7 +66,8 @@ impl Worker {
         self.size_consumer();
     }
 
-    /// Changes the number of slots. A fixed prefetch keeps its margin above that number.
+    /// Changes the number of slots. A fixed prefetch count changes too, so that it stays as far above the number of
+    /// slots as before.
     pub(super) fn on_concurrency(&mut self, slots: NonZeroU16) {
         let previous = u16::try_from(self.settings.slots).unwrap_or(u16::MAX);
         if slots.get() == previous {
@@ -84,7 +85,8 @@ impl Worker {
     }
 
     pub(super) fn consume(&mut self, on: ConsumeOn) {
-        // A new channel is opened even if no consumer may start, because counting and settling need a channel.
+        // Only a consumer on the existing channel is held back here. A new channel is opened even if no consumer may
+        // start, because the worker needs it to count the queue and to acknowledge tasks.
         if on == ConsumeOn::Same && !self.may_consume() {
             self.readiness.on_withheld(on, self.now);
             return;
@@ -97,9 +99,9 @@ impl Worker {
         }
     }
 
-    /// Chooses the prefetch count of a new consumer. The broker does not count the deliveries of earlier consumers
-    /// towards it. A few surplus tasks do no harm if tasks are short, but if they are long, the count is limited to
-    /// the free slots.
+    /// Chooses the prefetch count of a new consumer. Tasks from earlier consumers do not count towards it, so the
+    /// worker may get a few tasks too many. That is harmless if tasks are short; if they are long, the running tasks
+    /// are subtracted from the count.
     fn size_consumer(&mut self) {
         self.estimator.on_consumer_requested(self.now);
         self.consumer.sized_for = self.estimator.target();
@@ -121,9 +123,10 @@ impl Worker {
         self.consumer.phase = Phase::Consuming;
         self.estimator.on_consumer_started(self.now);
         if self.readiness.is_withheld() || on == ConsumeOn::New {
-            // Finished tasks can be redelivered only from now on, however long a hold has lasted.
+            // The memory of finished tasks starts to expire only now, because they cannot be redelivered before a
+            // consumer exists, however long a pause has lasted.
             self.recently_finished.connected(self.now);
-            // Time without a consumer is not idle time: there may have been work.
+            // `--idle-timeout` starts again, because tasks may have been waiting while the worker had no consumer.
             self.exit.reset_idle_timer(self.now);
         }
         if self.readiness.on_consuming(on) {
@@ -203,8 +206,8 @@ impl Worker {
         !self.is_full() && !self.tasks.has(STARTABLE)
     }
 
-    /// How many more deliveries `--max-tasks` allows: tasks that could still start, plus
-    /// redeliveries of tasks that are in progress here.
+    /// Returns how many more deliveries the worker may accept under `--max-tasks`: the tasks that could still start,
+    /// plus the redeliveries of tasks that are in progress here but have lost their connection.
     fn remaining_deliveries(&mut self) -> usize {
         if !self.budget.is_limited() {
             return usize::MAX;
@@ -214,8 +217,8 @@ impl Worker {
         remaining.saturating_add(redeliveries.count())
     }
 
-    /// Records that `tokens` are settled. Cancels the consumer if the broker could then deliver more tasks than
-    /// `--max-tasks` allows.
+    /// Records that the deliveries with these `tokens` are about to be acknowledged. Cancels the consumer first if the
+    /// broker could then deliver more tasks than `--max-tasks` allows.
     pub(super) fn before_acknowledging(&mut self, tokens: &[AckToken]) {
         for token in tokens {
             self.consumer.settled(*token);
@@ -225,8 +228,8 @@ impl Worker {
         }
     }
 
-    /// Requeues waiting tasks after the broker has cancelled the consumer. Running tasks can still
-    /// be acknowledged; the broker ignores the acknowledgement of a delivery that it has revoked.
+    /// Requeues the waiting tasks after the broker has cancelled the consumer, and starts a new consumer. Running tasks
+    /// are kept: acknowledging them later is safe, because the broker ignores that for a delivery that it has revoked.
     pub(super) fn on_consumer_cancelled(&mut self, reason: String) {
         self.consumer.phase = Phase::Stopped;
         self.consumer.is_counting = false;
@@ -254,7 +257,8 @@ impl Worker {
         }
         for held in self.tasks.in_progress() {
             held.token = None;
-            // The redelivery of a task without a unique ID cannot be matched with its copy.
+            // The broker will redeliver the original, so a copy that is not yet sent is withdrawn if the task has no
+            // unique ID. Without an ID, the worker could not recognize the two as the same task.
             let has_pending_copy = held.settlement.number > 0 && held.settlement.reply.is_none();
             if has_pending_copy && !held.job.task.has_generated_id() {
                 self.actions
@@ -264,7 +268,8 @@ impl Worker {
     }
 
     pub(super) fn on_connection_lost(&mut self, fault: Fault) {
-        // A broker that has closed the connection itself has also requeued its deliveries.
+        // Deliveries are remembered as lost only if the connection broke silently. A broker that has closed the
+        // connection itself has already requeued them.
         if self.settings.ack == Ack::After && fault.reply().is_none() && self.has_consumed() {
             let held = self.tasks.iter(Stage::VARIANTS);
             let delivered = held.filter(|held| held.token.is_some());

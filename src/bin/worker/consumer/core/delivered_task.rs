@@ -9,7 +9,7 @@ pub struct DeliveredTask {
     pub task: Arc<Task>,
     /// Whether the task may have been delivered before.
     pub redelivered: bool,
-    /// The slot in which the task runs or ran, from 0.
+    /// The number of the slot in which the task runs or ran, counted from 0.
     pub slot: Option<usize>,
 }
 

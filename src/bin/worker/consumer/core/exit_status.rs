@@ -5,7 +5,7 @@ use humantime::format_duration;
 use std::time::Duration;
 use work_queue::base::{Fault, escape};
 
-/// How many bytes of the status and of stderr a summary quotes.
+/// The maximum number of bytes that the summary of a failure quotes from the exit status, and from stderr.
 const SUMMARY_PREVIEW: usize = 200;
 
 /// How an attempt ended.
@@ -21,7 +21,8 @@ pub enum ExitStatus {
     NotStarted(String),
     /// The command can never run this task, for example because a placeholder has no value.
     Impossible(String),
-    /// A persistent command replied with an error or gave no valid reply, or a command left no file for `--output`.
+    /// The attempt failed for this reason: a persistent command replied with an error or gave no valid reply, or a
+    /// command did not create the file of `--output`.
     Refused(String),
 }
 
@@ -39,8 +40,8 @@ impl ExitStatus {
         }
     }
 
-    /// Whether the status is typical of a program that received HUP, INT or TERM. Shells report
-    /// these as 128 plus the signal, and ffmpeg as 255.
+    /// Whether the status is typical of a program that received HUP, INT or TERM. Shells then exit with 128 plus the
+    /// signal number, and ffmpeg with 255.
     pub fn is_stop(&self) -> bool {
         matches!(
             self,
@@ -50,7 +51,7 @@ impl ExitStatus {
 }
 
 /// Returns the name of `signal` in parentheses if the signal commonly terminates programs, and otherwise an empty
-/// string. POSIX fixes the numbers that are written out here.
+/// string. The literal signal numbers are portable, because POSIX fixes them.
 fn signal_name(signal: i32) -> &'static str {
     match signal {
         1 => " (HUP)",
@@ -70,36 +71,38 @@ pub struct Outcome {
     pub status: ExitStatus,
     /// The last 2 KiB of stderr.
     pub stderr: Vec<u8>,
-    /// Stdout, if the sender requested a result.
+    /// The command's stdout, if the task's sender requested it as a result.
     pub result: Vec<u8>,
-    /// Whether `result` is only the start of stdout.
+    /// Whether the command's stdout was too large for a result, so that only its start was kept.
     pub is_truncated: bool,
-    /// The command's stdout was the worker's terminal, which was closed during the attempt.
+    /// Whether the command's stdout was the worker's terminal, and that terminal was closed during the attempt.
     pub has_lost_terminal: bool,
-    /// The persistent command has exited without reading any of the task, and has never replied on this worker.
+    /// Whether the persistent command exited without reading any of the task, and has never replied on this worker.
     pub is_unread: bool,
-    /// If `is_unread` is set, how long the slot's persistent command has kept exiting without reading a task.
+    /// How long the slot's persistent command has kept exiting without reading a task. Only meaningful if `is_unread`
+    /// is set.
     pub unread_for: Duration,
-    /// The file under `--log-dir`.
+    /// The path of the attempt's log file under `--log-dir`.
     pub log: Option<String>,
-    /// No command has run, because the file of `--output` is up to date.
+    /// Whether the command was skipped because the task's `--output` file was up to date.
     pub is_up_to_date: bool,
 }
 
 impl Outcome {
-    /// How long a persistent command may keep exiting before it reads a task, since a service that it
-    /// needs may still be starting.
+    /// How long a persistent command may keep exiting before it reads a task, until the worker gives up on it. A
+    /// service that the command needs may still be starting.
     pub const STARTUP_GRACE: Duration = Duration::from_secs(15);
 
-    /// Whether the worker may stop after this outcome. If so, the slot must not start its next task
-    /// by itself.
+    /// Whether this outcome may cause the worker to stop. If so, the slot must wait for the worker's decision before it
+    /// starts its next task.
     pub fn may_stop_worker(&self) -> bool {
         self.is_unread
             || self.status.is_stop()
             || matches!(self.status, ExitStatus::Exit(126 | 127))
     }
 
-    /// Returns the start of the status description and of the error line of stderr, escaped.
+    /// Returns a short, escaped summary of a failure: the exit status, and the line of stderr that best describes the
+    /// error.
     pub fn summary(&self) -> String {
         let preview = |text: &[u8]| escape(&text[..text.len().min(SUMMARY_PREVIEW)]);
         let status = preview(self.status.describe().as_bytes());
@@ -134,6 +137,6 @@ pub enum CannotRun {
     ForNow(String),
     /// The executable is busy or missing, perhaps because it is being replaced.
     Missing(Fault),
-    /// The failure is permanent.
+    /// The command will never start, so trying again is useless.
     Ever(Fault),
 }

@@ -8,14 +8,15 @@ use std::ops::Range;
 use std::time::Duration;
 use work_queue::task::Task;
 
-/// The inputs that the run's ledger has recorded as finished, and the finished inputs that this worker is about to
-/// report to the ledger.
+/// The inputs of a `worker run` that are finished. These are the inputs in the run's ledger (its record of outcomes),
+/// and those that this worker is about to report to it.
 #[derive(Debug, Default)]
 pub(super) struct FinishedInputs {
-    /// The batches of the run's input lists; `None` in a worker that belongs to no `worker run`.
+    /// The batch IDs under which the run has sent its lists of inputs; `None` in a worker that belongs to no
+    /// `worker run`.
     batches: Option<Batches>,
     positions: Table<bool>,
-    /// The inputs that have failed in an earlier session, and run again.
+    /// Whether the input at each position failed in an earlier invocation of `worker run`, and is being run again.
     failed_earlier: Table<bool>,
 }
 
@@ -47,8 +48,8 @@ impl FinishedInputs {
     pub fn has(&self, task: &Task) -> bool {
         match self.position(task) {
             Some(position) => self.positions.get(position),
-            // A task of an earlier list is skipped: if the latest list has the same input, the run has sent it
-            // again.
+            // A task from an earlier input list of the run counts as finished. If the latest list has the same input,
+            // the run has sent that input again.
             None => self.batches.as_ref().is_some_and(|it| it.is_stale(task)),
         }
     }
@@ -59,8 +60,8 @@ impl FinishedInputs {
 }
 
 impl Worker {
-    /// Acknowledges a finished input without running it. The input counts as an instant run, which raises the
-    /// prefetch for a long series of finished inputs. Each input would otherwise cost a round trip.
+    /// Acknowledges an already finished input of a `worker run` without running it. A run time of zero is recorded, so
+    /// that the prefetch rises during a long series of such inputs. Each would otherwise cost a round trip.
     pub(super) fn skip_finished(&mut self, held: Held) {
         self.estimator
             .record_run(self.now, Duration::ZERO, self.settings.slots);

@@ -1,4 +1,4 @@
-//! Stops a worker at the request of its `worker run`, which explains the reason itself.
+//! Stops a worker at the request of its `worker run`. The worker prints no reason, because the run does that.
 
 use super::tasks::Stage;
 use super::{Action, Event, StopReason, TaskEvent, Worker};
@@ -14,8 +14,8 @@ impl Worker {
         }
     }
 
-    /// Withdraws the starts that the event loop has not carried out yet. Such a start is likely, because the
-    /// outcome that halts the job has just freed a slot.
+    /// Takes back the pending actions that would start a task. There is likely to be such an action, because the task
+    /// whose outcome halts the job has just freed a slot.
     fn withdraw_starts(&mut self) {
         let starts = self.actions.iter().filter_map(|action| match action {
             Action::Start(slot, _) => Some(*slot),

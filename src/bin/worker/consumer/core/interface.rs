@@ -1,4 +1,4 @@
-//! The core's interface: [`Input`]s go in, [`Action`]s and [`Event`]s come out.
+//! The interface of the worker's state machine: [`Input`]s go in, [`Action`]s and [`Event`]s come out.
 
 use super::delivered_task::DeliveredTask;
 use super::exit_status::{CannotRun, ExitStatus, Outcome};
@@ -15,64 +15,68 @@ use work_queue::publisher::core::Message;
 use work_queue::queues::Cancellation;
 use work_queue::task::Task;
 
-/// Something that happened outside the core.
+/// Something that happened outside the worker's state machine, and that the state machine must handle.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The reply to [`Action::Connect`].
+    /// The connection to the broker is open. This is the reply to [`Action::Connect`].
     Connected,
-    /// No node has accepted a connection. [`Action::Connect`] keeps trying.
+    /// No node of the broker has accepted a connection. [`Action::Connect`] keeps trying.
     Unreachable,
     /// How long this broker may hold back delayed tasks after a restart. Precedes [`Input::Connected`].
     HoldTime(Duration),
     /// The job had delay queues when the worker started.
     HasDelayQueues,
-    /// The delays that the index lists just after an outage. Follows [`Input::Connected`].
+    /// The delays, in milliseconds, for which the job has delay queues just after a broker outage. Sent after
+    /// [`Input::Connected`].
     Indexed(Vec<u64>),
-    /// The round-trip time, and how long the connection took to open. Other connections will take as long.
+    /// The round-trip time to the broker, and how long the connection took to open. The worker expects further
+    /// connections to take as long.
     Distance(Distance),
-    /// A worker has hit a broker limit.
+    /// A worker has hit a limit of the broker, such as the maximum number of connections.
     LimitReached,
     /// The work queue was declared on a new channel. Precedes [`Input::Consuming`].
     Opened {
-        /// The queue may have arguments such as `x-single-active-consumer`.
+        /// Whether the queue may have extra arguments, such as `x-single-active-consumer`.
         has_unknown_arguments: bool,
-        /// A requeued task keeps its position and does not count as redelivered.
+        /// Whether a requeued task keeps its position in the queue and does not count as redelivered.
         requeue_is_free: bool,
     },
-    /// The reply to [`Action::Consume`].
+    /// The consumer has started. This is the reply to [`Action::Consume`].
     Consuming,
-    /// The reply to [`Action::Consume`] if [`super::Worker::may_consume`] is false. The channel is open.
+    /// The channel is open, but no consumer was started because [`super::Worker::may_consume`] is false. This is a
+    /// reply to [`Action::Consume`].
     ConsumerWithheld,
     Delivery(DeliveredTask, AckToken),
-    /// The reply to [`Action::CancelConsumer`]. Follows the consumer's last delivery.
+    /// The consumer is cancelled, and its last delivery has arrived. This is the reply to [`Action::CancelConsumer`].
     ConsumerStopped,
-    /// The broker cancelled the consumer, for this reason: the queue was deleted or moved, or an
-    /// acknowledgement timed out. The channel stays open.
+    /// The broker cancelled the consumer, and the text says why: the queue was deleted or moved, or an acknowledgement
+    /// timed out. The channel stays open.
     ConsumerCancelled(String),
-    /// The connection or its channel closed, so the broker requeues all unsettled deliveries.
+    /// The connection or its channel closed, so the broker requeues all unacknowledged deliveries.
     ConnectionLost(Fault),
     /// This many acknowledgements may not have been sent.
     NotAcknowledged(usize),
     /// The attempt in this slot finished.
     Finished(usize, Outcome),
-    /// The attempt in this slot finished, and the slot started the first of
-    /// [`super::Worker::next_tasks`] by itself. Further decisions wait for an input of another kind.
+    /// The attempt in this slot finished, and the slot has already started the first of [`super::Worker::next_tasks`]
+    /// by itself. The worker only records both facts, and makes further decisions at the next input of another kind.
     FinishedAndContinued(usize, Outcome),
     /// The command in this slot could not be started.
     NotStarted(usize, CannotRun),
-    /// The reply to the [`Action::Publish`] with this message number.
+    /// The result of the [`Action::Publish`] whose message has this number.
     PublishOutcome(u64, PublishOutcome),
     /// A user cancelled tasks.
     Cancelled(Cancellation),
-    /// The reply to [`Action::Count`]. Follows the deliveries that the broker sent before it.
+    /// The broker's task and consumer counts, in reply to [`Action::Count`]. Arrives after all deliveries that the
+    /// broker sent before it counted.
     Counts(Counts),
-    /// The reply to [`Action::Count`] if the broker's counts may be false.
+    /// The reply to [`Action::Count`] if the broker's counts cannot be trusted, as when a quorum queue has no leader.
     CountsUnknown,
-    /// The reply to [`Action::CheckPeers`].
+    /// The status of the queue's other workers, in reply to [`Action::CheckPeers`].
     Peers(PeerSurvey),
     /// The circuit breaker of some worker has closed.
     PeerRecovered,
-    /// The reply to [`Action::RequestPermit`]: one task may start, unless the time `expires` has passed.
+    /// `--rate` allows one task to start until the time `expires`. This is the reply to [`Action::RequestPermit`].
     Permit {
         expires: Instant,
     },
@@ -80,47 +84,53 @@ pub enum Input {
     Watched {
         by: u64,
         workers: u16,
-        /// The marker that the watcher has found in the broker.
+        /// The random number that the watching worker has found in a non-persistent message on the broker. A restart
+        /// removes that message, so finding the same number later proves that there was no restart.
         marker: Option<u64>,
     },
-    /// This watcher has found the job finished. `dead` is the number of dead letters, if known.
+    /// The worker with the ID `watcher` has found the job finished (`--until-done`). `dead` is the number of dead
+    /// letters, if known.
     JobFinished {
         watcher: u64,
         dead: Option<u64>,
     },
-    /// The inputs at these positions of the latest batch must not run again. Only `worker run` sends this input.
+    /// The job's inputs at these positions of its latest input list are finished, and must not run again. Only
+    /// `worker run` sends this.
     FinishedInputs(Batches, Vec<Range<u64>>),
-    /// The inputs at these positions have failed in an earlier session of `worker run`.
+    /// The job's inputs at these positions have failed in an earlier invocation of `worker run`.
     FailedEarlier(Vec<Range<u64>>),
     /// `worker run` has an outcome for every input.
     Complete,
-    /// `worker run` allows no further start.
+    /// `worker run` is halting the job, so no further task may start.
     Halt(Halt),
-    /// The reply to [`Action::Prepare`] for this slot.
+    /// This slot's persistent command is ready to take a task. This is the reply to [`Action::Prepare`].
     Prepared(usize),
-    /// The reply to [`Action::CheckOutput`].
+    /// Says whether `task` must run, or its `--output` file is up to date. This is the reply to
+    /// [`Action::CheckOutput`].
     OutputChecked {
         task: Arc<Task>,
         needs_process: bool,
     },
-    /// Ctrl+C, SIGTERM or SIGHUP.
+    /// The worker has received Ctrl+C, SIGTERM or SIGHUP.
     Signal,
-    /// `worker stop`: acts as the first signal, however often it is repeated.
+    /// `worker stop` asks the worker to finish its running tasks and exit. Unlike a signal, repeating it does not
+    /// terminate the tasks.
     Drain,
-    /// The number of slots changed. New slots exist already.
+    /// The number of slots has changed to this value. Any additional slots have already been created.
     Concurrency(NonZeroU16),
     /// The available memory is this many times the size given with `--min-memory`.
     MemoryRoom(usize),
-    /// No task may start until the cause is released. The text explains it to the user.
+    /// No task may start until an `EndHold` with the same cause arrives. The text explains the cause to the user.
     Hold(HoldCause, String),
     EndHold(HoldCause),
     /// The worker cannot continue, for example because `--retry-for` expired.
     Failed(Fault),
     /// Stdout can no longer be written.
     OutputLost(Fault),
-    /// Tasks may have been unable to arrive, so the time until now was not idle time.
+    /// The SSH session of this worker (`-S`) has stalled, so tasks may have been unable to arrive. The time until now
+    /// does not count towards `--idle-timeout`.
     Stalled,
-    /// Time has passed.
+    /// Nothing has happened except that time has passed, so a timer may be due.
     Time,
 }
 
@@ -128,14 +138,14 @@ pub enum Input {
 /// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HoldCause {
-    /// `worker pause`. The worker stops consuming and requeues prefetched tasks.
+    /// A user has run `worker pause`. The worker stops consuming and requeues prefetched tasks.
     Paused,
-    /// `--max-load` or `--min-memory` is exceeded. Has the same effect as a pause.
+    /// The host is over the limit of `--max-load` or `--min-memory`. This has the same effect as a pause.
     HostBusy,
-    /// `worker stop` has arrived. [`Input::Drain`] follows when the reply has been sent.
+    /// A `worker stop` request has arrived. [`Input::Drain`] follows once the worker has replied to the request.
     Stopping,
-    /// Cancellations and pauses have not been read yet. No consumer starts, and the deliveries to a consumer that
-    /// is already running wait in the worker.
+    /// The stream that holds the queue's cancellations and pauses has not been read yet. No consumer starts, and the
+    /// deliveries to a consumer that is already running wait in the worker.
     Stream,
 }
 
@@ -144,11 +154,11 @@ pub enum HoldCause {
 pub struct Counts {
     /// Tasks that are ready in the work queue.
     pub ready: u32,
-    /// Tasks in the delay queues that the request named.
+    /// The number of tasks in the delay queues that were listed in `Action::Count`.
     pub delayed: u32,
     /// Consumers of the work queue, including this worker's.
     pub consumers: u32,
-    /// `consumers` includes cancelled consumers with unsettled deliveries, as on quorum queues.
+    /// Whether `consumers` includes cancelled consumers that still have unacknowledged deliveries, as on quorum queues.
     pub includes_cancelled: bool,
 }
 
@@ -156,7 +166,7 @@ pub struct Counts {
 #[derive(Clone, Debug, Default)]
 pub struct PeerSurvey {
     pub peers: Vec<WorkerStatus>,
-    /// All consumers replied.
+    /// Whether all consumers of the queue have replied to the status request.
     pub is_conclusive: bool,
 }
 
@@ -171,7 +181,8 @@ pub enum Action {
     CancelConsumer,
     /// Start this free slot's persistent command if necessary, and wait until it can take a task.
     Prepare(usize),
-    /// Have this free slot check whether the task must run, or whether its file under `--output` is up to date.
+    /// Have this free slot check whether the task must run, or can be skipped because its `--output` file is up to
+    /// date.
     CheckOutput(usize, Arc<Task>),
     /// Run the task in this slot.
     Start(usize, DeliveredTask),
@@ -180,9 +191,10 @@ pub enum Action {
     /// Terminate the command in this slot, if it still runs this task.
     TerminateTask(usize, Arc<Task>),
     Publish(Box<Outgoing>),
-    /// Drop the message with this number unless it was sent. It still gets a [`PublishOutcome`].
+    /// Cancel the publishing of the message with this number, unless it was already sent. The message gets a
+    /// [`PublishOutcome`] either way.
     Withdraw(u64),
-    /// Acknowledge deliveries, after flushing all earlier events.
+    /// Acknowledge these deliveries, after all earlier events have been written to stdout.
     Acknowledge(Vec<AckToken>),
     /// Nack a delivery, so that the broker delivers it again.
     Requeue(AckToken),
@@ -190,10 +202,10 @@ pub enum Action {
     Count(Vec<String>),
     /// Request the status of the queue's other workers.
     CheckPeers,
-    /// Wait for a turn under `--rate`.
+    /// Ask the rate limiter (`--rate`) for permission to start one task.
     RequestPermit,
-    /// Watch for the end of the job, on behalf of all workers with `--until-done`. This is repeated
-    /// whenever the worker's occupation changes.
+    /// Watch for the end of the job, on behalf of all workers with `--until-done`. This action is repeated whenever
+    /// this worker changes between busy and idle.
     Watch(Occupation),
     StopWatching,
     Report(Event),
@@ -201,7 +213,7 @@ pub enum Action {
     Exit(Exit),
 }
 
-/// Whether the watcher's own worker is busy, which proves that the job is unfinished.
+/// Whether the worker that watches for the end of the job is itself busy. If it is, the job cannot be finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occupation {
     /// The worker has tasks, or no connection.
@@ -212,8 +224,8 @@ pub enum Occupation {
 /// The channel on which a consumer starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsumeOn {
-    /// A new channel, after declaring the queue. An earlier channel stays open until its
-    /// deliveries are settled.
+    /// A new channel, on which the queue is declared first. An earlier channel stays open until its deliveries are
+    /// acknowledged or requeued.
     New,
     /// The channel of the previous consumer.
     Same,
@@ -230,9 +242,9 @@ pub enum StopSignal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum StopReason {
-    /// The first signal, or `worker stop`.
+    /// The worker received one signal, or a `worker stop` request.
     Signal,
-    /// A second signal or `--grace` terminated running commands.
+    /// Running commands were terminated, because a second signal arrived or `--grace` expired.
     Interrupted,
     MaxTasks,
     /// The queue is empty (`--exit-when-empty`).
@@ -249,7 +261,8 @@ pub enum StopReason {
 pub struct Exit {
     pub reason: StopReason,
     pub fault: Option<Fault>,
-    /// Tasks that were reported as done but requeued, because their results were not confirmed.
+    /// The number of tasks that were reported as done but then requeued, because the broker did not confirm their
+    /// results.
     pub requeued_done: u64,
 }
 
@@ -261,7 +274,7 @@ pub enum TaskEvent {
     Received,
     Done {
         elapsed: Duration,
-        /// No command has run, because of `--output`.
+        /// Whether the command was skipped because the task's `--output` file was up to date.
         is_up_to_date: bool,
     },
     Failed {
@@ -269,11 +282,11 @@ pub enum TaskEvent {
         status: ExitStatus,
         disposition: Disposition,
     },
-    /// The broker confirmed the retry.
+    /// The broker has confirmed that the task is stored for a retry after `delay`.
     Retried {
         delay: Duration,
     },
-    /// The broker confirmed the dead letter.
+    /// The broker has confirmed that the task is stored in the dead-letter queue.
     DeadLettered {
         reason: String,
     },
@@ -288,12 +301,13 @@ pub enum TaskEvent {
 /// Something to report to users and monitoring.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The worker is ready on a new channel: its consumer has started, or waits for a hold to end.
+    /// The worker is ready on a new channel. Its consumer has started, or starts as soon as a pause or a similar
+    /// obstacle ends.
     Consuming {
         is_first: bool,
     },
     Task(DeliveredTask, TaskEvent),
-    /// The cancellation with the timestamp `cancelled_at` has terminated a running task.
+    /// A running task was terminated because a user cancelled it. `cancelled_at` is the cancellation's timestamp.
     Terminated {
         cancelled_at: u64,
         task: TerminatedTask,
@@ -301,7 +315,7 @@ pub enum Event {
     Disconnected {
         reason: String,
     },
-    /// A pause or a busy host stopped the consumer.
+    /// The worker has stopped consuming, because of `worker pause` or a busy host.
     Paused {
         reason: String,
     },
@@ -322,13 +336,13 @@ pub enum Event {
     },
     Note(String),
     Warning(String),
-    /// Why the worker will wait for a long time, which is shown even under `--quiet`.
+    /// An explanation of why the worker will wait for a long time. It is shown even under `--quiet`.
     LongWait(String),
-    /// A note for `--verbose`.
+    /// A note that is shown only with `--verbose`.
     Detail(String),
 }
 
-/// A message to publish. Message numbers start at 1 and are never reused.
+/// A message to publish, with its destination and a number that identifies it. Numbers start at 1 and are never reused.
 pub type Outgoing = Message<Task>;
 
 /// The result of publishing a message.
@@ -340,7 +354,7 @@ pub enum PublishOutcome {
     Refused(Fault),
     /// The message may or may not have arrived.
     Undecided(Fault),
-    /// The message was withdrawn before it was sent.
+    /// The worker cancelled the publishing before the message was sent.
     Withdrawn,
 }
 

@@ -1,15 +1,16 @@
-//! Detects a long task that delays prefetched tasks which other workers could run.
+//! Detects a long-running task, so that the tasks prefetched behind it can go to other workers instead of waiting.
 
 use std::time::{Duration, Instant};
 
-/// How often a worker with a long task counts the queue's other consumers.
+/// How often a worker with a long-running task counts the queue's other consumers, which could take over its prefetched
+/// tasks.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a count of other consumers stays valid while the next one is pending.
+/// How long a count of the queue's other consumers stays valid if no newer count arrives.
 const COUNT_LIFETIME: Duration = Duration::from_secs(10);
 
-/// How long a worker without peers keeps a prefetched task. RabbitMQ up to 4.2 allows 30 minutes from delivery to
-/// acknowledgement, and the task must also run in that time.
+/// How long a prefetched task may wait behind a long-running task if no other worker could take it. RabbitMQ up to 4.2
+/// allows 30 minutes from delivery to acknowledgement, and the task must also run in that time.
 const MAX_PREFETCH_AGE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug)]
@@ -18,12 +19,12 @@ struct OtherConsumers {
     counted_at: Instant,
 }
 
-/// What the worker is doing.
+/// The facts about the worker that decide whether a long-running task is holding up prefetched tasks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Load {
-    /// When the oldest running task counts as long.
+    /// When the oldest running task starts to count as long-running; `None` if there is no such task to consider.
     pub becomes_long: Option<Instant>,
-    /// Tasks wait in the worker, or the consumer may receive such tasks.
+    /// Whether prefetched tasks wait in the worker, or the consumer may receive such tasks.
     pub is_prefetching: bool,
     /// When the first of the prefetched tasks was delivered.
     pub oldest_prefetched: Option<Instant>,
@@ -38,7 +39,7 @@ pub(super) struct LongTasks {
 }
 
 impl LongTasks {
-    /// Whether a long task is running, so that no task should wait in this worker.
+    /// Whether the worker must not keep prefetched tasks, because they would wait behind a long-running task.
     pub fn blocks_prefetch(&self) -> bool {
         self.blocks_prefetch
     }
@@ -54,7 +55,7 @@ impl LongTasks {
         });
     }
 
-    /// Keeps the last count of other consumers until the next poll, because the broker's latest reply may be false.
+    /// Handles a count of the other consumers that cannot be trusted: keeps the previous count, and schedules the next.
     pub fn repeat_count_later(&mut self, now: Instant) {
         self.record_other_consumers(self.others.map_or(0, |others| others.count), now);
     }
@@ -63,7 +64,8 @@ impl LongTasks {
         self.others = None;
     }
 
-    /// Updates [`Self::blocks_prefetch`]. Returns whether the other consumers must be counted now.
+    /// Decides whether a long-running task rules out prefetching ([`Self::blocks_prefetch`]). Returns whether the
+    /// queue's other consumers must be counted now.
     pub fn update(&mut self, load: Load, now: Instant) -> bool {
         let is_long = load.becomes_long.is_some_and(|at| at <= now);
         let next_poll = self.others.map(|others| others.counted_at + POLL_INTERVAL);
@@ -81,7 +83,8 @@ impl LongTasks {
         must_count
     }
 
-    /// Whether other workers are known to exist, or a prefetched task has waited too long.
+    /// Whether the prefetched tasks should go back to the queue: other workers are known to exist, or a prefetched task
+    /// has waited too long.
     fn should_release(&self, load: Load, now: Instant) -> bool {
         let has_others = self
             .others

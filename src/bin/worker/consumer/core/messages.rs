@@ -24,10 +24,11 @@ use work_queue::task::headers::{
 };
 use work_queue::task::{Task, without_body};
 
-/// Marks a result whose output is incomplete.
+/// The name of the header that marks a result whose output is incomplete.
 const TRUNCATED: &str = "task-truncated";
 
-/// Builds the next message to publish for `settlement`, and returns it with its destination.
+/// Builds the next message that must be published before the task can be acknowledged: its result, retry, dead letter
+/// or another copy, as `settlement` says. Returns the message with its destination.
 pub(super) fn next(
     settings: &Settings,
     job: &DeliveredTask,
@@ -145,8 +146,8 @@ pub(super) fn dead_letter(
     with_headers(without_placement(with_failed_attempt(task)), failure)
 }
 
-/// Builds a copy of `task` without a redelivery count. The copy also serves as the dead letter if the failure
-/// headers do not fit: all headers share one frame of 128 KiB.
+/// Builds a copy of `task` without a redelivery count. Such a copy also serves as the dead letter if the headers that
+/// describe the failure do not fit into the AMQP frame of 128 KiB that all headers share.
 pub(super) fn fresh_copy(task: &Task) -> Task {
     let properties = task.properties.for_republish();
     task.with(properties.without_header(REDELIVERIES))
@@ -157,11 +158,11 @@ pub fn with_failed_attempt(task: &Task) -> Task {
     with_headers(fresh_copy(task), [(ATTEMPTS, attempt(task).to_string())])
 }
 
-/// Builds a copy of `task` that counts neither an attempt nor this delivery, and keeps the earlier redeliveries.
+/// Builds a copy of `task` with unchanged counts of attempts and redeliveries. The current delivery is not counted.
 fn uncounted_copy(task: &Task) -> Task {
     match redeliveries(task, false) {
         0 => task.with(task.properties.for_republish()),
-        // A quorum queue's count restarts for the copy.
+        // The count goes into a header, because a quorum queue's own delivery count restarts for a copy.
         returns => with_redeliveries(task, returns),
     }
 }
@@ -173,7 +174,8 @@ pub fn released(task: &Task) -> Task {
     Task { properties, ..copy }
 }
 
-/// Builds a copy of `task` that counts one more deferral, and records the time of the first deferral.
+/// Builds a copy of `task` for a deferral, in which the worker puts the task back in the queue for another worker or a
+/// later time. The copy counts one more deferral, and records the time of the first.
 fn deferred(task: &Task, now: SystemTime) -> Task {
     let deferrals = count(task, DEFERRALS).saturating_add(1);
     let first = match count(task, DEFERRED_AT) {
@@ -187,8 +189,8 @@ fn deferred(task: &Task, now: SystemTime) -> Task {
     )
 }
 
-/// Returns the time since the task's first deferral. The clock that recorded the deferral may be ahead of this
-/// host's clock, so the difference is absolute.
+/// Returns the time since a worker first deferred `task` (put it back for another worker or a later time). That
+/// worker's clock may be ahead of this host's clock, so the difference is absolute.
 pub(super) fn deferred_for(task: &Task, now: SystemTime) -> Duration {
     match count(task, DEFERRED_AT) {
         0 => Duration::ZERO,
@@ -208,12 +210,13 @@ fn with_headers(mut task: Task, headers: impl IntoIterator<Item = (&'static str,
     task
 }
 
-/// Returns a hash of `value` that is stable across runs, which keeps the simulation reproducible.
+/// Returns a hash of `value` that is the same in every run of the program, which keeps simulation tests reproducible.
 pub fn hash(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
-/// Returns the time since 1970, or zero for an earlier `time`. A machine without a hardware clock boots in 1970.
+/// Returns the time since 1970, or zero for an earlier `time`. Such a time can occur on a machine without a hardware
+/// clock, which boots in 1970.
 fn since_epoch(time: SystemTime) -> Duration {
     time.duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -146,12 +146,12 @@ impl Worker {
         }
     }
 
-    /// Removes the next pending action.
+    /// Removes and returns the next action that the event loop must execute.
     pub fn poll(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// Removes all pending events, leaving the other actions in order.
+    /// Removes the pending `Action::Report`s and returns their events. The other actions stay queued, in order.
     pub fn take_events(&mut self) -> Vec<Event> {
         let mut events = Vec::new();
         for _ in 0..self.actions.len() {
@@ -205,7 +205,8 @@ impl Worker {
             Input::FinishedAndContinued(slot, outcome) => {
                 self.on_finished(slot, outcome);
                 self.on_continued(slot);
-                // `step` could reorder the ready tasks, which other slots may have started too.
+                // Return without calling `step`. It could reorder the waiting tasks, and other slots may already have
+                // started some of them in their present order.
                 return;
             }
             Input::NotStarted(slot, cause) => self.on_not_started(slot, cause),
@@ -270,7 +271,8 @@ impl Worker {
         self.start_tasks();
         self.vacate_if_needed();
         self.flush_batches();
-        // Starting a probe suspends the worker again.
+        // This is checked again because a trial task of the circuit breaker may have just started, and the worker takes
+        // no other task while that runs.
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_prefetched();
@@ -307,8 +309,8 @@ impl Worker {
         }
     }
 
-    /// Returns the next timeout of each stage. A stopping worker does not resume postponed tasks, so their timeouts
-    /// are left out.
+    /// Returns when the first task of each stage times out. The stages of postponed tasks are left out if the worker is
+    /// stopping, because it does not resume those tasks.
     fn stage_deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
         self.tasks
             .deadlines()
@@ -320,14 +322,14 @@ impl Worker {
         Some(stage)
     }
 
-    /// Advances the tasks whose stage has timed out.
+    /// Moves on every task that has been in its current stage for longer than the stage's timeout.
     fn expire(&mut self) {
         while let Some(stage) = self.overdue_stage() {
             match stage {
                 Stage::ResultPending => self.send_results(),
                 Stage::AckPending => self.send_acks(),
-                // A copy in flight cannot be withdrawn, so the request is repeated. Repeating it
-                // for all tasks keeps their message numbers in order.
+                // The publisher cannot withdraw a message that is in flight, so the request to withdraw it is repeated.
+                // Doing that for all tasks of the stage keeps them sorted by message number.
                 Stage::Withdrawing => {
                     for held in self.tasks.take_all(&[stage]) {
                         self.withdraw(held);

@@ -1,4 +1,4 @@
-//! Decides the disposition of a task whose attempt has finished.
+//! Decides what happens to a task whose attempt has finished.
 
 use super::health::Attempt;
 use super::settlement::AttemptReport;
@@ -42,16 +42,18 @@ impl Worker {
             .may_lack_program(task, outcome, has_failed_earlier)
     }
 
-    /// Whether the signal that stops the worker also seems to have reached the command. systemd
+    /// Whether the signal that stops the worker also seems to have ended the command. This happens under systemd, which
     /// signals all processes of a service.
     fn was_stopped_with_worker(&self, outcome: &Outcome) -> bool {
         self.was_signalled() && outcome.status.is_stop()
     }
 
-    /// Reports and settles an attempt that succeeded or failed without being interrupted or cancelled.
+    /// Reports an attempt that succeeded or failed without being interrupted or cancelled, and starts to acknowledge,
+    /// retry or dead-letter its task.
     fn complete_attempt(&mut self, held: Held, outcome: Outcome) {
         let elapsed = self.now.saturating_duration_since(held.since);
-        // Under `--rate`, tasks leave the worker no faster than their turns come.
+        // For the prefetch estimate, a task takes at least the interval of `--rate`, since tasks cannot start any
+        // faster.
         let pace = elapsed.max(self.settings.start_interval.unwrap_or_default());
         self.estimator
             .record_run(held.since, pace, self.settings.slots);

@@ -1,5 +1,5 @@
-//! Connects the worker to the parts that own their state: it collects the facts that they need, and
-//! carries out what they decide.
+//! Connects the worker's state machine to its self-contained parts, such as `exit` and `health`. Collects the facts
+//! that the parts need, and carries out what they decide.
 
 use super::consumer::Phase;
 use super::exit::{self, Situation};
@@ -61,7 +61,8 @@ impl Worker {
                 health::Decision::Survey => self.act(Action::CheckPeers),
                 health::Decision::Report(event) => self.report(event),
                 health::Decision::Switched => {
-                    // Run times of failing commands say nothing about real work.
+                    // The measured run times are discarded, because those of failing commands say nothing about real
+                    // work.
                     self.estimator.forget_run_times();
                     self.consumer.request_resize();
                     self.exit.restart_check();
@@ -98,7 +99,8 @@ impl Worker {
         let load = Load {
             becomes_long: starts
                 .min()
-                // A task that only waits for its turn would have to wait in any other worker too.
+                // While the next task waits only for `--rate`, no running task counts as holding it up: it would have
+                // to wait in any other worker too.
                 .filter(|_| !self.awaits_turn())
                 .map(|start| start + self.estimator.long_task_threshold()),
             is_prefetching: (may_prefetch && self.estimator.target() > 0)
@@ -121,7 +123,7 @@ impl Worker {
 
     pub(super) fn on_counts(&mut self, counts: Counts) {
         let own = self.own_consumers(counts.includes_cancelled);
-        // A quorum queue without a leader reports only zeros, even to one of its consumers.
+        // Zero consumers cannot be true while this worker has one. A quorum queue without a leader reports such zeros.
         if own > 0 && counts.consumers == 0 && counts.ready == 0 {
             return self.on_counts_unknown();
         }

@@ -1,4 +1,5 @@
-//! The user's failure policy, which maps an exit status to a disposition.
+//! The user's failure policy, which decides from an exit status whether a task is done, retried, dead-lettered or
+//! dropped.
 
 use super::exit_status::ExitStatus;
 use std::time::Duration;
@@ -18,11 +19,13 @@ pub enum Disposition {
     Cancel,
     /// Replace a redelivered task by a copy whose header counts the redelivery.
     CountRedelivery,
-    /// Replace a task by a copy at the end of the queue, for other workers. Nothing is counted.
+    /// Hand the task to other workers, by replacing it with a copy at the end of the queue. This counts neither as an
+    /// attempt nor as a redelivery.
     Release,
     /// Retry without counting the attempt, because it failed while the circuit breaker was open.
     FreeRetry,
-    /// Replace a task by a copy, so that another worker makes its last attempt, or another task is the probe.
+    /// Replace the task by a copy, optionally delayed. Either another worker is to make its last attempt, or the
+    /// circuit breaker is to test this host with a different task.
     Defer {
         delay: Option<Duration>,
     },
@@ -45,7 +48,8 @@ impl Disposition {
         }
     }
 
-    /// Whether the attempt is over. Otherwise the published copy stands for the same attempt.
+    /// Whether this disposition ends the task's current attempt. If not, a copy of the task is published with the same
+    /// attempt number.
     pub(super) fn ends_attempt(self) -> bool {
         !matches!(
             self,
@@ -53,7 +57,7 @@ impl Disposition {
         )
     }
 
-    /// How long the copy waits in a delay queue.
+    /// Returns how long the republished task waits in a delay queue; `None` if it is not delayed.
     pub fn delay(self) -> Option<Duration> {
         match self {
             Self::Retry(delay) => Some(delay),
@@ -85,7 +89,7 @@ pub struct FailurePolicy {
 }
 
 impl FailurePolicy {
-    /// Returns the disposition of a task whose `attempt`, counted from 1, ended with `status`.
+    /// Decides what happens to a task whose `attempt`, counted from 1, ended with `status`.
     pub fn decide(&self, status: &ExitStatus, attempt: u64) -> Disposition {
         match self.on_failure {
             _ if *status == ExitStatus::Exit(0) => Disposition::Done,
@@ -122,7 +126,7 @@ impl FailurePolicy {
 
     /// Returns the first few distinct retry delays of a task that fails every time.
     pub fn retry_delays(&self) -> Vec<Duration> {
-        /// After this many retries the delays are minutes, or have reached their maximum.
+        /// The maximum number of retry delays to list. Later delays are minutes long, or have reached `--backoff-max`.
         const MAX_DELAYS: u64 = 8;
         if self.on_failure != OnFailure::Retry {
             return Vec::new();

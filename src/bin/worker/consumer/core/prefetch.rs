@@ -14,37 +14,39 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use work_queue::task::Task;
 
-/// The most tasks to prefetch. Beyond this, a second worker helps more.
+/// The maximum number of tasks to prefetch. Beyond this number, a second worker helps more than further prefetching.
 const MAX_TASKS: usize = 300;
 
-/// The approximate limit on the total size of prefetched bodies. RabbitMQ limits consumers only by count.
+/// The approximate limit on the total size of prefetched bodies. The worker converts it to a number of tasks, because
+/// RabbitMQ limits consumers only by count.
 const MAX_BYTES: usize = 32 << 20;
 
-/// The span of the moving average of body sizes.
+/// Roughly how many recent tasks go into the moving average of body sizes.
 const SIZE_SAMPLES: usize = 64;
 
 /// How much work is prefetched in addition to a round trip. This lets acknowledgements and
 /// deliveries travel in batches, which saves a short command up to a tenth of its time.
 const BUFFER_TIME: Duration = Duration::from_millis(40);
 
-/// Replaces [`BUFFER_TIME`] when results are sent. They are batched for up to 80 ms, and their
-/// tasks count towards the prefetch until the confirm.
+/// Replaces [`BUFFER_TIME`], the amount of work to prefetch, if tasks send results back. It is larger because results
+/// are batched for up to 80 ms, and a task counts towards the prefetch until its result is confirmed.
 const BUFFER_TIME_WITH_RESULTS: Duration = Duration::from_millis(160);
 
 /// How many recent run times are kept.
 const MAX_SAMPLES: usize = 64;
 
-/// How many run times an estimate needs.
+/// The minimum number of measured run times from which the prefetch count is estimated.
 const MIN_SAMPLES: usize = 8;
 
-/// A task that takes this many round trips loses less than 5 % without prefetching. For hysteresis,
-/// prefetching stops only at twice this number.
+/// Prefetching starts only if tasks take at most this many round trips, since longer tasks lose less than 5 % without
+/// it. For hysteresis, prefetching stops only at twice this number.
 const NEGLIGIBLE_RATIO: u32 = 19;
 
-/// The ratio of 90th percentile to mean that equal tasks reach on a busy machine.
+/// The normal ratio of the 90th percentile of run times to their mean, which even identical tasks reach on a busy
+/// machine. A higher ratio lowers the prefetch count.
 const NORMAL_SPREAD: u128 = 2;
 
-/// A task counts as long after this many round trips, but never before [`LONG_TASK`].
+/// A task counts as long-running after this many round trips to the broker, but never before [`LONG_TASK`].
 const LONG_TASK_ROUND_TRIPS: u32 = 10;
 const LONG_TASK: Duration = Duration::from_secs(1);
 
@@ -64,7 +66,7 @@ pub(super) struct Estimator {
     consumer_started: Option<Instant>,
     round_trip: Duration,
     samples: VecDeque<Duration>,
-    /// The number of samples since the target was last reset.
+    /// How many run times have been measured since the prefetch target was last reset to zero.
     fresh_samples: usize,
     mean_body_size: usize,
     sends_results: bool,
@@ -88,7 +90,8 @@ impl Estimator {
         self.target
     }
 
-    /// Whether a task had a priority, so that a queued task may be more urgent than a prefetched one.
+    /// Whether a task with a priority has been delivered. If so, a task in the queue may be more urgent than a
+    /// prefetched task.
     pub fn has_priorities(&self) -> bool {
         self.has_priorities
     }
@@ -108,7 +111,8 @@ impl Estimator {
         self.consumer_requested = Some(now);
     }
 
-    /// Measures the round-trip time. Starting a consumer takes two synchronous requests.
+    /// Records that the consumer has started, and derives the round-trip time from how long that took. Starting a
+    /// consumer takes two round trips.
     pub fn on_consumer_started(&mut self, now: Instant) {
         if let Some(requested) = self.consumer_requested.take() {
             self.round_trip = now.saturating_duration_since(requested) / 2;
@@ -126,9 +130,10 @@ impl Estimator {
         self.has_priorities |= task.properties.priority() > Some(0);
     }
 
-    /// Records a run time and updates the target.
+    /// Records the run time of a task, and updates the number of tasks to prefetch.
     pub fn record_run(&mut self, started: Instant, elapsed: Duration, slots: usize) {
-        // The event loop blocks while a consumer starts, which inflates the times of short tasks.
+        // A short task that ran while a consumer was starting is ignored. The event loop blocks during that start,
+        // which inflates the task's measured time.
         let overlaps_consumer_start = self.consumer_started.is_none_or(|at| started < at);
         if !self.is_enabled || (overlaps_consumer_start && elapsed < LONG_TASK) {
             return;
@@ -139,19 +144,19 @@ impl Estimator {
         self.samples.push_back(elapsed);
         self.fresh_samples += 1;
         let estimate = self.estimate(slots);
-        // Each change of the target restarts the consumer, so small changes are ignored.
+        // Small changes of the estimate are ignored, because each change of the prefetch count restarts the consumer.
         let is_significant = 4 * estimate > 5 * self.target || 2 * estimate < self.target;
         if self.fresh_samples >= MIN_SAMPLES && is_significant {
             self.target = estimate;
         }
     }
 
-    /// How long a task may run before the tasks prefetched after it are released.
+    /// Returns how long a task may run before the tasks prefetched behind it go back to the queue.
     pub fn long_task_threshold(&self) -> Duration {
         LONG_TASK.max(self.round_trip * LONG_TASK_ROUND_TRIPS)
     }
 
-    /// Whether tasks are so short that waiting here for a free slot does no harm.
+    /// Whether tasks are so short that a prefetched task loses little by waiting in this worker for a free slot.
     pub fn tasks_are_short(&self) -> bool {
         self.target > 0 || self.run_times().is_some_and(|times| times.p90 < LONG_TASK)
     }
@@ -187,9 +192,10 @@ impl Estimator {
         let period = self.round_trip + self.round_trip / 4 + buffer;
         let slot_time = period.as_nanos().saturating_mul(slots as u128);
         let tasks_at = |run_time: Duration| slot_time.div_ceil(run_time.as_nanos().max(1));
-        // The percentile reacts sooner than the mean when tasks get longer.
+        // The count from the mean run time is capped by a count from the 90th percentile, which reacts sooner when
+        // tasks get longer.
         let tasks = tasks_at(times.mean).min(NORMAL_SPREAD * tasks_at(times.p90));
-        // Rounding keeps small variations in size from changing the limit.
+        // The mean body size is rounded to a power of two, so that small variations do not change the prefetch limit.
         let limit = MAX_TASKS.min(MAX_BYTES / self.mean_body_size.max(1).next_power_of_two());
         usize::try_from(tasks).unwrap_or(MAX_TASKS).min(limit)
     }

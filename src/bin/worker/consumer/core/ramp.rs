@@ -9,14 +9,16 @@
 
 use std::time::{Duration, Instant};
 
-/// How long a command runs before a check counts as having seen it. Checks come once a second.
+/// How long a new command must have run before a check of the available memory is assumed to include its memory use.
+/// Checks come once a second.
 const SETTLING_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Ramp {
     /// How many tasks may run at once; `None` without `--min-memory`.
     limit: Option<usize>,
-    /// The most tasks that have run at once since the limit was last set. `rose_at` is when that number last rose.
+    /// The most tasks that have run at once since a memory check last set the limit. `rose_at` is when `peak` last
+    /// rose.
     peak: usize,
     rose_at: Option<Instant>,
 }
@@ -33,9 +35,10 @@ impl Ramp {
         }
     }
 
-    /// Adjusts the limit after a memory check. The available memory is `room` times the size of `--min-memory`.
+    /// Adjusts how many tasks may run at once, after a check of the available memory. That memory is `room` times the
+    /// size given with `--min-memory`.
     pub fn on_check(&mut self, room: usize, running: usize, now: Instant) {
-        // If `room` is 0, a hold already keeps tasks from starting.
+        // A `room` of 0 needs no lower limit here, because the worker is then paused for lack of memory anyway.
         let limit = running.saturating_add(room.max(1));
         if self.rose_at.is_some_and(|at| now < at + SETTLING_TIME) {
             self.limit = self.limit.map(|old| old.min(limit));

@@ -1,21 +1,22 @@
-//! Decides when a worker reports that it is ready, even if a hold keeps its consumer from starting.
+//! Decides when a worker reports that it is ready, even if a pause keeps its consumer from starting.
 //!
-//! A worker learns of a pause only some time after it has connected. Until then it has a channel but no consumer,
-//! so that nothing is taken from a paused queue. Scripts and service managers wait for [`super::Event::Consuming`],
-//! so a worker also reports that event if the queue turns out to be paused, or if the worker has waited too long.
+//! A worker learns of a pause only some time after it has connected. Until then it has a channel but no consumer, so
+//! that nothing is taken from a paused queue. Scripts and service managers wait for [`super::Event::Consuming`], so a
+//! worker also reports that event if the queue turns out to be paused, or if the worker has waited too long.
 
 use super::ConsumeOn;
 use std::time::{Duration, Instant};
 
-/// How long a worker without a consumer waits before it reports that it is ready. Reading the stream of
-/// cancellations and pauses usually takes milliseconds, but up to a minute after a broker restart.
+/// How long a worker waits for its consumer to start before it reports that it is ready anyway. The consumer starts
+/// once the stream of cancellations and pauses has been read, which usually takes milliseconds, but up to a minute
+/// after a broker restart.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Readiness {
-    /// A consumer is wanted, and starts as soon as no hold is active.
+    /// Whether the start of the consumer is put off until an obstacle, such as a pause, ends.
     is_withheld: bool,
-    /// When to report at the latest; `None` if no report is pending.
+    /// When the worker reports that it is ready even if it still has no consumer; `None` if no such report is pending.
     announce_at: Option<Instant>,
 }
 
@@ -33,7 +34,7 @@ impl Readiness {
         self.announce_at
     }
 
-    /// Records that a hold has kept a consumer from starting.
+    /// Records that a consumer could not start because of an obstacle such as a pause.
     pub fn on_withheld(&mut self, on: ConsumeOn, now: Instant) {
         self.is_withheld = true;
         if on == ConsumeOn::New {
@@ -41,7 +42,7 @@ impl Readiness {
         }
     }
 
-    /// Records that a consumer has started, and returns whether to report now.
+    /// Records that a consumer has started. Returns whether the worker must now report that it is ready.
     pub fn on_consuming(&mut self, on: ConsumeOn) -> bool {
         let was_pending = std::mem::take(self).announce_at.is_some();
         was_pending || on == ConsumeOn::New

@@ -14,19 +14,23 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 use work_queue::task::{Task, headers};
 
-/// How many bytes of a body go into its fingerprint.
+/// How many bytes from the start of a task's body go into the hash that identifies the task.
 const FINGERPRINT_BYTES: usize = 4 * 1024;
 
-/// How many tasks are remembered across a lost connection.
+/// The maximum number of finished tasks that are remembered after a lost connection, so that their redeliveries can be
+/// skipped.
 const MAX_EXPECTED: usize = 10_000;
 
-/// How many recent acknowledgements are kept in case they did not arrive.
+/// The maximum number of recently acknowledged tasks that are remembered, in case the connection breaks before the
+/// acknowledgements reach the broker.
 const MAX_RECENT_ACKS: usize = 1_000;
 
-/// How long a redelivery may wait in the queue after the broker has noticed the lost connection.
+/// How long a finished task is still expected to be redelivered after the broker has noticed the lost connection. The
+/// task may wait in the queue for that time.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(10 * 60);
 
-/// Returns a hash that identifies one attempt of `task`. A copy that counts a redelivery has the same fingerprint.
+/// Returns a hash that identifies one attempt of `task`. The hash ignores the redelivery count, so a copy that only
+/// raises that count has the same hash.
 pub(super) fn fingerprint(task: &Task) -> u64 {
     let counts = [headers::ATTEMPTS, headers::REPLAYS].map(|name| headers::count(task, name));
     let prefix = &task.body[..task.body.len().min(FINGERPRINT_BYTES)];
@@ -40,14 +44,15 @@ pub(super) fn is_same_task(one: &Task, other: &Task) -> bool {
 
 #[derive(Debug, Default)]
 pub(super) struct RecentlyFinished {
-    /// The fingerprints of tasks that may be redelivered, and when each was added.
+    /// The hashes of finished tasks that may be redelivered, each with the time at which it was added.
     expected: BTreeMap<u64, Instant>,
-    /// When a task was last added, or the connection lost.
+    /// When a task was last added to `expected`, or the connection was last lost.
     updated_at: Option<Instant>,
-    /// The time and fingerprint of recent acknowledgements, newest first.
+    /// The tasks that were acknowledged recently, newest first: the time of the acknowledgement and the task's hash.
     recent_acks: VecDeque<(Instant, u64)>,
     loss_detection_time: Duration,
-    /// When the worker last connected; `None` while it is disconnected, during which no entry expires.
+    /// When the worker last connected; `None` while it is disconnected. No remembered task expires while this is
+    /// `None`.
     connected_at: Option<Instant>,
 }
 
@@ -78,7 +83,8 @@ impl RecentlyFinished {
         self.connected_at = Some(now);
     }
 
-    /// Expects redeliveries of the tasks whose acknowledgements may not have arrived.
+    /// Records a lost connection. The recently acknowledged tasks are then expected to be redelivered, since their
+    /// acknowledgements may not have arrived.
     pub fn disconnected(&mut self, now: Instant) {
         if !self.expects_any(now) {
             self.expected.clear();
@@ -92,7 +98,8 @@ impl RecentlyFinished {
         }
     }
 
-    /// Removes the entry for `task`, and returns whether the task has finished here.
+    /// Returns whether the redelivered `task` has already finished here. The task is then forgotten, so it matches only
+    /// once.
     pub fn take(&mut self, now: Instant, task: &Task) -> bool {
         if self.expected.is_empty() || !task.has_generated_id() {
             return false;

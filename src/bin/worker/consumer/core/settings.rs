@@ -6,7 +6,7 @@ use std::time::Duration;
 use work_queue::amqp::Prefetch;
 use work_queue::queues::{QueueName, ReplyPolicy};
 
-/// The configuration of the core.
+/// The configuration of the worker's state machine.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub queue: QueueName,
@@ -19,11 +19,11 @@ pub struct Settings {
     pub host: String,
     /// How many tasks run at once; at least 1.
     pub slots: usize,
-    /// The worker has no command and only simulates work.
+    /// Whether the worker has no command and only simulates work.
     pub is_simulated: bool,
-    /// One process per slot handles many tasks.
+    /// Whether the command is persistent: one process per slot handles many tasks.
     pub is_persistent: bool,
-    /// A task whose file under `--output` is up to date starts no process.
+    /// Whether `--output` is given, so that a task whose output file is up to date starts no process.
     pub has_outputs: bool,
     /// The initial prefetch count.
     pub prefetch: Prefetch,
@@ -33,7 +33,7 @@ pub struct Settings {
     pub breaker: BreakerMode,
     /// The time between two starts under `--rate`.
     pub start_interval: Option<Duration>,
-    /// A task is dead-lettered after this many redeliveries. With 0, they are not counted.
+    /// The number of redeliveries after which a task is dead-lettered. With 0, redeliveries are not counted.
     pub max_redeliveries: u32,
     pub exit: ExitSettings,
     /// How long a broken connection can go unnoticed. Acknowledgements sent during that time may be lost.
@@ -46,27 +46,27 @@ pub enum PrefetchMode {
     Fixed,
     /// The count follows the measured run time and round-trip time (`--prefetch auto`).
     Auto,
-    /// Like `Auto`, but fixed on a queue that may have a single active consumer.
+    /// Like `Auto`, except that the prefetch count stays fixed on a queue that may have a single active consumer.
     AutoUnlessOrdered,
 }
 
 /// When a task is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ack {
-    /// After the work.
+    /// The worker acknowledges a task after it has run the task.
     After,
-    /// On delivery, by the broker.
+    /// The broker treats a task as acknowledged as soon as it has delivered the task.
     Auto,
     Never,
 }
 
-/// When a worker whose tasks keep failing stops consuming.
+/// When the circuit breaker opens, which makes a worker whose tasks keep failing stop consuming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BreakerMode {
     Off,
-    /// Only while another worker is healthy.
+    /// The circuit breaker opens only while another worker is healthy.
     Peers,
-    /// Also without a healthy peer, for at most this long.
+    /// The circuit breaker also opens if no other worker is healthy, to wait out an outage for at most this long.
     Outage(Duration),
 }
 
@@ -74,11 +74,12 @@ pub enum BreakerMode {
 #[derive(Clone, Debug)]
 pub struct ExitSettings {
     pub exit_when_empty: bool,
-    /// With `--until-done`, the worker's [`super::watcher_id`].
+    /// With `--until-done`, the ID with which this worker stands for election as the worker that watches for the end of
+    /// the job ([`super::watcher_id`]).
     pub until_done: Option<u64>,
     pub idle_timeout: Option<Duration>,
     pub max_tasks: Option<NonZeroU64>,
-    /// How long a draining worker waits before it terminates its commands.
+    /// How long a stopping worker waits for its running commands before it terminates them; `None` means no limit.
     pub grace: Option<Duration>,
     /// The time between TERM and KILL; `None` for simulated work, which stops at once.
     pub kill_after: Option<Duration>,

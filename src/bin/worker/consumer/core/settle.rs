@@ -17,7 +17,8 @@ use work_queue::base::{Fault, Kind, escape};
 use work_queue::queues::Destination;
 
 impl Worker {
-    /// Starts to carry out a disposition: first the copy, if any, then the result.
+    /// Starts to carry out `disposition` for a task. Publishes the task's retry, dead letter or other copy, if it needs
+    /// one, and then its result, if the sender wants one. The task is acknowledged afterwards.
     pub(super) fn settle(
         &mut self,
         mut held: Held,
@@ -34,13 +35,15 @@ impl Worker {
                 self.finished_inputs.add(&held.job.task);
                 self.queue_result(held);
             }
-            // The broker redelivers the task anyway, so a copy would duplicate it.
+            // The task's connection is lost, so the broker redelivers it anyway. Publishing a copy would duplicate the
+            // task.
             _ if held.token.is_none() => self.leave_to_broker(&held),
             _ => self.publish(held),
         }
     }
 
-    /// Queues the result if the disposition is final and the sender requested one.
+    /// Queues the task's result for publishing, if the task will not run again and its sender requested a result.
+    /// Otherwise goes on to acknowledge the task.
     fn queue_result(&mut self, mut held: Held) {
         let settlement = &mut held.settlement;
         let reply_to = held.job.task.properties.reply_to().unwrap_or_default();
@@ -70,8 +73,8 @@ impl Worker {
             payload,
         })));
         match held.settlement.disposition {
-            // With `--ack auto` the broker has deleted the original, so the copy must not time out and be
-            // withdrawn.
+            // With `--ack auto` the broker has deleted the original task, so its copy must not enter `Stage::Copying`,
+            // where publishing is given up after a timeout.
             _ if self.settings.ack == Ack::Auto => self.put(Stage::Publishing, held),
             Disposition::CountRedelivery | Disposition::Release => self.put(Stage::Copying, held),
             _ => self.put(Stage::Publishing, held),
@@ -121,7 +124,8 @@ impl Worker {
         let is_direct_reply = matches!(held.settlement.reply, Some(Destination::Reply(_)));
         match outcome {
             PublishOutcome::Confirmed(_) => self.finish_settlement(held),
-            // After stdout is lost, results are not even sent.
+            // An unconfirmed reply to a waiting sender counts as sent, unless stdout has failed: results are then not
+            // sent at all.
             PublishOutcome::Undecided(_) if is_direct_reply && !self.has_lost_output() => {
                 self.finish_settlement(held);
             }
@@ -145,7 +149,8 @@ impl Worker {
         }
     }
 
-    /// Requeues a task whose message may be lost. Running twice is better than losing it.
+    /// Requeues a task whose retry, dead letter or result the broker has not confirmed. Running the task twice is
+    /// better than losing it.
     fn requeue_unconfirmed(&mut self, held: Held, fault: &Fault) {
         self.warn_about(&held, &format!("{fault}; the task is requeued"));
         if held.settlement.disposition == Disposition::Done {
@@ -181,7 +186,8 @@ impl Worker {
         }
     }
 
-    /// Handles a refused copy that was to count a redelivery or to release a task.
+    /// Handles the broker's refusal of a copy of a task. The copy was meant to count a redelivery, or to hand the task
+    /// to other workers.
     fn on_copy_refused(&mut self, mut held: Held, fault: &Fault) {
         let text = "cannot count redeliveries or release prefetched tasks to other workers: ";
         self.warn_once(text, &fault.to_string());
@@ -194,7 +200,8 @@ impl Worker {
         } else if self.tally.cannot_copy && self.is_paused() && held.token.is_some() {
             self.put(Stage::Ready, held);
         } else {
-            // The task must not wait behind a long task. Prefetching stops, so the task is requeued only once.
+            // The task is requeued instead of copied, so that it does not wait here behind a long-running task.
+            // Prefetching has stopped, so this happens to the task only once.
             self.requeue(held);
         }
     }
@@ -213,7 +220,7 @@ impl Worker {
         }
     }
 
-    /// Reports and acknowledges a task whose messages are all confirmed.
+    /// Reports and acknowledges a task, once the broker has confirmed any retry, dead letter, copy or result of it.
     fn finish_settlement(&mut self, mut held: Held) {
         self.exit.reset_idle_timer(self.now);
         let Settlement {
@@ -241,14 +248,17 @@ impl Worker {
         if disposition.ends_attempt() {
             self.queue_ack(held);
         } else {
-            // The copy is the same attempt, so the task must not be remembered as finished.
+            // This bypasses `queue_ack`, which would remember the task as finished. The published copy is the same
+            // attempt, and would then be skipped.
             self.acknowledge(held.token.into_iter().collect());
         }
     }
 
-    /// Queues the acknowledgement of a finished task, or remembers the task for its redelivery.
+    /// Queues the acknowledgement of a finished task. If the task's connection is lost, remembers the task instead, so
+    /// that its redelivery is skipped.
     pub(super) fn queue_ack(&mut self, held: Held) {
-        // `worker run` needs no acknowledgement to know that this input is finished.
+        // An input of a `worker run` that has lost its connection needs nothing more: the run knows that it is finished
+        // even without an acknowledgement.
         if held.token.is_none() && self.finished_inputs.has(&held.job.task) {
             return;
         }
@@ -293,9 +303,9 @@ impl Worker {
         }
     }
 
-    /// Leaves a task to other workers without counting a redelivery. This usually needs a copy. A plain requeue is
-    /// enough if the queue does not count requeues, and this worker has no consumer that would receive the task
-    /// again.
+    /// Returns a task to the queue for other workers, without counting a redelivery. This usually means publishing a
+    /// copy. A plain requeue is enough if the queue does not count requeues, and this worker has no consumer that would
+    /// receive the task again.
     pub(super) fn release(&mut self, held: Held) {
         let is_free = self.consumer.requeue_is_free() && self.phase() != Phase::Consuming;
         if is_free || held.token.is_none() || self.tally.cannot_copy {
@@ -305,8 +315,8 @@ impl Worker {
         }
     }
 
-    /// Releases all prefetched tasks once the consumer has stopped. A worker that cannot publish
-    /// keeps them, because repeated requeues would exceed their redelivery limit.
+    /// Returns all prefetched tasks to the queue once the consumer has stopped. A worker that cannot publish copies
+    /// keeps the tasks, because repeated requeues would exceed their redelivery limit.
     pub(super) fn release_prefetched(&mut self) {
         let may_copy = self.settings.ack == Ack::After && !self.tally.cannot_copy;
         if may_copy && self.phase() == Phase::Stopped {
@@ -316,13 +326,13 @@ impl Worker {
         }
     }
 
-    /// Requeues the delivery itself instead of a copy, and reports the task as returned.
+    /// Requeues a task with `basic.nack`, without publishing a copy, and reports the task as returned.
     pub(super) fn requeue(&mut self, held: Held) {
         self.report(Event::Task(held.job, TaskEvent::Returned));
         self.nack(held.token);
     }
 
-    /// Requeues a delivery silently, if its connection is still open.
+    /// Requeues a delivery without reporting an event. Does nothing if the delivery's connection is lost.
     pub(super) fn nack(&mut self, token: Option<AckToken>) {
         if let Some(token) = token.filter(|_| self.settings.ack != Ack::Auto) {
             self.consumer.settled(token);
@@ -331,7 +341,7 @@ impl Worker {
     }
 }
 
-/// Whether the broker would refuse any other message for the same reason.
+/// Whether `fault`, with which the broker has refused one message, would apply to any other message too.
 fn affects_all_messages(fault: &Fault) -> bool {
     [Kind::Refused, Kind::Queue, Kind::Config, Kind::NotAmqp].contains(&fault.kind)
 }

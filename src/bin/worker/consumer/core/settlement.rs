@@ -6,17 +6,17 @@ use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use work_queue::queues::Destination;
 
-/// A task's disposition, and the progress in carrying it out.
+/// What is to happen to a task that leaves the worker, and how far the publishing for that has got.
 #[derive(Debug, Default)]
 pub(super) struct Settlement {
     pub disposition: Disposition,
     pub report: AttemptReport,
-    /// The number of the message whose confirm the task waits for; 0 if there is none.
+    /// The number of the published message whose confirm the task waits for; 0 if there is no such message.
     pub number: u64,
-    /// The destination, if the pending message is a result rather than a copy of the task.
+    /// Where the task's result goes, if the message being published is the result; `None` if it is a copy of the task.
     pub reply: Option<Destination>,
-    /// The broker refused the full message. A dead letter is sent again without its failure
-    /// headers, a result without its output.
+    /// Whether the message is sent again in a smaller form, because the broker refused it in full: a dead letter
+    /// without its failure headers, or a result without its output.
     pub is_reduced: bool,
 }
 

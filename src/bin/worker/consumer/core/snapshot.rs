@@ -10,7 +10,7 @@ use std::time::Instant;
 use work_queue::base::milliseconds;
 use work_queue::task::{Task, headers};
 
-/// How many bytes of a running task's body a status contains.
+/// The maximum number of bytes of a running task's body that the worker's status includes.
 const BODY_PREVIEW: usize = 256;
 
 impl Worker {
@@ -18,7 +18,7 @@ impl Worker {
         self.phase() != Phase::Disconnected
     }
 
-    /// Whether [`super::Event::Consuming`] has been reported at least once.
+    /// Whether the worker has reported at least once that it is ready for tasks ([`super::Event::Consuming`]).
     pub fn has_consumed(&self) -> bool {
         self.tally.has_consumed
     }
@@ -37,7 +37,8 @@ impl Worker {
         self.running() >= self.settings.slots
     }
 
-    /// Whether no task is running, startable or being settled. Postponed tasks do not count.
+    /// Whether no task is running, waiting for a slot, or waiting for a message to be published. Postponed tasks
+    /// (duplicates, and tasks whose dead letter was refused) do not count.
     pub(super) fn is_idle(&self) -> bool {
         !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
     }
@@ -47,7 +48,8 @@ impl Worker {
         self.exit.dead_letters()
     }
 
-    /// Returns this worker's watcher ID under `--until-done`. The ID does not change while the worker watches.
+    /// Returns the ID with which this worker stands for election as the worker that watches for the end of the job
+    /// (`--until-done`). The ID does not change while the worker watches.
     pub fn watcher_id(&self) -> Option<u64> {
         self.exit.watcher_id()
     }
@@ -87,21 +89,21 @@ impl Worker {
         }
     }
 
-    /// Returns the number of this worker's consumers that the broker counts.
-    ///
-    /// See [`super::Counts::includes_cancelled`] for the parameter.
+    /// Returns how many of this worker's consumers appear in the broker's consumer count. `includes_cancelled` is for
+    /// quorum queues, which count a cancelled consumer as long as it has unacknowledged deliveries.
     pub fn own_consumers(&self, includes_cancelled: bool) -> usize {
         self.consumer.counted_by_broker(includes_cancelled)
     }
 
-    /// Whether the worker holds tasks although the broker counts none of its consumers.
+    /// Whether the worker holds tasks but is invisible to others, because it does not appear in the broker's consumer
+    /// count.
     pub fn is_uncounted(&self, includes_cancelled: bool) -> bool {
         self.phase() == Phase::Stopped
             && self.own_consumers(includes_cancelled) == 0
             && (!self.is_idle() || self.tasks.has(WAITING))
     }
 
-    /// Builds the core's part of the worker's status. The other fields are left at their defaults.
+    /// Builds the worker's status, as far as the state machine knows it. The event loop fills in the remaining fields.
     pub fn status(&self, now: Instant) -> WorkerStatus {
         let running = self.tasks.iter(IN_SLOT);
         let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();

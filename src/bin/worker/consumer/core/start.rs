@@ -16,15 +16,15 @@ use work_queue::base::Fault;
 use work_queue::queues::Cancellation;
 use work_queue::task::headers;
 
-/// How long the executable may be busy or missing, as during a deployment.
+/// How long the worker keeps trying to start a command whose executable is busy or missing, as during a deployment.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Worker {
     /// Starts waiting tasks while slots are free and [`Self::may_start`] allows it.
     pub(super) fn start_tasks(&mut self) {
         while !self.is_full() {
-            // A redelivered task may kill this worker too, which would duplicate every task whose
-            // copy is being published.
+            // No redelivered task starts while copies of other tasks are being published. It may kill this worker too,
+            // and each of those tasks would then exist twice.
             let stages = if self.tasks.has(COPYING) {
                 &[Stage::Ready]
             } else {
@@ -42,7 +42,8 @@ impl Worker {
             let is_cancelled = self.cancelled.has(&next.job.task);
             let need = self.output_check.need(&next.job.task);
             match self.may_start() {
-                // Deferring a task needs no permit.
+                // This applies even if `--rate` allows no start, because leaving a task to another worker starts
+                // nothing.
                 Ok(_) | Err(Blocker::RateLimit) if !is_cancelled && self.needs_placement(next) => {
                     let placement = self.health.placement(&next.job.task, self.moment());
                     if self.place_first(stages, placement).is_break() {
@@ -50,7 +51,7 @@ impl Worker {
                     }
                     continue;
                 }
-                // Discarding a task needs no permit.
+                // A cancelled task is discarded even if `--rate` allows no start, because discarding it starts nothing.
                 Ok(_) | Err(Blocker::RateLimit) if is_cancelled => {}
                 Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
                 Ok(_) => {}
@@ -85,7 +86,8 @@ impl Worker {
         }
     }
 
-    /// Asks a free slot whether the first task in `stages` needs a turn under `--rate`.
+    /// Asks a free slot whether the `--output` file of the first task in `stages` is up to date. If it is, the task
+    /// starts no process and need not wait for `--rate`.
     fn check_output(&mut self, stages: &'static [Stage]) {
         if let Some(task) = self.tasks.first(stages).map(|held| held.job.task.clone()) {
             self.output_check.on_request(task.clone());
@@ -93,8 +95,8 @@ impl Worker {
         }
     }
 
-    /// Under `--rate`, has a free slot start its persistent command for each waiting task. Returns whether a task
-    /// could start at once.
+    /// Under `--rate`, tells one free slot per waiting task to start its persistent command in advance. Returns whether
+    /// a slot is ready to take a task at once.
     fn prepare_slots(&mut self) -> bool {
         if !self.settings.is_persistent || self.settings.start_interval.is_none() {
             return true;
@@ -113,7 +115,8 @@ impl Worker {
         !held.is_placed && self.health.needs_placement(&held.job.task)
     }
 
-    /// Applies a placement to the first task in `stages`. Breaks if no task may start for now.
+    /// Carries out `placement`, the decision whether the first task in `stages` runs here, on another worker or later.
+    /// Returns `Break` if no task may start for now.
     fn place_first(&mut self, stages: &[Stage], placement: Placement) -> ControlFlow<()> {
         match placement {
             Placement::Here => {
@@ -146,7 +149,7 @@ impl Worker {
         ControlFlow::Continue(())
     }
 
-    /// Replaces the task by a copy, so that a peer makes its last attempt.
+    /// Puts a copy of the task back in the queue, so that another worker makes its last attempt.
     fn defer(&mut self, held: Held) {
         let deferrals = headers::count(&held.job.task, headers::DEFERRALS);
         if deferrals == IMMEDIATE_DEFERRALS {
@@ -157,7 +160,8 @@ impl Worker {
         self.settle(held, Disposition::Defer { delay }, AttemptReport::default());
     }
 
-    /// Runs a deferred task here after all, because the broker refuses its copy.
+    /// Runs a task here that was to be left for another worker or a later time, because the broker has refused the copy
+    /// that would have put it back in the queue.
     pub(super) fn on_deferral_refused(&mut self, mut held: Held, fault: &Fault) {
         let text = "cannot leave the last attempt of a task to another worker: ";
         self.warn_once(text, &fault.to_string());
@@ -263,8 +267,7 @@ impl Worker {
         self.put(Stage::Running, held);
     }
 
-    /// Frees the slots of tasks whose command could not be started, and puts those tasks back among the waiting
-    /// tasks.
+    /// Frees the slots of the tasks whose command could not be started. Those tasks wait for a slot again.
     pub(super) fn release_unstarted(&mut self) {
         for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
             self.budget.refund();
@@ -294,15 +297,15 @@ impl Worker {
         }
     }
 
-    /// Discards a cancelled task that has not started. The task counts as an instant run, which raises the prefetch
-    /// for a long series of cancelled tasks. Each task would otherwise cost a round trip.
+    /// Discards a cancelled task that has not started. A run time of zero is recorded, so that the prefetch rises
+    /// during a long series of cancelled tasks. Each task would otherwise cost a round trip.
     fn skip_cancelled(&mut self, held: Held) {
         self.estimator
             .record_run(self.now, Duration::ZERO, self.settings.slots);
         self.cancel(held);
     }
 
-    /// Settles a task as cancelled.
+    /// Reports a task as cancelled and acknowledges it, after sending a result if its sender wants one.
     pub(super) fn cancel(&mut self, held: Held) {
         self.report_task(&held, TaskEvent::Cancelled);
         let report = AttemptReport::not_run("a user has cancelled it".to_owned());

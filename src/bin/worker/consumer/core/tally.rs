@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    /// The number of the last published message.
+    /// How many messages the worker has published, which is also the number of the latest message.
     pub messages: u64,
-    /// Finished tasks that could not be acknowledged, since the last successful connection.
+    /// The number of finished tasks that could not be acknowledged since the worker last connected.
     pub unacknowledged: u64,
-    /// See [`super::Exit::requeued_done`].
+    /// The number of tasks that were reported as done but then requeued, because the broker did not confirm their
+    /// results.
     pub requeued_done: u64,
-    /// The broker refuses all copies of tasks, because this user may not publish.
+    /// Whether the broker refuses all copies of tasks, because the worker's account may not publish.
     pub cannot_copy: bool,
-    /// The warnings that are printed only once and have been printed.
+    /// The texts of the once-only warnings that have already been printed.
     pub warned: BTreeSet<&'static str>,
-    /// [`super::Event::Consuming`] has been reported at least once.
+    /// Whether the worker has reported at least once that it is ready for tasks ([`super::Event::Consuming`]).
     pub has_consumed: bool,
 }

@@ -17,28 +17,30 @@ use work_queue::amqp::AckToken;
 /// The state of a task inside the worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumCount, VariantArray)]
 pub(super) enum Stage {
-    /// Waiting for a slot.
+    /// The task waits for a free slot.
     Ready,
-    /// Waiting for a slot after a redelivery. The task may have killed its previous worker.
+    /// The task was redelivered, and waits for a free slot. It may have killed its previous worker.
     Redelivered,
-    /// Redelivered, and indistinguishable from a task that is still running here.
+    /// The task was redelivered and looks the same as a task that is still running here, so it is postponed.
     Duplicate,
-    /// Failed, but the broker refuses its dead letter. Requeueing would redeliver it at once.
+    /// The task has failed, but the broker refuses its dead letter. It waits here, because a requeued task would be
+    /// redelivered at once.
     Stuck,
     Running,
-    /// Assigned to a slot whose command could not be started.
+    /// The task has a slot, but its command could not be started. The start is tried again shortly.
     Unstarted,
-    /// A copy that stands for the same attempt is being published.
+    /// A copy that replaces the task is being published, to count a redelivery or to hand the task to other workers.
     Copying,
-    /// Publishing the copy took too long, and it is being withdrawn.
+    /// Publishing a copy of the task took too long, and the publisher has been asked to drop the copy.
     Withdrawing,
-    /// The result waits to be published in a batch.
+    /// The task's result waits to be published in a batch with other results.
     ResultPending,
-    /// The retry, dead letter or result is being published.
+    /// The task's retry, dead letter or result is being published.
     Publishing,
-    /// Publishing takes so long that the task no longer counts towards the prefetch.
+    /// Publishing the task's retry, dead letter or result takes so long that the task no longer counts towards the
+    /// prefetch.
     PublishingSlowly,
-    /// The acknowledgement waits to be sent in a batch.
+    /// The task's acknowledgement waits to be sent in a batch with other acknowledgements.
     AckPending,
 }
 
@@ -55,22 +57,23 @@ pub(super) const SETTLING: &[Stage] = &[
     ResultPending,
 ];
 
-/// The longest time in each stage. `Worker::expire` decides what follows.
+/// The longest time that a task stays in each stage. `Worker::expire` decides what happens to the task then.
 const TIMEOUTS: [(Stage, Duration); 8] = [
     (Duplicate, Duration::from_secs(1)),
     (Stuck, Duration::from_secs(60)),
-    // Other commands free memory, processes and descriptors when they exit.
+    // A failed start is tried again soon, because other commands free memory, processes and descriptors when they exit.
     (Unstarted, Duration::from_millis(100)),
-    // A broker that blocks publishers must not keep healthy tasks from running.
+    // Publishing a copy is given up soon, so that a broker that blocks publishers does not keep tasks from running.
     (Copying, Duration::from_secs(2)),
     (Withdrawing, Duration::from_secs(2)),
-    // The first message to a new quorum queue takes over a second.
+    // After this time a task no longer counts towards the prefetch, so that a slow publish leaves no slot idle. The
+    // first message to a new quorum queue takes over a second.
     (Publishing, Duration::from_millis(250)),
-    // With `new_task --wait` and `echo`, RabbitMQ 4.3.6 spends 0.9 ms of CPU time per task without
-    // batching, 0.42 ms with batches of 20 ms, and 0.21 ms with batches of 80 ms.
+    // Results are batched to save the broker's CPU time. With `new_task --wait` and `echo`, RabbitMQ 4.3.6 spends 0.9
+    // ms per task without batching, 0.42 ms with batches of 20 ms, and 0.21 ms with batches of 80 ms.
     (ResultPending, Duration::from_millis(80)),
-    // With `true` the broker spends 35 µs per task, against 65 µs with batches of 5 ms. A killed
-    // worker leaves this much finished work to be repeated.
+    // Acknowledgements are batched for 20 ms: with the command `true` the broker then spends 35 µs per task, against 65
+    // µs with batches of 5 ms. The price is that a killed worker leaves this much finished work to be repeated.
     (AckPending, Duration::from_millis(20)),
 ];
 
@@ -81,19 +84,20 @@ pub(super) struct Held {
     /// The token that acknowledges the delivery; `None` once the connection that delivered the task is lost.
     pub token: Option<AckToken>,
     pub delivered_at: Instant,
-    /// When the task entered its stage.
+    /// When the task entered its current `Stage`.
     pub since: Instant,
-    /// When starting the command first failed.
+    /// When the first try to start the task's command failed; `None` if no try has failed.
     pub unstarted_since: Option<Instant>,
-    /// An unconfirmed copy of the task may be in the queue.
+    /// Whether a copy of the task may be in the queue, because the worker published one but got no confirm.
     pub has_copy: bool,
-    /// The task was cancelled while running, and its command was signalled.
+    /// Whether the task was cancelled while it was running, and its command was signalled.
     pub is_terminated: bool,
-    /// The circuit breaker runs this task to test the host.
+    /// Whether the open circuit breaker runs this task as a trial, to test whether the host works.
     pub is_probe: bool,
-    /// The task is to run here, and is not deferred.
+    /// Whether the worker has decided to run the task itself, instead of leaving it for another worker or a later time.
     pub is_placed: bool,
-    /// The task must run alone, because it has used half of its redeliveries and may be killing its workers.
+    /// Whether the task must be the only task in the worker, because it has used half of its redeliveries and may be
+    /// killing its workers.
     pub runs_alone: bool,
     pub settlement: Settlement,
 }
@@ -121,13 +125,13 @@ pub(super) struct Tasks {
     stages: [VecDeque<Held>; Stage::COUNT],
     /// Whether each slot has a task. Grows as slots are first used.
     occupied: Vec<bool>,
-    /// The extra time that the publisher's first message needs because of the distance to the broker.
+    /// The extra time that the worker allows for publishing its first message, because of the distance to the broker.
     first_message_time: Duration,
 }
 
 impl Tasks {
-    /// Estimates the extra time of the first message from the `time` that opening a connection takes. For that
-    /// message the publisher must connect, declare and publish.
+    /// Estimates how long publishing the first message takes, from the `time` that opening a connection takes. The
+    /// estimate is three times as long, because the publisher must connect, declare and publish.
     pub fn set_connect_time(&mut self, time: Duration) {
         self.first_message_time = 3 * time;
     }
@@ -136,7 +140,7 @@ impl Tasks {
         self.first_message_time
     }
 
-    /// Appends a task to a stage.
+    /// Appends a task to the queue of the tasks that are in `stage`.
     pub fn put(&mut self, stage: Stage, mut held: Held, now: Instant) {
         if let Some(slot) = held.job.slot.filter(|_| IN_SLOT.contains(&stage)) {
             if slot >= self.occupied.len() {
@@ -144,18 +148,20 @@ impl Tasks {
             }
             self.occupied[slot] = true;
         }
-        // The broker does not flag the copy that counts a redelivery.
+        // The flag is set here because the task may be a copy that a worker published to count a redelivery. To the
+        // broker such a copy is a new message, without the flag.
         held.job.redelivered |= stage == Redelivered;
         held.since = now;
         self.stages[stage as usize].push_back(held);
     }
 
-    /// Puts a task back at the front of the startable tasks, from where it was taken.
+    /// Puts a task back at the front of the tasks that wait for a slot, so that it starts next.
     pub fn put_back(&mut self, held: Held) {
         self.stages[Redelivered as usize].push_front(held);
     }
 
-    /// Removes the task at the position that `find` returns, from the first of `stages` in which `find` succeeds.
+    /// Removes and returns one task. Calls `find` on the tasks of each of `stages` in turn, until it returns a
+    /// position.
     fn take(
         &mut self,
         stages: &[Stage],
@@ -180,7 +186,8 @@ impl Tasks {
         self.take(IN_SLOT, |tasks| tasks.iter().position(is_in_slot))
     }
 
-    /// Removes the task that waits for this message. Message numbers ascend within a stage.
+    /// Removes and returns the task that waits for the confirm of the message with this `number`. A binary search works
+    /// because the tasks of each stage are sorted by message number.
     pub fn take_by_message(&mut self, number: u64) -> Option<Held> {
         let compare = |held: &Held| held.settlement.number.cmp(&number);
         self.take(SETTLING, |tasks| tasks.binary_search_by(compare).ok())
@@ -205,7 +212,8 @@ impl Tasks {
         self.stages[*stage as usize].front_mut()
     }
 
-    /// Returns the tasks that a redelivery may duplicate.
+    /// Returns the tasks of which a new delivery may be a duplicate: those in all stages except `Ready` and
+    /// `AckPending`.
     pub fn in_progress(&mut self) -> impl Iterator<Item = &mut Held> {
         Stage::VARIANTS
             .iter()
@@ -242,7 +250,7 @@ impl Tasks {
         self.occupied.iter().skip(slots).any(|occupied| *occupied)
     }
 
-    /// Returns the next timeout of each stage.
+    /// Returns when the first task of each stage times out, for the stages that have a timeout.
     pub fn deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
         TIMEOUTS.iter().filter_map(|&(stage, timeout)| {
             let deadline = self.stages[stage as usize].front()?.since + timeout;

@@ -1,9 +1,9 @@
-//! Ensures that under `--rate` a task starts at the moment of its turn.
+//! Ensures that under `--rate` a task starts as soon as it gets its permit (its turn) from the rate limiter.
 //!
-//! If a task got its permit and then had to wait, it would start together with other tasks that have waited. A task
-//! can wait for a persistent command to load, or for a command that cannot be started yet. So a permit is requested
-//! only once a slot is ready, and each new try to start a command needs a new permit. A task whose file under
-//! `--output` is up to date starts no process, and needs no turn.
+//! If a task got its permit and then had to wait, it would start together with other tasks that have waited. A task can
+//! wait for a persistent command to load, or for a command that cannot be started yet. So a permit is requested only
+//! once a slot is ready, and each new try to start a command needs a new permit. A task whose file under `--output` is
+//! up to date starts no process, and needs no permit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use work_queue::task::Task;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// [`super::Action::Prepare`] has no reply yet.
+    /// The slot is starting its persistent command, and has not replied to [`super::Action::Prepare`] yet.
     Preparing,
     Ready,
 }
 
-/// The free slots that were asked to prepare their persistent command.
+/// The free slots that were asked to start their persistent command in advance, and whether each is ready.
 #[derive(Debug, Default)]
 pub(super) struct PreparedSlots(BTreeMap<usize, State>);
 
@@ -27,7 +27,8 @@ impl PreparedSlots {
         }
     }
 
-    /// Returns the `free` slots that must be prepared now, so that `wanted` slots will be ready.
+    /// Chooses which of the `free` slots must start their persistent command now, so that `wanted` slots will be ready
+    /// for a task. Marks the chosen slots as preparing, and returns them.
     pub fn prepare(&mut self, free: impl Iterator<Item = usize>, wanted: usize) -> Vec<usize> {
         let missing = wanted.saturating_sub(self.0.len());
         let unprepared = free.filter(|slot| !self.0.contains_key(slot));
@@ -42,7 +43,7 @@ impl PreparedSlots {
         self.0.iter().find_map(is_ready)
     }
 
-    /// Removes a ready slot, which must be prepared again after its task.
+    /// Removes and returns a slot whose persistent command is ready. The slot must be prepared again after its task.
     pub fn take_ready(&mut self) -> Option<usize> {
         let slot = self.first_ready()?;
         self.0.remove(&slot);
@@ -55,21 +56,22 @@ impl PreparedSlots {
     }
 }
 
-/// What is known about whether the next task needs a turn.
+/// Whether the next task must wait for its turn under `--rate`. It need not if its `--output` file is up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// [`super::Action::CheckOutput`] has no reply yet.
+    /// A slot is still checking the task's `--output` file ([`super::Action::CheckOutput`]).
     Unknown,
     Turn,
     Nothing,
 }
 
-/// The latest task that a slot was asked to check, and the reply.
+/// The latest task whose `--output` file a slot was asked to check, and the result of the check.
 #[derive(Debug, Default)]
 pub(super) struct OutputCheck(Option<(Arc<Task>, Need)>);
 
 impl OutputCheck {
-    /// Returns whether `task` needs a turn, or `None` if no slot was asked to check it.
+    /// Returns whether `task` must wait for its turn under `--rate`, or `None` if no slot was asked to check its
+    /// `--output` file.
     pub fn need(&self, task: &Arc<Task>) -> Option<Need> {
         let (checked, need) = self.0.as_ref()?;
         Arc::ptr_eq(checked, task).then_some(*need)

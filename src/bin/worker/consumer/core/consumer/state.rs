@@ -1,9 +1,10 @@
-//! What the broker knows of the worker's consumers: their phase, prefetch count and unsettled deliveries.
+//! The state of the worker's consumers on the broker: their phase, prefetch count and unacknowledged deliveries.
 
 use crate::consumer::core::ConsumeOn;
 use work_queue::amqp::AckToken;
 
-/// How many postponed or slowly settling tasks may be held in addition to the prefetch.
+/// The maximum number of stalled tasks that the worker may hold in addition to its prefetch count. A task is stalled if
+/// it is postponed, or if publishing a message for it is slow.
 pub(super) const MAX_STALLED: usize = 256;
 
 /// The life cycle of the consumer.
@@ -25,20 +26,22 @@ pub(super) struct Deliveries {
     unsettled: usize,
 }
 
-/// The current consumer and its predecessors on this connection.
+/// The state of the worker's current AMQP consumer, and of its earlier consumers on the same connection.
 #[derive(Debug, Default)]
 pub struct Consumer {
     pub(super) phase: Phase,
     /// The prefetch count of the current consumer.
     pub(super) limit: usize,
-    /// The estimator's target when the current consumer was sized.
+    /// How many tasks `--prefetch auto` wanted beyond the running ones when the current consumer's prefetch count was
+    /// chosen.
     pub(super) sized_for: usize,
-    /// The settings that determined `limit` have changed.
+    /// Whether the consumer must be replaced, because a setting that determines its prefetch count has changed.
     pub(super) needs_resize: bool,
-    /// One entry per consumer. The last entry belongs to the current consumer.
+    /// The unacknowledged deliveries of each consumer on this connection. The last entry belongs to the current
+    /// consumer.
     pub(super) deliveries: Vec<Deliveries>,
     pub(super) requeue_is_free: bool,
-    /// An `Action::Count` on this channel has no reply yet.
+    /// Whether a request to count the tasks in the queue (`Action::Count`) still awaits its reply.
     pub(super) is_counting: bool,
 }
 
@@ -60,13 +63,13 @@ impl Consumer {
         self.is_counting = is_counting;
     }
 
-    /// Whether the queue may be counted now: no count is pending, and the consumer is neither starting nor being
-    /// cancelled, so it is clear whether the count includes the consumer.
+    /// Whether the queue's tasks and consumers may be counted now. No other count may be pending, and the consumer may
+    /// not be starting or being cancelled, since it would then be unclear whether the count includes it.
     pub fn may_count(&self) -> bool {
         matches!(self.phase, Phase::Consuming | Phase::Stopped) && !self.is_counting
     }
 
-    /// How many more tasks the broker may deliver.
+    /// Returns how many more tasks the broker may deliver to the current consumer before its prefetch count is used up.
     pub(super) fn credit(&self) -> usize {
         let unsettled = self
             .deliveries
@@ -75,15 +78,15 @@ impl Consumer {
         self.limit.saturating_sub(unsettled)
     }
 
-    /// Whether the broker may deliver no more tasks although the worker holds fewer than `wanted` tasks, or fewer
-    /// than its prefetch count. `stalled` is the number of postponed or slowly settling tasks, which do not count.
+    /// Whether the consumer's prefetch count is used up, although the worker holds fewer tasks than `wanted` or than
+    /// that count. The `stalled` tasks, which are postponed or wait for a slow publish, do not count as held.
     pub(super) fn is_starved(&self, stalled: usize, wanted: usize) -> bool {
         let unsettled: usize = self.deliveries.iter().map(|each| each.unsettled).sum();
         self.credit() == 0 && unsettled < wanted.max(self.limit) + stalled && stalled < MAX_STALLED
     }
 
-    /// How many of this worker's consumers the broker counts. Quorum queues include cancelled
-    /// consumers until their deliveries are settled.
+    /// Returns how many of this worker's consumers appear in the broker's consumer count. `includes_cancelled` is for
+    /// quorum queues, which count a cancelled consumer until its deliveries are acknowledged or requeued.
     pub fn counted_by_broker(&self, includes_cancelled: bool) -> usize {
         let active = usize::from(!matches!(self.phase, Phase::Stopped | Phase::Disconnected));
         let cancelled = self.deliveries.iter().rev().skip(active);

@@ -1,21 +1,22 @@
-//! `--until-done`: elects the worker that watches for the end of the job, and exits on its verdict.
+//! `--until-done`: elects the *watcher*, the worker that checks whether the job is finished. The other workers exit
+//! when the watcher reports that it is.
 //!
 //! Watching means sending requests to all workers, so only one worker watches. The watcher announces itself to the
-//! other workers every [`WATCH_INTERVAL`]. An idle worker that receives no announcements takes over, after a delay
-//! that follows from the random part of its ID. Of two watchers, the watcher with the higher ID stops watching,
-//! because it is younger and has less evidence from before an outage.
+//! other workers every [`WATCH_INTERVAL`]. An idle worker that receives no announcements takes over, after a delay that
+//! follows from the random part of its ID. Of two watchers, the watcher with the higher ID stops watching, because it
+//! is younger and has less evidence from before an outage.
 //!
-//! A worker that becomes idle before any announcement counts the consumers. In a small fleet it watches at once,
-//! since a second watcher costs less than waiting for an announcement.
+//! A worker that becomes idle before any announcement counts the consumers. If there are few, it watches at once, since
+//! a second watcher costs less than waiting for an announcement.
 //!
-//! A watcher needs two connections, so a busy worker becomes the first watcher in only two cases. Either the job
-//! has delay queues, which must have been counted before any restart of the broker. Or the worker is distant from
-//! the broker, so that connecting only when it is idle would delay the end of the job.
+//! A watcher needs two connections, so a busy worker becomes the first watcher in only two cases. Either the job has
+//! delay queues, which must have been counted before any restart of the broker. Or the worker is distant from the
+//! broker, so that connecting only when it is idle would delay the end of the job.
 //!
-//! A nearby watcher sees the end many seconds before a distant watcher, so a nearby worker does not rely on a
-//! distant watcher. Neither watcher stops for the other, since each may have evidence from before an outage.
+//! A nearby watcher sees the end many seconds before a distant watcher, so a nearby worker does not rely on a distant
+//! watcher. Neither watcher stops for the other, since each may have evidence from before an outage.
 //!
-//! The election only saves work: the verdict of any watcher is valid.
+//! The election only saves work: the report of any watcher is valid.
 
 use super::{Decision, Situation};
 use crate::completion::core::{SMALL_FLEET, WATCH_INTERVAL};
@@ -27,41 +28,48 @@ use std::time::{Duration, Instant};
 /// How long a worker must have no task to count as idle. A shorter time is only a gap between two deliveries.
 const MIN_IDLE_TIME: Duration = Duration::from_millis(100);
 
-/// How much later than due an announcement may arrive.
+/// The worker that watches for the end of the job announces itself periodically. This is how late an announcement may
+/// be before another worker takes over.
 const MAX_LATENESS: Duration = Duration::from_secs(2);
 
-/// How many round trips are added to the allowed lateness, because a distant watcher takes longer for each round.
+/// How many round trips to the broker are added to the time that a worker waits for the next announcement of the
+/// watcher (the worker that checks for the end of the job). A distant watcher takes longer for each check.
 const LATE_ROUND_TRIPS: u32 = 32;
 
-/// The round-trip time from which a worker counts as distant from the broker. A distant watcher that connected only
-/// at the end of a job would delay the exit noticeably.
+/// The round-trip time from which a worker counts as distant from the broker. A distant worker watches for the end of
+/// the job from the start, because connecting only at the end would delay the exit noticeably.
 pub const DISTANT: Duration = Duration::from_millis(20);
 
-/// The bit of a watcher's ID that marks the watcher as distant. In the IDs of earlier releases this bit is random.
+/// The bit that is set in the ID of a watcher (a worker that checks for the end of the job) if the watcher is far from
+/// the broker. In the IDs of earlier releases this bit is random.
 const DISTANT_BIT: u64 = 1 << 63;
 
-/// How many of the lowest bits of a watcher's ID are random.
+/// The number of random low bits in a watcher ID, which ranks a worker in the election for `--until-done`.
 const RANDOM_BITS: u32 = 20;
 
-/// Workers that become idle together start watching over this period.
+/// The longest random delay before a worker starts to watch for the end of the job. It keeps workers that become idle
+/// together from all starting at once.
 const SPREAD: Duration = Duration::from_millis(1500);
 
-/// In a small fleet, workers that become idle together spread their starts over this time per other worker.
+/// If the queue has few workers, an idle worker starts to watch for the end of the job after a random delay of up to
+/// this time per other worker. Workers that become idle together then do not all start at once.
 const SPREAD_PER_WORKER: Duration = Duration::from_millis(40);
 
-/// How much time per worker is added to [`MAX_LATENESS`] and [`SPREAD`] after an announcement. A large fleet takes
-/// seconds to survey, and additional watchers would only slow the survey down.
+/// How much longer, per worker of the queue, a worker waits before it replaces a silent watcher (the worker that checks
+/// for the end of the job). Querying many workers takes seconds, and more watchers would only slow that down.
 const TIME_PER_WORKER: Duration = Duration::from_millis(100);
 
-/// How long a new worker listens for an announcement before it may watch.
+/// How long a new worker waits to learn whether another worker already watches for the end of the job, before it may
+/// watch itself.
 const FIRST_WAIT: Duration = WATCH_INTERVAL.saturating_add(Duration::from_millis(500));
 
-/// Builds the watcher ID of a worker that started at `started_ms`, in milliseconds since 1970.
+/// Builds the ID that ranks a worker in the election of the watcher for `--until-done`. `started_ms` is when the worker
+/// started, in milliseconds since 1970, so older workers have lower IDs.
 pub fn watcher_id(started_ms: u64, random: u64) -> u64 {
     (started_ms << RANDOM_BITS) | (random >> (u64::BITS - RANDOM_BITS))
 }
 
-/// What a worker knows of the other consumers.
+/// What a worker knows about how many other consumers the work queue has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Others {
     #[default]
@@ -73,30 +81,32 @@ enum Others {
 
 #[derive(Debug, Default)]
 pub(super) struct Election {
-    /// This worker's [`watcher_id`], with the [`DISTANT_BIT`].
+    /// This worker's ID in the election: its [`watcher_id`], plus the [`DISTANT_BIT`] if it is far from the broker.
     id: u64,
-    /// The occupation that was last sent to the watcher's thread; `None` unless this worker watches.
+    /// The state of this worker (busy or idle) that was last sent to its thread that watches for the end of the job;
+    /// `None` while this worker does not watch.
     watching: Option<Occupation>,
-    /// The worker is connected and not stopping.
+    /// Whether the worker is connected and not stopping.
     is_working: bool,
-    /// A broker limit leaves no room for a watcher beside running tasks.
+    /// Whether a worker has hit a broker limit, for example on connections. This worker then watches for the end of the
+    /// job only while it is idle.
     is_limited: bool,
     has_delay_queues: bool,
     consumers: Others,
-    /// A count would include this worker's consumer, and can be made now.
+    /// Whether the queue's consumers can be counted now, with this worker's own consumer among them.
     may_count: bool,
     round_trip: Duration,
     idle_since: Option<Instant>,
     /// When the worker first connected.
     joined_at: Option<Instant>,
-    /// The number of workers in the last announcement of another watcher.
+    /// The number of workers of the queue, as last announced by another worker that watches for the end of the job.
     workers: u16,
-    /// When another watcher last announced itself.
+    /// When another worker last announced that it is watching for the end of the job.
     announced_at: Option<Instant>,
-    /// The IDs of all other watchers that have announced themselves. Several watch at once while announcements are
-    /// slow.
+    /// The IDs of all other workers that have announced that they watch for the end of the job. There can be several at
+    /// once if announcements are slow to arrive.
     others: BTreeSet<u64>,
-    /// The number of dead letters in the verdict.
+    /// The number of dead letters when the job was found finished, if known.
     dead: Option<u64>,
 }
 
@@ -116,7 +126,8 @@ impl Election {
         self.dead
     }
 
-    /// Decides whether to count the consumers, to start or stop watching, or to send the watcher a new occupation.
+    /// Decides the worker's next step in the election: count the queue's consumers, start or stop watching for the end
+    /// of the job, or tell its watching thread that the worker has become busy or idle.
     pub fn step(&mut self, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         if situation.has_consumed {
@@ -157,16 +168,17 @@ impl Election {
         Some(self.idle_since? + MIN_IDLE_TIME)
     }
 
-    /// Returns when to count the consumers, in order to find out whether the fleet is small.
+    /// Returns when to count the queue's consumers, in order to find out whether there are only a few workers. Returns
+    /// `None` if no count is needed.
     fn counts_at(&self) -> Option<Instant> {
         let is_first = self.announced_at.is_none() && self.watching.is_none();
         let is_due = is_first && self.consumers == Others::Unknown && self.may_count;
         self.idle_at().filter(|_| is_due)
     }
 
-    /// Returns when this worker starts to watch, unless an announcement arrives first. A busy worker does not take
-    /// over from another watcher, because a broker alarm stops the announcements, and all workers would then take
-    /// over.
+    /// Returns when this worker starts to watch for the end of the job, unless another worker announces first that it
+    /// watches. A busy worker never replaces a watcher that has fallen silent, because a broker alarm stops all
+    /// announcements, and every worker would then take over.
     fn takes_over_at(&self) -> Option<Instant> {
         let ranks = 1 << RANDOM_BITS;
         let rank = (self.id % ranks) as f64 / ranks as f64;
@@ -190,8 +202,9 @@ impl Election {
         Some(earliest + SPREAD.mul_f64(rank))
     }
 
-    /// Restarts the wait for the next announcement after a reconnect. The current watcher needs time to reconnect
-    /// too, and may have evidence from before the outage.
+    /// After a reconnect, restarts the wait for the next announcement of the worker that watches for the end of the
+    /// job. That worker needs time to reconnect too, and is worth keeping: it may have observations from before the
+    /// outage.
     pub fn on_connected(&mut self, now: Instant) {
         self.announced_at = self.announced_at.map(|_| now);
     }
@@ -234,7 +247,8 @@ impl Election {
         }
         self.others.insert(watcher);
         self.workers = workers;
-        // Under a broker limit, there is no room for a second watcher.
+        // A watcher near the broker and a distant one normally both keep watching. Under a broker limit they compete
+        // like any other two, because there is no room for a second watcher.
         let is_alike = (watcher ^ self.id) & DISTANT_BIT == 0 || self.is_limited;
         if is_alike || watcher & DISTANT_BIT == 0 {
             self.announced_at = Some(now);
@@ -242,9 +256,9 @@ impl Election {
         (is_alike && watcher < self.id).then(|| self.stop_watching())?
     }
 
-    /// Handles the verdict of `watcher` that the job is finished. The verdict is ignored if this worker has
-    /// received no announcement of that watcher: a watcher announces itself before it observes, so the verdict may
-    /// concern an earlier job that ended before this worker started.
+    /// Handles the report of the worker `watcher` that the job is finished. The report is ignored if that worker's
+    /// announcement, which precedes its checks, was never received here: the report may then concern an earlier job
+    /// that ended before this worker started.
     pub fn on_verdict(
         &mut self,
         watcher: u64,
@@ -253,13 +267,15 @@ impl Election {
     ) -> Vec<Decision> {
         let is_known = watcher == self.id || self.others.contains(&watcher);
         if !is_known {
-            // The watchers that this worker knows exit on this verdict, so the worker waits for none of them.
+            // The workers that were known to watch for the end of the job exit on this report, so this worker stops
+            // waiting for their announcements.
             self.announced_at = None;
         }
         if !is_known || situation.is_stopping {
             return Vec::new();
         }
-        // A watcher ends with its verdict. A worker that has a task of the next job stays for that job.
+        // Watching ends once the job is reported as finished. Only an idle worker exits: a worker that already has a
+        // task of the next job stays for that job.
         let mut decisions = Vec::from_iter(self.stop_watching());
         if situation.is_idle {
             self.dead = dead;

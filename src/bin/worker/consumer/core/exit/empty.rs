@@ -1,8 +1,8 @@
 //! Confirms that nothing is left for this worker (`--exit-when-empty`).
 //!
-//! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore
-//! cancels its consumer and counts a second time before it exits. That count is repeated while it
-//! may hide tasks: during an election, or while a lost connection may still hold deliveries.
+//! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore cancels its
+//! consumer and counts a second time before it exits. That count is repeated while it may hide tasks: while a quorum
+//! queue elects its leader, or while a lost connection may still hold deliveries.
 
 use super::retries::Retries;
 use super::{Decision, Situation};
@@ -11,21 +11,23 @@ use crate::consumer::core::{Counts, StopReason};
 use std::time::{Duration, Instant};
 use work_queue::amqp::ELECTION_TIME;
 
-/// How often an idle worker counts the queue. One request costs the broker about 0.1 ms.
+/// How often an idle worker counts the tasks in the queue. Frequent counts are cheap: each costs the broker about 0.1
+/// ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often the worker counts the queue during a pause or a wait for the broker, which may take minutes.
+/// How often the worker counts the tasks in the queue while it is paused, or waits for the tasks of a lost connection.
+/// Either may last minutes.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Progress {
     #[default]
     NotStarted,
-    /// Counting while the consumer is active.
+    /// The tasks in the queue are being counted for the first time, while the consumer is still active.
     FirstCount,
-    /// The first count was zero, and the consumer is being cancelled.
+    /// The first count found the queue empty, and the consumer is being cancelled before the final count.
     Cancelling,
-    /// Counting without a consumer.
+    /// The tasks in the queue are being counted again, after the consumer was cancelled.
     FinalCount,
 }
 
@@ -33,7 +35,8 @@ enum Progress {
 pub(super) struct EmptyCheck {
     progress: Progress,
     next_poll: Option<Instant>,
-    /// The earliest time for the final count, if it cannot follow the cancel at once.
+    /// The earliest time for the count that confirms that the queue is empty; `None` if that count may follow as soon
+    /// as the consumer is cancelled.
     final_count_at: Option<Instant>,
     has_explained_wait: bool,
 }
@@ -51,7 +54,7 @@ impl EmptyCheck {
         matches!(self.progress, Progress::FirstCount | Progress::FinalCount)
     }
 
-    /// Returns the next step of the check, if a step is due.
+    /// Returns the next step in checking that the queue is empty, if a step is due.
     pub fn step(&mut self, retries: &Retries, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         let has_pending_retry = retries.is_any_pending(now);
@@ -81,8 +84,8 @@ impl EmptyCheck {
         self.next_poll(situation).or(final_count)
     }
 
-    /// Applies the reply to this check's count. With `may_hide_tasks`, a lost connection may still
-    /// hold deliveries.
+    /// Handles the broker's `counts`, and decides whether the queue is confirmed to be empty. `may_hide_tasks` means
+    /// that the broker may still hold tasks for a lost connection, which the counts do not include.
     pub fn on_counts(
         &mut self,
         counts: Counts,
@@ -94,7 +97,8 @@ impl EmptyCheck {
         match self.progress {
             Progress::FirstCount if is_empty => {
                 self.progress = Progress::Cancelling;
-                // Any consumer in the count would have proved that the queue has a leader.
+                // A quorum queue that is electing a leader reports only zeros. Zero consumers may mean that, so the
+                // final count waits until an election would be over.
                 if counts.includes_cancelled && counts.consumers == 0 {
                     self.final_count_at = Some(situation.now + ELECTION_TIME);
                 }
@@ -123,8 +127,8 @@ impl EmptyCheck {
         Decision::Count(retries.queues())
     }
 
-    /// Repeats the final count. The worker stays without a consumer, so that several workers that
-    /// have lost a connection do not wait for each other.
+    /// Schedules another count of the empty queue, because the broker may still requeue the tasks of a lost connection.
+    /// The worker stays without a consumer meanwhile, so that several workers in this state do not wait for each other.
     fn await_redeliveries(&mut self, now: Instant) -> Option<Decision> {
         self.progress = Progress::Cancelling;
         self.final_count_at = Some(now + SLOW_POLL_INTERVAL);

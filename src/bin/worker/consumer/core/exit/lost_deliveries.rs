@@ -8,24 +8,25 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use work_queue::task::Task;
 
-/// How long tasks stay hidden on a frozen or cut-off node. The cluster notices that after up to 75 s,
-/// and RabbitMQ 4.3 requeues them a minute later.
+/// How long the deliveries of a frozen or cut-off cluster node can stay out of the queue. The cluster notices the
+/// failure after up to 75 s, and RabbitMQ 4.3 requeues the deliveries a minute later.
 const SILENT_NODE_TIME: Duration = Duration::from_secs(150);
 
 #[derive(Debug, Default)]
 pub(super) struct LostDeliveries(Vec<Loss>);
 
-/// One lost connection.
+/// A lost connection whose deliveries the broker may not have requeued yet.
 #[derive(Debug)]
 struct Loss {
-    /// The fingerprints of the unacknowledged tasks that had arrived.
+    /// The hashes of the tasks that the worker had received over the lost connection and not acknowledged.
     tasks: BTreeSet<u64>,
-    /// The time by which the broker has certainly requeued the tasks; `None` until the worker has reconnected.
+    /// The time by which the broker has certainly requeued the tasks of the lost connection; `None` until the worker
+    /// has reconnected.
     requeued_by: Option<Instant>,
 }
 
 impl LostDeliveries {
-    /// Records a connection that was lost with these unsettled tasks.
+    /// Records that a connection was lost while `tasks` were unacknowledged.
     pub fn add<'a>(&mut self, tasks: impl Iterator<Item = &'a Task>, now: Instant) {
         self.expire(now);
         self.0.push(Loss {
@@ -34,11 +35,11 @@ impl LostDeliveries {
         });
     }
 
-    /// Starts the wait of `time` for the broker to requeue the lost deliveries. The wait begins only after a
+    /// Gives the broker `time` from now to requeue the deliveries of lost connections. This is called only after a
     /// reconnect, because the broker's own timers may not have run while it was unreachable.
     pub fn start_timers(&mut self, mut time: Duration, requeue_is_free: bool, now: Instant) {
-        // Requeues are free on RabbitMQ 4.3's quorum queues, which also keep the deliveries of a
-        // lost node for a minute.
+        // `requeue_is_free` identifies a quorum queue of RabbitMQ 4.3 or later. Such a queue keeps the deliveries of a
+        // lost node for an extra minute, so the wait is longer.
         if requeue_is_free {
             time = time.max(SILENT_NODE_TIME);
         }
@@ -47,7 +48,8 @@ impl LostDeliveries {
         }
     }
 
-    /// Forgets the lost connection that held `task`, since the broker requeues all its deliveries at once.
+    /// If `task` was delivered over a lost connection before, stops waiting for that connection's other tasks: the
+    /// broker requeues all deliveries of a connection at once.
     pub fn on_delivery(&mut self, task: &Task, redelivered: bool) {
         if !self.0.is_empty() && (redelivered || task.has_generated_id()) {
             let task = fingerprint(task);

@@ -28,13 +28,13 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use work_queue::task::Task;
 
-/// Something that the worker must do.
+/// Something that the worker must do in order to exit, or to find out whether it should exit.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// Count the work queue and these delay queues.
+    /// Count the tasks in the work queue and in these delay queues.
     Count(Vec<String>),
     CancelConsumer,
-    /// Restart the consumer that was cancelled for the final count.
+    /// Restart the consumer, which was cancelled in order to confirm that the queue is empty.
     Consume,
     Watch(Occupation),
     StopWatching,
@@ -42,20 +42,21 @@ pub(super) enum Decision {
     Stop(StopReason),
 }
 
-/// The facts about the worker that the rules depend on.
+/// The facts about the worker that decide whether it exits by itself.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Situation {
     pub now: Instant,
     pub phase: Phase,
-    /// No task is running, startable or being settled.
+    /// Whether no task is running, waiting for a slot, or waiting for its retry, dead letter or result to be published.
     pub is_idle: bool,
     pub has_consumed: bool,
     pub is_stopping: bool,
     pub is_paused: bool,
-    /// The worker would notice the end of the job: it consumes, or lacks a consumer only because of
-    /// `worker pause`, the circuit breaker or an unreadable stream.
+    /// Whether the worker would notice the end of the job. True if it consumes, or lacks a consumer only because of
+    /// `worker pause`, the circuit breaker, or an unreadable stream of cancellations.
     pub follows_queue: bool,
-    /// No count is pending, and it is clear whether a new count would include this worker's consumer.
+    /// Whether the queue's tasks and consumers may be counted now: no other count is pending, and it is clear whether
+    /// the count would include this worker's consumer.
     pub may_count: bool,
 }
 
@@ -65,9 +66,9 @@ pub(super) struct ExitWatch {
     idle_timeout: Option<Duration>,
     /// The start of the period that `--idle-timeout` measures.
     idle_since: Option<Instant>,
-    /// Present only with `--exit-when-empty`.
+    /// The check that the queue is empty; `None` without `--exit-when-empty`.
     empty_check: Option<EmptyCheck>,
-    /// Present only with `--until-done`.
+    /// The election of the worker that watches for the end of the job; `None` without `--until-done`.
     election: Option<Election>,
     retries: Retries,
     connections: ConnectionLog,
@@ -92,7 +93,7 @@ impl ExitWatch {
         }
     }
 
-    /// Removes the next pending decision.
+    /// Removes and returns the next decision that the worker must carry out.
     pub fn poll(&mut self) -> Option<Decision> {
         self.decisions.pop_front()
     }
@@ -104,7 +105,7 @@ impl ExitWatch {
             .is_some_and(EmptyCheck::is_confirming)
     }
 
-    /// Returns the number of dead letters in the verdict of `--until-done`, if they could be counted.
+    /// Returns how many dead letters there were when `--until-done` found the job finished, if they could be counted.
     pub fn dead_letters(&self) -> Option<u64> {
         self.election.as_ref()?.dead_letters()
     }
@@ -117,12 +118,12 @@ impl ExitWatch {
         &self.connections
     }
 
-    /// Restarts `--idle-timeout`: there was work, or the worker could not have received any.
+    /// Restarts the timer of `--idle-timeout`. Called when the worker has had a task, or was unable to receive tasks.
     pub fn reset_idle_timer(&mut self, now: Instant) {
         self.idle_since = Some(now);
     }
 
-    /// Discards the counts so far, because the consumer has changed.
+    /// Starts the check of `--exit-when-empty` over, because its counts are not valid after the consumer has changed.
     pub fn restart_check(&mut self) {
         if let Some(check) = &mut self.empty_check {
             check.restart();
@@ -137,7 +138,7 @@ impl ExitWatch {
         }
     }
 
-    /// Records that the broker has confirmed a copy of `task` in `delay_queue`.
+    /// Records that a retry of `task` is stored in `delay_queue`, and returns to the work queue at `due`.
     pub fn on_retry(&mut self, delay_queue: String, task: &Task, due: Instant) {
         self.retries.expect(delay_queue, task, due);
         self.on_delay_queue();
@@ -160,13 +161,13 @@ impl ExitWatch {
         }
     }
 
-    /// Records that a connection with these unsettled `tasks` was lost, and that the broker may not have noticed
-    /// yet.
+    /// Records that a connection was lost while `tasks` were unacknowledged. The broker may not have noticed the loss
+    /// and requeued them yet.
     pub fn on_deliveries_lost<'a>(&mut self, tasks: impl Iterator<Item = &'a Task>, now: Instant) {
         self.lost_deliveries.add(tasks, now);
     }
 
-    /// Records a lost connection. The broker was alive at most `detection_time` earlier.
+    /// Records a lost connection. `detection_time` is the longest time for which the loss may have gone unnoticed.
     pub fn on_connection_lost(&mut self, detection_time: Duration, now: Instant) {
         if let Some(alive) = now.checked_sub(detection_time) {
             self.retries.on_broker_activity(alive);
@@ -178,14 +179,14 @@ impl ExitWatch {
         self.connections.on_index(delays);
     }
 
-    /// Records that a broker limit leaves no room for optional connections.
+    /// Records that a worker has hit a broker limit, so that there is no room for optional connections.
     pub fn on_limit(&mut self) {
         if let Some(election) = &mut self.election {
             election.on_limit();
         }
     }
 
-    /// Records that no node has accepted a connection.
+    /// Records that no node of the broker has accepted a connection.
     pub fn on_unreachable(&mut self) {
         self.connections.on_unreachable();
     }
@@ -206,7 +207,8 @@ impl ExitWatch {
         }
     }
 
-    /// Records a new channel. The broker notices a lost connection within `loss_detection_time`.
+    /// Records that a new channel is open, which starts the wait for the broker to requeue the tasks of lost
+    /// connections. The broker notices such a loss within `loss_detection_time`.
     pub fn on_opened(
         &mut self,
         loss_detection_time: Duration,
@@ -217,7 +219,8 @@ impl ExitWatch {
             .start_timers(loss_detection_time, requeue_is_free, now);
     }
 
-    /// Applies the broker's `counts`. `others` is how many of the counted consumers belong to other workers.
+    /// Handles the broker's reply to a count of the queue's tasks and consumers. `others` is how many of the counted
+    /// consumers belong to other workers.
     pub fn on_counts(&mut self, counts: Counts, others: usize, situation: Situation) {
         self.retries.on_broker_activity(situation.now);
         self.lost_deliveries.expire(situation.now);
@@ -242,7 +245,8 @@ impl ExitWatch {
         }
     }
 
-    /// Records an announcement of the watcher with the ID `watcher`, which watches on behalf of `workers` workers.
+    /// Records that the worker with the ID `watcher` has announced that it watches for the end of the job, on behalf of
+    /// `workers` workers.
     pub fn on_watched(&mut self, watcher: u64, workers: u16, marker: Option<u64>, now: Instant) {
         self.connections.on_marker(marker);
         if let Some(election) = &mut self.election {
@@ -262,7 +266,8 @@ impl ExitWatch {
         self.is_complete = true;
     }
 
-    /// Applies all exit rules except that of `--until-done` to an idle worker.
+    /// Decides whether an idle worker exits: because its `worker run` is complete, or under `--idle-timeout` or
+    /// `--exit-when-empty`.
     pub fn check_idle(&mut self, situation: Situation) {
         let timeout = self.idle_timeout_at(situation);
         if self.is_complete && situation.phase != Phase::Disconnected {
@@ -285,7 +290,7 @@ impl ExitWatch {
         earliest.filter(|_| situation.is_idle)
     }
 
-    /// Starts or stops watching for the end of the job.
+    /// Under `--until-done`, decides whether this worker starts or stops watching for the end of the job.
     pub fn check_election(&mut self, situation: Situation) {
         if let Some(election) = &mut self.election {
             self.decisions.extend(election.step(situation));

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use work_queue::task::Task;
 
-/// A generous bound on the time that a task needs from its delay queue to the work queue.
+/// A generous upper bound on the time that a retry needs to move from its delay queue to the work queue once it is due.
 const TRANSIT_TIME: Duration = Duration::from_millis(200);
 
-/// This long after this worker's last retry was due, any tasks in its delay queue belong to other workers.
+/// How long after its due time a retry is assumed to have left its delay queue. Any tasks that are still in that queue
+/// then belong to other workers.
 const OVERDUE: Duration = Duration::from_secs(5);
 
 /// How much earlier than expected a retry can arrive. The worker counts the delay from the confirm, which comes
@@ -21,7 +22,7 @@ pub(super) struct Retries(BTreeMap<String, Retry>);
 #[derive(Debug)]
 struct Retry {
     due: Instant,
-    /// The task's ID, if that is unique.
+    /// The ID of the retried task; `None` if the ID is not known to be unique.
     id: Option<String>,
 }
 
@@ -42,13 +43,13 @@ impl Retries {
         self.0.values().map(|retry| retry.due).max()
     }
 
-    /// Whether a retry has certainly not reached the work queue yet.
+    /// Whether one of this worker's retries is still delayed, or may still be on its way to the work queue.
     pub fn is_any_pending(&self, now: Instant) -> bool {
         self.last_due().is_some_and(|due| now < due + TRANSIT_TIME)
     }
 
-    /// Records the first delivery of `task`. If it is the last retry of a delay queue, that queue is forgotten: a
-    /// delay queue keeps its order, so all earlier retries are back too.
+    /// Records the first delivery of `task`. If it is the last retry that this worker put into a delay queue, that
+    /// queue is no longer tracked: a delay queue keeps its order, so all earlier retries are back too.
     pub fn on_arrival(&mut self, task: &Task, now: Instant) {
         self.0.retain(|_, last| {
             last.id.as_deref() != Some(task.id()) || now + MAX_CONFIRM_TIME < last.due
@@ -69,7 +70,8 @@ impl Retries {
     pub fn on_outage(&mut self, held_until: Instant) {
         for retry in self.0.values_mut() {
             retry.due = held_until.max(retry.due);
-            // Later tasks overtake the retries that are held back, so the arrival of the last retry proves nothing.
+            // The retry's ID is forgotten, because its arrival no longer proves that all earlier retries are back:
+            // later tasks overtake those that the restarted broker holds back.
             retry.id = None;
         }
     }

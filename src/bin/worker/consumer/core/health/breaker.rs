@@ -16,19 +16,21 @@ use humantime::format_duration;
 use std::time::{Duration, Instant};
 use work_queue::base::counted;
 
-/// A probe counts as a success when it has run this many times as long as the slowest failure.
+/// While the circuit breaker is open, a trial task counts as a success once it has run this many times as long as the
+/// slowest of the failed tasks.
 const CONVINCING_FACTOR: u32 = 3;
 
-/// A busy host can stretch even an instant failure to seconds.
+/// The minimum time that a trial task of the circuit breaker must run to count as a success before it ends. It is this
+/// long because a busy host can stretch even an instant failure to seconds.
 const MIN_CONVINCING_RUN_TIME: Duration = Duration::from_secs(5);
 
-/// What a survey says about the other workers.
+/// How the other workers of the queue are doing, according to their replies to a status request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fleet {
     HasHealthyPeer,
-    /// No peer is healthy, and tasks have succeeded only on workers that have left.
+    /// No other worker is healthy, and tasks have succeeded only on workers that have left.
     SuccessfulPeersLeft,
-    /// No peer is healthy, or there are no peers.
+    /// No other worker is healthy, or there are no other workers.
     AllFail,
 }
 
@@ -36,29 +38,29 @@ pub(super) enum Fleet {
 enum State {
     #[default]
     Closed,
-    /// The threshold was just reached. No task starts until the peers have replied.
+    /// Too many tasks have just failed in a row. No task starts until the other workers have reported their health.
     Tripped,
     BackingOff {
         until: Instant,
     },
-    /// The next task may start as a probe.
+    /// The breaker is open, and the next task may start as a probe: a single task that tests whether this host works.
     AwaitingProbe {
         since: Instant,
     },
     Probing {
         slot: usize,
     },
-    /// The probe failed, and the peers have not replied yet.
+    /// The probe (a single task that tests this host) failed, and the other workers have not reported their health yet.
     ProbeFailed,
 }
 
-/// The results of the peer checks since the last success.
+/// What the checks of the other workers' health have found since a task last succeeded here.
 #[derive(Debug, Default)]
 struct Checks {
     is_any_done: bool,
-    /// See [`Breaker::is_stranded`].
+    /// Whether the circuit breaker stays open only because the workers on which tasks succeeded have left.
     is_stranded: bool,
-    /// When the worker first found no healthy peer.
+    /// When the worker first found that no other worker is healthy either.
     outage_since: Option<Instant>,
 }
 
@@ -103,13 +105,14 @@ impl Breaker {
         self.streak.last_error()
     }
 
-    /// Whether the breaker stays open only because the peers that succeeded have left. Failed probes then
+    /// Whether the breaker stays open only because the workers on which tasks succeeded have left. Failures here then
     /// use up retries, since the tasks may simply be bad.
     pub fn is_stranded(&self) -> bool {
         self.checks.is_stranded
     }
 
-    /// Returns when failures use up retries again, if the worker is waiting out an outage.
+    /// Returns when the worker stops waiting out an outage (`--circuit-breaker DUR`), so that failures use up retries
+    /// again. Returns `None` if it is not waiting.
     pub fn outage_ends_at(&self) -> Option<Instant> {
         let BreakerMode::Outage(limit) = self.mode else {
             return None;
@@ -129,7 +132,8 @@ impl Breaker {
         }
     }
 
-    /// How long a probe must run to show that it has not failed like the tasks before it.
+    /// Returns how long a probe (a single task that tests this host) must run to show that it is not failing like the
+    /// tasks before it.
     pub fn convincing_run_time(&self) -> Duration {
         MIN_CONVINCING_RUN_TIME.max(self.streak.longest_failure() * CONVINCING_FACTOR)
     }
@@ -148,11 +152,13 @@ impl Breaker {
         }
     }
 
-    /// Allows the next probe if it is due, and returns whether it did so. Must not be called while a probe runs.
+    /// Allows the next probe (a single task that tests this host) to start if it is due, and returns whether it was
+    /// due. Must not be called while a probe runs.
     pub fn allow_probe_if_due(&mut self, now: Instant) -> bool {
         let is_due = match self.state {
             State::BackingOff { until } => until <= now,
-            // The last probe proved nothing: it was cancelled, or was itself at fault.
+            // The last trial task ended without showing whether this host works, so the next one is due at once. That
+            // task was cancelled, or was itself at fault.
             State::Probing { .. } => true,
             _ => false,
         };
@@ -162,7 +168,8 @@ impl Breaker {
         is_due
     }
 
-    /// Records that a task starts in `slot`, and returns whether it is a probe.
+    /// Records that a task starts in `slot`. Returns whether the task is a probe, which tests this host while the
+    /// breaker is open.
     pub fn on_start(&mut self, slot: usize) -> bool {
         let is_probe = self.awaits_probe_since().is_some();
         if is_probe {
@@ -171,14 +178,15 @@ impl Breaker {
         is_probe
     }
 
-    /// Keeps the pause that began at `paused_at` from counting as a part of an outage.
+    /// Excludes the pause that began at `paused_at` from the measured duration of the current outage.
     pub fn on_resume(&mut self, paused_at: Instant, now: Instant) {
         if let Some(since) = &mut self.checks.outage_since {
             *since += now.saturating_duration_since(paused_at.max(*since));
         }
     }
 
-    /// Makes the next probe due at once, if the worker is backing off because all workers were failing.
+    /// Handles the news that another worker has recovered. If this worker is backing off because all workers were
+    /// failing, its next trial task becomes due at once.
     pub fn on_peer_recovered(&mut self, now: Instant) {
         if let (State::BackingOff { until }, Some(_)) = (&mut self.state, self.checks.outage_since)
         {
@@ -203,7 +211,8 @@ impl Breaker {
         self.close(reason)
     }
 
-    /// Records a failure, after which the breaker may await a survey.
+    /// Records a failed attempt. After too many failures in a row, or a failed trial task, the breaker then waits for a
+    /// survey (a status request to the other workers).
     pub fn on_failure(&mut self, failure: &Attempt, has_fresh_survey: bool) {
         self.streak
             .record_failure(failure.task, failure.outcome, failure.elapsed);
@@ -240,8 +249,8 @@ impl Breaker {
         )))
     }
 
-    /// Opens or closes the breaker, if it has been waiting for this survey. `probing_peers` is the number of peers
-    /// whose breakers are open.
+    /// Opens or closes the breaker according to the health of the other workers (`fleet`), if it has been waiting for
+    /// that information. `probing_peers` is the number of other workers whose breakers are open.
     pub fn on_survey(&mut self, fleet: Fleet, probing_peers: usize, now: Instant) -> Option<Event> {
         if !std::mem::take(&mut self.awaits_survey) {
             return None;

@@ -13,18 +13,19 @@ use std::time::Duration;
 use work_queue::task::Task;
 use work_queue::task::headers::{self, Place, has_failed_on};
 
-/// How long a worker defers to peers that complete nothing, unless `--circuit-breaker` has a DUR.
+/// How long a task's last attempt is left to a more promising worker that completes no task meanwhile. The DUR of
+/// `--circuit-breaker` replaces this default.
 const DEFERRAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How many times a deferred task is put back without a delay. The broker delivers round-robin, so a few immediate
-/// copies reach any peer that has a free slot. After that the peers are evidently busy, and later copies wait as
-/// long as a first retry.
+/// How many times a task whose last attempt is left to another worker is put back in the queue without a delay. The
+/// broker delivers round-robin, so a few immediate copies reach any worker that has a free slot. After that the others
+/// are evidently busy, and later copies wait as long as a first retry.
 pub const IMMEDIATE_DEFERRALS: u64 = 10;
 
-/// A peer whose tasks have all run for longer than this is not expected to have a free slot soon.
+/// Another worker whose running tasks have all run for longer than this is not expected to have a free slot soon.
 const SHORT_TASK: Duration = Duration::from_secs(5);
 
-/// A worker that could run the attempt: this worker or a peer.
+/// A worker that could make a task's last attempt: this worker or another one.
 pub(super) struct Candidate<'a> {
     pub id: &'a str,
     pub host: &'a str,
@@ -48,7 +49,8 @@ impl<'a> Candidate<'a> {
     fn prospect(&self, task: &Task) -> Prospect {
         let is_new_worker = !has_failed_on(task, Place::Worker(self.id));
         Prospect {
-            // Release 0.2.0 records only the worker.
+            // A task that has failed on this worker has also failed on its host. Both are checked, because release
+            // 0.2.0 records only the worker in the task.
             is_new_host: is_new_worker && !has_failed_on(task, Place::Host(self.host)),
             is_new_worker,
             has_succeeded: self.done > 0,
@@ -58,10 +60,10 @@ impl<'a> Candidate<'a> {
     }
 }
 
-/// How promising a worker is for a task. The fields are compared in this order.
+/// How likely a task is to succeed on a given worker. Greater is better, and earlier fields take precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Prospect {
-    /// The task has not failed on this host.
+    /// Whether the task has never failed on the worker's host.
     is_new_host: bool,
     is_new_worker: bool,
     has_succeeded: bool,
@@ -79,20 +81,21 @@ impl Prospect {
     };
 }
 
-/// How long a task waits for a better peer.
+/// How long a task's last attempt waits for another worker on which it is more likely to succeed.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wait {
-    /// The sender is blocked, so the task waits only for a peer that can start it soon.
+    /// Wait only for a worker that can start the task soon, because the task's sender is blocked on the result.
     Briefly,
-    /// The task waits until the peer has completed nothing for this time.
+    /// Wait until the other worker has completed no task for this time.
     WhileItProgresses(Duration),
-    /// No task has succeeded on this worker, so the task waits however long the peer's tasks take.
+    /// Wait however long the other worker's tasks take, because no task has ever succeeded on this worker.
     WhileItWorks,
 }
 
 impl Wait {
-    /// Chooses the wait for a task whose sender is not blocked. `is_patient` means that no task has succeeded on
-    /// this worker, and that the worker is not expected to exit before its peers.
+    /// Chooses how long a task's last attempt waits for a better worker, if no sender is blocked on the result.
+    /// `is_patient` means that no task has succeeded on this worker, and that it is not expected to exit before the
+    /// others.
     pub fn of(mode: BreakerMode, is_patient: bool) -> Self {
         match mode {
             _ if is_patient => Self::WhileItWorks,
@@ -101,7 +104,8 @@ impl Wait {
         }
     }
 
-    /// Whether `task` should keep waiting for `peer`, because the peer may still start it soon enough.
+    /// Whether the last attempt of `task` should keep waiting for the worker `peer`, which may still start it soon
+    /// enough.
     fn lasts(self, peer: &Peer, task: &Task, now: Moment) -> bool {
         let (stalled_since, timeout) = match self {
             Self::Briefly if !peer.has_had_room_within(SHORT_TASK) => return false,
@@ -111,13 +115,14 @@ impl Wait {
         };
         stalled_since.is_none_or(|since| peer.seen_at.saturating_duration_since(since) < timeout)
             || messages::deferred_for(task, now.wall) < timeout
-            // The task may have spent that time behind a hanging command.
+            // A task that was put back only a few times keeps waiting even after the timeout, because it may have spent
+            // that time behind a hanging command.
             || headers::count(task, headers::DEFERRALS) < IMMEDIATE_DEFERRALS
     }
 }
 
-/// Decides whether the last attempt of `task` runs on this worker (`own`), or is left to a better peer that is
-/// worth waiting for.
+/// Decides whether the last attempt of `task` runs on this worker (`own`), or is left to another worker on which it is
+/// more likely to succeed and that is worth waiting for.
 pub(super) fn place(
     task: &Task,
     own: &Candidate,

@@ -11,22 +11,24 @@ use std::collections::BTreeSet;
 use work_queue::base::{Fault, Kind, escape};
 use work_queue::task::Task;
 
-/// How many tasks must exit as if a program were missing, with no other result, before the host is blamed.
+/// How many tasks must fail as if a program were missing, while no task ends in any other way, before the worker
+/// concludes that this host lacks the program.
 const THRESHOLD: usize = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct MissingProgram {
-    /// Some attempt showed that the programs exist.
+    /// Whether some attempt has shown that no program is missing, by ending with a status other than 126 or 127.
     is_refuted: bool,
     /// Hashes of the tasks that exited as if a program were missing.
     tasks: BTreeSet<u64>,
-    /// How many processes in a row have exited before reading their task.
+    /// How many times in a row a persistent command has exited before reading its task.
     unread: usize,
     fault: Option<Fault>,
 }
 
 impl MissingProgram {
-    /// Returns whether the attempt may have failed because a program is missing.
+    /// Records the outcome of an attempt. Returns whether the attempt should not count, because a program may be
+    /// missing on this host.
     pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
         self.unread = 0;
         match outcome.status {
@@ -49,7 +51,8 @@ impl MissingProgram {
             );
             self.fault = Some(Fault::new(Kind::Config, text));
         }
-        // A task that arrives a second time has had its chance on other workers.
+        // Only a task's first such failure here is excused. If the task comes back, other workers have had their chance
+        // to run it.
         is_new
     }
 

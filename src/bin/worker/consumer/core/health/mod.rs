@@ -32,31 +32,32 @@ use work_queue::queues::ReplyPolicy;
 use work_queue::task::Task;
 use work_queue::task::headers::{self, Place};
 
-/// How long a failed task with a priority is deferred when a probe is due. Such a task returns to the front of the
-/// queue, and would otherwise be chosen for every probe. The value is one of the default retry delays.
+/// How long a task with a priority that has failed here is delayed while the circuit breaker waits for a trial task.
+/// Such a task returns to the front of the queue, and would otherwise be chosen for every trial. The value is one of
+/// the default retry delays.
 const PRIORITY_DEFERRAL: Duration = Duration::from_secs(4);
 
-/// What a worker does with a task for which it has a free slot.
+/// Whether a task for which a slot is free runs here, or is left for another worker or a later time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Placement {
     Here,
-    /// The task waits for a survey of the peers.
+    /// Undecided: the task waits until the other workers have replied to a status request.
     Unknown,
-    /// A peer makes the last attempt.
+    /// The task's last attempt is left to another worker.
     Peer,
-    /// The task leaves the queue for this time, so that another task can be the probe.
+    /// The task goes to a delay queue for this time, so that the circuit breaker can test this host with another task.
     Later(Duration),
 }
 
-/// Something that the worker must do.
+/// Something that the worker must do because of the health of its host.
 #[derive(Debug)]
 pub(super) enum Decision {
     /// Request the status of the other workers.
     Survey,
     Report(Event),
-    /// The breaker has opened or closed, so the worker needs another consumer.
+    /// Replace the consumer, because the circuit breaker has opened or closed, which changes the prefetch count.
     Switched,
-    /// The next task may start as a probe.
+    /// The open circuit breaker lets the next task start as a probe, to test whether this host works.
     ProbeDue,
     Fail(Fault),
 }
@@ -72,16 +73,16 @@ pub(super) struct Attempt<'a> {
     pub still_running: usize,
 }
 
-/// What occupies [`HostHealth::probe_slot`].
+/// The state of the circuit breaker's probe: the single task that tests this host while the breaker is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Probe {
     None,
-    /// The probe's command could not be started yet.
+    /// The task that tests this host has a slot, but its command could not be started yet.
     Unstarted,
     RunningSince(Instant),
 }
 
-/// The settings that the rules depend on.
+/// The settings that the decisions about this host's health depend on.
 #[derive(Debug)]
 struct Rules {
     mode: BreakerMode,
@@ -90,7 +91,7 @@ struct Rules {
     worker_id: String,
     host: String,
     exits_when_empty: bool,
-    /// The worker has `--exit-when-empty` or `--until-done`.
+    /// Whether the worker exits when the job is over (`--exit-when-empty` or `--until-done`).
     ends_with_job: bool,
 }
 
@@ -102,8 +103,8 @@ pub(super) struct HostHealth {
     missing_program: MissingProgram,
     done: u64,
     failed: u64,
-    /// Whether the worker can publish copies of tasks. Free retries and deferrals need copies, because a quorum
-    /// queue discards a task that is requeued too often.
+    /// Whether the worker can publish copies of tasks. It needs copies to retry a task without counting the attempt,
+    /// and to leave a task to another worker, because a quorum queue discards a task that is requeued too often.
     can_copy: bool,
     decisions: VecDeque<Decision>,
 }
@@ -130,7 +131,7 @@ impl HostHealth {
         }
     }
 
-    /// Removes the next pending decision.
+    /// Removes and returns the next decision that the worker must carry out.
     pub fn poll(&mut self) -> Option<Decision> {
         self.decisions.pop_front()
     }
@@ -149,12 +150,13 @@ impl HostHealth {
         self.breaker.last_error()
     }
 
-    /// Whether the worker runs only single probes.
+    /// Whether the circuit breaker is open, so that the worker runs only single trial tasks.
     pub fn is_probing(&self) -> bool {
         self.breaker.is_open()
     }
 
-    /// Returns when failures use up retries again, if the worker is waiting out an outage.
+    /// Returns when the worker stops waiting out an outage (`--circuit-breaker DUR`), so that failures use up retries
+    /// again. Returns `None` if it is not waiting.
     pub fn outage_ends_at(&self) -> Option<Instant> {
         self.breaker.outage_ends_at()
     }
@@ -163,22 +165,24 @@ impl HostHealth {
         self.breaker.blocks_starts()
     }
 
-    /// Returns the slot in which the latest probe has started.
+    /// Returns the slot of the current probe (the single task that tests this host while the circuit breaker is open).
     pub fn probe_slot(&self) -> Option<usize> {
         self.breaker.probe_slot()
     }
 
-    /// Records that the broker refuses all copies of tasks.
+    /// Records that the broker does not let this worker publish copies of tasks.
     pub fn on_copies_refused(&mut self) {
         self.can_copy = false;
     }
 
-    /// Records that a task starts in `slot`, and returns whether it is a probe.
+    /// Records that a task starts in `slot`. Returns whether the task is a probe, which tests this host while the
+    /// circuit breaker is open.
     pub fn on_start(&mut self, slot: usize) -> bool {
         self.breaker.on_start(slot)
     }
 
-    /// Keeps the pause that began at `paused_at` from counting against the job or the peers.
+    /// Records the end of the pause that began at `paused_at`. The pause counts neither as part of an outage, nor as
+    /// time in which the other workers made no progress.
     pub fn on_resume(&mut self, paused_at: Instant, now: Instant) {
         self.breaker.on_resume(paused_at, now);
         self.peers.restart_clocks(now);
@@ -188,8 +192,8 @@ impl HostHealth {
         self.breaker.on_peer_recovered(now);
     }
 
-    /// Returns whether this host may lack a program that the command runs, in which case the attempt does not
-    /// count. `has_failed_earlier` means that the input failed in an earlier session of its run, so its failure is
+    /// Returns whether this host may lack a program that the command runs, in which case the attempt does not count.
+    /// `has_failed_earlier` means that the input failed in an earlier invocation of its `worker run`, so its failure is
     /// no evidence against the host.
     pub fn may_lack_program(
         &mut self,
@@ -201,8 +205,8 @@ impl HostHealth {
             return false;
         }
         let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
-        // A worker that does not exit with the job keeps trying, since a service that the program needs may still
-        // be starting.
+        // Only a worker that exits with the job gives up on a command that keeps exiting before it reads a task. Any
+        // other worker keeps trying, since a service that the command needs may still be starting.
         let may_give_up =
             self.rules.ends_with_job && !matches!(self.rules.mode, BreakerMode::Outage(_));
         let is_suspected = if outcome.is_unread && may_give_up {
@@ -221,7 +225,8 @@ impl HostHealth {
         let status = &attempt.outcome.status;
         if *status == ExitStatus::Exit(0) {
             self.done += 1;
-            // A task that has not run says nothing about this host, but a probe needs a verdict.
+            // A task that was skipped as up to date (`--output`) says nothing about this host, so the circuit breaker
+            // ignores it. The exception is the breaker's own trial task, whose outcome it is waiting for.
             if !attempt.outcome.is_up_to_date || attempt.is_probe {
                 let event = self.breaker.on_success();
                 self.report(event);
@@ -240,9 +245,10 @@ impl HostHealth {
         disposition
     }
 
-    /// Whether a failure, which may be the host's fault, uses no retry.
+    /// Whether this failed attempt uses up none of the task's retries, because the circuit breaker suspects the host.
     fn is_failure_free(&self, attempt: &Attempt) -> bool {
-        // A task that gets no retry may not be safe to repeat.
+        // If the user allows no retries, the task may not be safe to run twice. It is then repeated only if
+        // `--circuit-breaker DUR` asks for that.
         let may_repeat =
             self.rules.policy.repeats_tasks() || matches!(self.rules.mode, BreakerMode::Outage(_));
         (self.breaker.is_open() || attempt.is_probe)
@@ -255,7 +261,8 @@ impl HostHealth {
         let is_fresh = self.peers.is_fresh(now);
         self.breaker.on_failure(attempt, is_fresh);
         if self.breaker.awaits_survey() {
-            // A survey takes longer than the gap between the first probes.
+            // An open breaker reuses the recent status of the other workers, because requesting it again takes longer
+            // than the gap between the first trial tasks.
             if is_fresh && self.breaker.is_open() {
                 self.decide_breaker(now);
             } else {
@@ -266,7 +273,7 @@ impl HostHealth {
         self.report(hint);
     }
 
-    /// Starts a survey, unless one is pending.
+    /// Starts a survey (a status request to the other workers of the queue), unless a survey is already pending.
     pub fn survey(&mut self, now: Instant) {
         if self.peers.start_survey(now) {
             self.decisions.push_back(Decision::Survey);
@@ -277,7 +284,8 @@ impl HostHealth {
         self.peers.record(survey, now);
     }
 
-    /// Opens or closes the breaker, if it has been waiting for the latest survey.
+    /// Opens or closes the circuit breaker according to the latest status of the other workers, if the breaker has been
+    /// waiting for that status.
     pub fn decide_breaker(&mut self, now: Instant) {
         let fleet = if self.peers.any_healthy() {
             Fleet::HasHealthyPeer
@@ -299,8 +307,8 @@ impl HostHealth {
         }
     }
 
-    /// Lets the next probe start if it is due, or closes the breaker if the running probe has lasted long enough to
-    /// count as a success.
+    /// Advances the circuit breaker's timers. Lets the next probe (a single task that tests this host) start if it is
+    /// due, or closes the breaker if the running probe has lasted long enough to count as a success.
     pub fn on_time(&mut self, probe: Probe, now: Instant) {
         if self.probe_passes_at(probe).is_some_and(|at| at <= now) {
             let event = self.breaker.on_long_probe();
@@ -322,7 +330,7 @@ impl HostHealth {
         }
     }
 
-    /// Whether the task must get a [`Placement`] before it starts.
+    /// Whether the worker must first decide if `task` runs here, or is left for another worker or a later time.
     pub fn needs_placement(&self, task: &Task) -> bool {
         self.rules.mode != BreakerMode::Off
             && self.can_copy
@@ -357,7 +365,7 @@ impl HostHealth {
         last_attempt::place(task, &own, &self.peers, wait, now)
     }
 
-    /// Whether a failure would make the task a dead letter, after it has had retries.
+    /// Whether this is the task's last retry, so that a failure would make it a dead letter.
     fn is_last_attempt(&self, task: &Task) -> bool {
         self.rules.policy.has_retries()
             && (!self.breaker.is_open() || self.breaker.is_stranded())
@@ -370,8 +378,8 @@ impl HostHealth {
             && headers::has_failed_on(task, Place::Worker(&self.rules.worker_id))
     }
 
-    /// Whether only other workers have ever succeeded, and those have left. Their leaving is no
-    /// reason to trust this host.
+    /// Whether no task has ever succeeded here, and the workers on which tasks did succeed have left. This host then
+    /// stays suspect, although no healthy worker is left to compare it with.
     fn is_left_behind(&self) -> bool {
         self.done == 0 && self.peers.have_successful_ones_left()
     }

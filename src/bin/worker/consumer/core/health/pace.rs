@@ -1,8 +1,8 @@
-//! How long a worker with an open breaker waits between two probes.
+//! How long a worker with an open circuit breaker waits between two probes (single tasks that test the host).
 //!
-//! While a healthy peer does the work, the gap doubles after each probe. Otherwise the whole job is waiting and the
-//! next task may well succeed, so the gap grows slowly: 100 probes take 16 s, and the gap stays at 2 % of the time
-//! that the failures have lasted.
+//! While a healthy worker does the work, the gap doubles after each probe. Otherwise the whole job is waiting and the
+//! next task may well succeed, so the gap grows slowly: 100 probes take 16 s, and the gap stays at 2 % of the time that
+//! the failures have lasted.
 
 use std::time::Duration;
 use work_queue::base::Backoff;
@@ -15,7 +15,7 @@ const MAX_GAP: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(super) struct Pace {
     steep: Backoff,
-    /// The gap between two probes of the whole fleet.
+    /// The slowly growing gap between two trial tasks, across all workers together. Used while no worker is healthy.
     gentle: Duration,
 }
 
@@ -33,8 +33,8 @@ impl Pace {
         self.steep.step()
     }
 
-    /// Returns the next gap for this worker when `workers` workers are probing. Together they probe as often as a
-    /// lone worker does.
+    /// Returns how long this worker waits before its next trial task, if `workers` workers have an open circuit
+    /// breaker. Together they try as often as a single worker would.
     pub fn shared_by(&mut self, workers: usize) -> Duration {
         let mut gap = Duration::ZERO;
         for _ in 0..workers {

@@ -1,7 +1,7 @@
-//! What a worker knows about the other workers of its queue.
+//! What a worker knows about its peers, the other workers of its queue.
 //!
-//! The circuit `breaker` and the placement of a `last_attempt` share one survey, whose result is reused for a
-//! while. A worker whose tasks all succeed never makes a survey.
+//! The knowledge comes from a *survey*: a status request to all peers. The modules `breaker` and `last_attempt` share
+//! one survey, whose result is reused for a while. A worker whose tasks all succeed never makes a survey.
 
 use super::thresholds::FIRST_ATTEMPTS_TO_TRIP;
 use crate::consumer::core::PeerSurvey;
@@ -10,29 +10,32 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-/// How long the result of a survey is used at least.
+/// The minimum time for which the other workers' replies to a status request are reused.
 const MIN_LIFETIME: Duration = Duration::from_millis(500);
 
-/// Lengthens the lifetime in a large fleet, where every worker replies to every survey.
+/// The replies to a status request are reused for at least this time per worker that replied. This makes requests rarer
+/// if there are many workers, since every worker must answer every request.
 const LIFETIME_PER_PEER: Duration = Duration::from_millis(100);
 
-/// A result is also used for this many times the duration of its survey, since tasks wait for it.
+/// The replies to a status request are reused for at least this many times as long as collecting them took, since tasks
+/// have to wait during each request.
 const LIFETIME_FACTOR: u32 = 4;
 
-/// A peer is remembered through this many inconclusive surveys without its reply. A slow broker must not make a
-/// broken host believe that it has no peers, but peers that never reply must not block the job either.
+/// How many status requests with missing replies another worker may leave unanswered before it is forgotten. A slow
+/// broker must not make a broken host believe that it is alone, but workers that never reply must not block the job
+/// either.
 const MAX_MISSED_SURVEYS: u32 = 3;
 
-/// Another worker with a command.
+/// Another worker of the same queue that runs a command, as opposed to simulating work.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub status: WorkerStatus,
-    /// When the survey that returned `status` started. Nothing is known about the time since.
+    /// When the request that returned `status` was started. Nothing is known about the other worker after this time.
     pub seen_at: Instant,
-    /// The peer has completed no task since this time, as far as the surveys show.
+    /// Since when the other worker has completed no task, as far as its status replies show.
     pub unchanged_since: Instant,
-    /// The peer has been ready since this time, but has received nothing. The broker may be keeping it
-    /// on standby, for a single active consumer, or its host may stay busy.
+    /// Since when the other worker has been idle without receiving a task; `None` if it is not idle. It may stay idle
+    /// for long: the broker may keep it on standby for a single active consumer, or its host may stay busy.
     pub idle_since: Option<Instant>,
     missed_surveys: u32,
 }
@@ -57,11 +60,12 @@ impl Peer {
         }
     }
 
-    /// Whether the peer has a free slot, or has started a task within the last `time`.
+    /// Whether this other worker has a free slot, or has started a task within the last `time`.
     pub fn has_had_room_within(&self, time: Duration) -> bool {
         let status = &self.status;
         let is_recent = |task: &RunningTask| Duration::from_millis(task.age_ms) < time;
-        // A long list of running tasks is truncated, and then lacks the latest tasks.
+        // A status lists only the oldest running tasks if there are many. Such a short list passes the first test too,
+        // which is intended, because the omitted tasks may have started recently.
         (status.tasks.len() as u64) < status.slots || status.tasks.iter().any(is_recent)
     }
 
@@ -84,10 +88,11 @@ impl Peer {
 #[derive(Debug, Default)]
 pub(super) struct Peers {
     by_id: BTreeMap<String, Peer>,
-    /// When the pending survey started.
+    /// When the pending status request to the other workers was started; `None` if no request is pending.
     asked_at: Option<Instant>,
     fresh_until: Option<Instant>,
-    /// A task had succeeded on some peer, and at least one such peer was not failing when they were last seen.
+    /// Whether other workers have been seen on which tasks succeeded, and at least one of them was not failing
+    /// repeatedly when they were last seen.
     has_seen_success: bool,
 }
 
@@ -96,7 +101,7 @@ impl Peers {
         self.fresh_until.is_some_and(|until| now < until)
     }
 
-    /// How many peers run only probes.
+    /// Returns how many other workers have an open circuit breaker.
     pub fn probing(&self) -> usize {
         let states = self.by_id.values().map(|peer| peer.status.state);
         states
@@ -104,20 +109,20 @@ impl Peers {
             .count()
     }
 
-    /// Whether some peer can be expected to do the tasks that fail here.
+    /// Whether some other worker is healthy, and can be expected to do the tasks that fail here.
     pub fn any_healthy(&self) -> bool {
         let mut peers = self.by_id.values();
         peers.any(|peer| peer.takes_tasks() && !peer.keeps_failing())
     }
 
-    /// Returns the peers that could run a last attempt. A peer on which a task has succeeded counts even if it
-    /// keeps failing, because the retries of bad tasks gather at the end of a job.
+    /// Returns the other workers that could make a task's last attempt. A worker on which a task has succeeded counts
+    /// even if it keeps failing, because the retries of bad tasks gather at the end of a job.
     pub fn candidates(&self) -> impl Iterator<Item = &Peer> {
         let peers = self.by_id.values();
         peers.filter(|peer| peer.takes_tasks() && (peer.has_succeeded() || !peer.keeps_failing()))
     }
 
-    /// Gives all peers the full time again to complete a task.
+    /// Restarts the clocks that measure how long each other worker has been idle, or has completed no task.
     pub fn restart_clocks(&mut self, now: Instant) {
         for peer in self.by_id.values_mut() {
             peer.unchanged_since = now;
@@ -125,12 +130,12 @@ impl Peers {
         }
     }
 
-    /// Whether tasks have succeeded on some peers, and none of those peers takes tasks any more.
+    /// Whether tasks have succeeded on some other workers, and none of those workers takes tasks any more.
     pub fn have_successful_ones_left(&self) -> bool {
         self.has_seen_success && !self.candidates().any(Peer::has_succeeded)
     }
 
-    /// Records the start of a survey. Returns false if a survey is already pending.
+    /// Records the start of a survey (a status request to the other workers). Returns false if one is already pending.
     pub fn start_survey(&mut self, now: Instant) -> bool {
         let is_new = self.asked_at.is_none();
         self.asked_at.get_or_insert(now);

@@ -1,4 +1,4 @@
-//! The breaker's thresholds: counts failures in a row, and judges whether bad tasks explain them.
+//! The circuit breaker's thresholds: counts failures in a row, and judges whether bad tasks can explain them.
 
 use crate::consumer::core::exit_status::Outcome;
 use crate::consumer::core::messages;
@@ -6,34 +6,35 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use work_queue::task::{Task, headers};
 
-/// This many failed first attempts in a row are suspicious, if tasks normally succeed.
+/// How many first attempts must fail in a row before the circuit breaker suspects the host, if tasks normally succeed.
 pub const FIRST_ATTEMPTS_TO_TRIP: usize = 5;
 
-/// The threshold for different tasks when retries are included. It is higher because the retries
-/// of bad tasks gather at the end of a job.
+/// How many different tasks must fail in a row, retries included, before the circuit breaker suspects the host. This is
+/// more than for first attempts alone, because the retries of bad tasks gather at the end of a job.
 const TASKS_TO_TRIP: usize = 20;
 
-/// Both thresholds rise by this many times the usual number of failures between two successes.
-/// Whatever share of the tasks is bad, chance then reaches them less than once in 100,000 streaks.
+/// The circuit breaker's thresholds for failures in a row rise by this many times the usual number of failures between
+/// two successes. Whatever share of the tasks is bad, chance then reaches the thresholds less than once in 100,000
+/// series of failures.
 const ALLOWANCE_FACTOR: usize = 12;
 
 const MAX_ALLOWANCE: usize = 1000;
 
-/// The span of the moving average of streak lengths.
+/// Roughly how many recent values go into the moving average of the number of failures between two successes.
 const AVERAGE_SPAN: usize = 16;
 
-/// The fixed-point scale of that average.
+/// The fixed-point scale of the average number of failures between two successes.
 const AVERAGE_SCALE: usize = 1000;
 
 /// The failures since the last success.
 #[derive(Debug, Default)]
 pub(super) struct Streak {
     first_attempts: usize,
-    /// Hashes of the different tasks, up to the threshold.
+    /// Hashes of the different tasks that have failed. The set stops growing at the circuit breaker's threshold.
     tasks: BTreeSet<u64>,
     last_error: String,
     longest_failure: Duration,
-    /// The average length of earlier streaks, times [`AVERAGE_SCALE`].
+    /// The average number of failures between two successes, multiplied by [`AVERAGE_SCALE`].
     usual_length: usize,
 }
 
@@ -53,7 +54,8 @@ impl Streak {
     }
 
     pub fn record_success(&mut self) {
-        // The cap keeps one outage from looking like a high share of bad tasks.
+        // The number of failures is capped before it enters the average, so that one outage does not look like a high
+        // share of bad tasks.
         let length = self.len().min(FIRST_ATTEMPTS_TO_TRIP + self.allowance());
         self.usual_length =
             (self.usual_length * (AVERAGE_SPAN - 1) + length * AVERAGE_SCALE) / AVERAGE_SPAN;
@@ -73,19 +75,20 @@ impl Streak {
         self.last_error = outcome.summary();
     }
 
-    /// Whether the host or a service may be at fault. Tasks that are `still_running` raise the
-    /// threshold: failures are often fast, so with many slots bad tasks finish before any good one.
+    /// Whether so many tasks have failed in a row that the host or a service may be at fault. Tasks that are
+    /// `still_running` raise the threshold: failures are often fast, so with many slots bad tasks finish before any
+    /// good one.
     pub fn is_suspicious(&self, still_running: usize) -> bool {
         self.first_attempts >= FIRST_ATTEMPTS_TO_TRIP + self.allowance() + still_running
             || self.tasks.len() >= TASKS_TO_TRIP + self.allowance()
     }
 
-    /// Whether the streak is suspicious even without counting retries.
+    /// Whether enough first attempts have failed in a row to suggest an outage. Failed retries do not count.
     pub fn suggests_outage(&self) -> bool {
         self.first_attempts >= FIRST_ATTEMPTS_TO_TRIP + self.allowance()
     }
 
-    /// Whether the streak is long enough to deserve a hint.
+    /// Whether so many first attempts have failed in a row that the worker should suggest `--circuit-breaker`.
     pub fn is_long(&self) -> bool {
         self.first_attempts >= TASKS_TO_TRIP + self.allowance()
     }
