@@ -1,7 +1,7 @@
-//! Executes the core's actions.
+//! Executes the actions that the worker's state machine returns.
 //!
-//! Output is flushed before anything that others can observe: starting a command, publishing and
-//! acknowledging. A task whose outcome could not be written therefore stays in the queue.
+//! Output is flushed before anything that others can observe: starting a command, publishing and acknowledging. A task
+//! whose outcome could not be written therefore stays in the queue.
 
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
@@ -14,10 +14,11 @@ use work_queue::amqp::AckToken;
 use work_queue::base::Fault;
 use work_queue::queues::Destination;
 
-/// Ctrl+C also terminates the reader of stdout, and may reach the worker this much later.
+/// How long the worker waits for a signal after a write to stdout has failed. Ctrl+C also terminates the process that
+/// reads stdout, and may reach the worker a little later.
 const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
-/// An action that an enclosing loop must execute.
+/// An action that ends the current consumer's loop, so that one of the outer loops must execute it.
 pub(super) enum Transition {
     Connect,
     Consume(ConsumeOn),
@@ -25,8 +26,8 @@ pub(super) enum Transition {
 }
 
 impl EventLoop<'_> {
-    /// Executes actions until none is left or an action is a [`Transition`]. Fails only if the subscription's
-    /// connection fails.
+    /// Executes the state machine's pending actions until none is left, or until one is a [`Transition`], which is
+    /// returned for the caller to execute. Fails only if the subscription's connection fails.
     pub(super) fn execute_actions(
         &mut self,
         mut subscription: Option<&mut Subscription>,
@@ -37,7 +38,7 @@ impl EventLoop<'_> {
                 self.acknowledge_recorded(subscription)?;
             }
             let action = self.core.poll();
-            // Consecutive messages go to the publisher as one batch.
+            // The publisher is flushed only at the end of a series of `Publish` actions, so that they form one batch.
             if !matches!(action, Some(Action::Publish(_))) {
                 self.publishing.flush();
             }
@@ -98,7 +99,8 @@ impl EventLoop<'_> {
             (Action::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
             (Action::CancelConsumer, Some(subscription)) => self.cancel_consumer(subscription)?,
             (Action::Count(queues), Some(subscription)) => self.count(&queues, subscription)?,
-            // These acknowledgements may be lost, because a resumed run skips the inputs that it has recorded.
+            // In a `worker run`, acknowledgements without a connection are simply dropped: a resumed run skips the
+            // inputs that it has recorded as finished.
             (Action::Acknowledge(_), None) if self.outcomes.is_some() => {}
             (Action::Acknowledge(tokens), None) => self.input(Input::NotAcknowledged(tokens.len())),
             (Action::Requeue(_) | Action::CancelConsumer | Action::Count(_), None) => {}
@@ -107,7 +109,7 @@ impl EventLoop<'_> {
     }
 
     fn start(&mut self, slot: usize, job: DeliveredTask) {
-        // Simulated work has no effects, so its lines can wait for the next flush.
+        // Stdout is flushed before a real command starts. Simulated work has no effects, so its lines can wait.
         if !self.config.core.is_simulated {
             self.flush_and_detect_loss();
             if let Some(fault) = self.reporter.write_error() {
@@ -121,10 +123,11 @@ impl EventLoop<'_> {
 
     fn publish(&mut self, outgoing: Outgoing) {
         self.flush_and_detect_loss();
-        // After Ctrl+C has closed stdout, a finished task stays finished. A failed task is not retried or
-        // dead-lettered, since the closed pipe may be why it failed.
+        // If Ctrl+C has closed stdout, results are still published, so that a finished task stays finished. Retries and
+        // dead letters are not, since the closed pipe may be why the task failed.
         let is_result = matches!(outgoing.to, Destination::Reply(_) | Destination::Results(_));
-        // With `--ack auto` the message is the only copy of a task that has not run.
+        // With `--ack auto` the message is the only copy of a task that has not run, so it is published even if stdout
+        // has failed.
         let is_only_copy = self.config.core.ack == Ack::Auto;
         let number = outgoing.number;
         let published = match self.reporter.write_error() {
@@ -147,7 +150,8 @@ impl EventLoop<'_> {
         subscription: &mut Subscription,
     ) -> Result<(), Fault> {
         let has_lost_output = self.flush_and_detect_loss();
-        // `worker run` promises a JSON event for every task, so a resumed job must run these again.
+        // `worker run` promises a JSON event for every task. If stdout has failed, the tasks therefore stay
+        // unacknowledged, so that a resumed job runs them again.
         let must_repeat = self.config.is_embedded && self.reporter.write_error().is_some();
         if must_repeat || (has_lost_output && !self.core.was_signalled()) {
             self.input(Input::NotAcknowledged(tokens.len()));
@@ -165,7 +169,7 @@ impl EventLoop<'_> {
     }
 
     fn cancel_consumer(&mut self, subscription: &mut Subscription) -> Result<(), Fault> {
-        // Monitoring must see a shutdown even if the broker is slow to reply.
+        // Monitoring is updated first, so that it shows a shutdown even if the broker is slow to confirm the cancel.
         self.refresh();
         for delivery in subscription.cancel()? {
             self.on_delivery(delivery);
@@ -180,13 +184,13 @@ impl EventLoop<'_> {
         subscription: &mut Subscription,
     ) -> Result<(), Fault> {
         let counts = subscription.count(delay_queues)?;
-        // The core must see the deliveries that the counts no longer include.
+        // Pending deliveries are handled before the counts, because the broker no longer counts those tasks as waiting.
         self.receive_deliveries(subscription, usize::MAX)?;
         self.input(counts.map_or(Input::CountsUnknown, Input::Counts));
         Ok(())
     }
 
-    /// Flushes stdout. The first time that fails, informs the core and returns `true`.
+    /// Flushes stdout. The first time that this fails, informs the worker's state machine and returns `true`.
     fn flush_and_detect_loss(&mut self) -> bool {
         self.reporter.flush();
         match self.reporter.write_error() {

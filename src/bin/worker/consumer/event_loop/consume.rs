@@ -18,7 +18,7 @@ use work_queue::amqp::{Channel, Connection, ConsumerEvent, Delivery};
 use work_queue::base::{Backoff, Fault, concurrently};
 use work_queue::queues::Index;
 
-/// How many deliveries are handled before the loop attends to anything else.
+/// The maximum number of deliveries that the event loop handles in a row before it attends to anything else.
 const MAX_DELIVERY_BATCH: usize = 1000;
 
 impl EventLoop<'_> {
@@ -60,7 +60,8 @@ impl EventLoop<'_> {
                         None => attempt_timer = after(Duration::ZERO),
                     },
                     Transition::Exit(exit) => return Break(exit),
-                    // This action was meant for the lost connection.
+                    // A request for a consumer is ignored here, because it was meant for the connection that has been
+                    // lost.
                     Transition::Consume(_) => {}
                 }
             }
@@ -83,7 +84,7 @@ impl EventLoop<'_> {
                     Ok(Connecting::Done(connection)) if !self.core.is_stopping() => {
                         return Continue(connection);
                     }
-                    // A stopping worker waits only for its running tasks.
+                    // A stopping worker has no use for the new connection: it only waits for its running tasks.
                     Ok(Connecting::Done(_)) | Err(_) => progress = never(),
                     Ok(Connecting::Failed(fault)) => self.input(Input::Failed(fault)),
                 },
@@ -137,8 +138,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Records which delay queues exist after an outage, before this worker can create any. Delay queues that are
-    /// created later hold no tasks from before the outage. If the index cannot be read, the only effect is that
+    /// Reads which delay queues exist just after a broker outage, before this worker can create any. Delay queues that
+    /// are created later hold no tasks from before the outage. An error is ignored, because its only effect is that
     /// `worker wait` takes longer.
     fn read_index(&mut self, connection: &mut Connection) {
         if let Ok(entries) = Index::Delays.read(connection, &self.config.queue.name) {
@@ -159,7 +160,8 @@ impl EventLoop<'_> {
         Ok(channel)
     }
 
-    /// Starts a consumer if the core allows it, and works until the core wants another consumer or exits.
+    /// Starts a consumer if the worker's state machine allows it, and handles events until the state machine wants
+    /// another consumer or exits.
     fn run_consumer(
         &mut self,
         connection: &mut QueueConnection,
@@ -188,7 +190,8 @@ impl EventLoop<'_> {
             self.refresh();
             self.offer_ready_tasks();
             let event = subscription.wait(self.inbox, self.timeout());
-            // This must come first: any other input may change which tasks are next.
+            // The tasks that slots have started by themselves must be recorded before any other input is handled,
+            // because an input may change which tasks are next.
             self.collect_continued_tasks();
             self.on_consumer_event(&mut subscription, event)?;
             self.receive_deliveries(&mut subscription, MAX_DELIVERY_BATCH)?;
@@ -197,9 +200,11 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Lets slots start their next tasks by themselves, and sleeps briefly while they do.
+    /// Offers the next prefetched tasks to the slots, which can then start them without a trip through the event loop.
+    /// Sleeps briefly while the slots work through those tasks.
     fn offer_ready_tasks(&self) {
-        // If an outcome may halt the job, the next task must wait until the previous outcome is recorded.
+        // No tasks are offered to the slots if an outcome may halt the job, because each task must then wait until the
+        // previous outcome is recorded.
         let may_halt = self.outcomes.as_ref().is_some_and(Outcomes::may_halt);
         if let Some(slots) = self.executor.slots().filter(|_| !may_halt) {
             if slots.offer(self.core.next_tasks()) {
@@ -208,7 +213,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Withdraws the offered tasks, and informs the core of those that slots have started.
+    /// Takes back the tasks that were offered to the slots, and tells the worker's state machine which tasks the slots
+    /// have finished and started by themselves meanwhile.
     fn collect_continued_tasks(&mut self) {
         let Some(slots) = self.executor.slots() else {
             return;
@@ -269,7 +275,8 @@ impl EventLoop<'_> {
     /// Closes the connection. The broker's reply proves that it has read all acknowledgements.
     fn close(&mut self, mut connection: Connection, reason: StopReason) {
         let closed = if reason == StopReason::Done {
-            // The watcher has ended, which leaves room for the connection that writes the history.
+            // The history is written while the connection closes. The thread that watched for the end of the job has
+            // closed its connections, so even under a broker limit there is room for the history's connection.
             concurrently(move || connection.close(), || self.close_history(reason)).0
         } else {
             connection.close()

@@ -1,4 +1,5 @@
-//! What a worker of `-S` does while its commands are suspended.
+//! What a worker that `-S` has started on an SSH host does while its commands are suspended, which happens when the SSH
+//! session stalls.
 
 use super::EventLoop;
 use crate::consumer::config::Config;
@@ -16,14 +17,15 @@ use std::{process, thread};
 use work_queue::base::{Fault, Kind, spawn};
 use work_queue::output::marked::Tag;
 
-/// How often a dismissed worker checks whether its commands are suspended.
+/// How often a worker that `worker -S` has dismissed (told to leave) checks whether its commands are suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns a function that checks each notice for a dismissal of this worker. The function runs outside the event
-/// loop, which may be blocked in a write to a dead SSH session.
+/// Returns a function that checks each notice for a dismissal: a request from `worker -S` that this worker leave. The
+/// function runs outside the event loop, which may be blocked in a write to a dead SSH session.
 ///
-/// The agent of a dismissed worker either terminates the commands in an orderly way, or suspends them when its
-/// lease ends. Only in the second case must the worker kill itself, so that its tasks are requeued.
+/// The agent (the process that supervises the worker on its host) either terminates the commands in an orderly way, or
+/// suspends them once it has heard nothing from `worker -S` for too long. Only in the second case must the worker kill
+/// itself, so that its tasks are requeued.
 pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&Notice) + use<> {
     let (host, alias) = (
         config.core.host.clone(),
@@ -50,12 +52,13 @@ pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&N
     }
 }
 
-/// Returns a flag that the agent of `-S` sets with the signal URG while its session stalls. A message in the inbox
-/// could come too late, after the reply that the event loop has been waiting for.
+/// Returns a flag that is set by the signal URG, which the supervising process of a `-S` worker sends while its SSH
+/// session stalls. A message to the event loop would not do: it could arrive after the reply that the loop has been
+/// waiting for.
 pub(super) fn stall_flag(config: &Config) -> Arc<AtomicBool> {
     let flag = Arc::default();
     if config.hosted.is_some() {
-        // Registration fails only for an invalid signal.
+        // The result is ignored, because registering a handler fails only for an invalid signal.
         let _ = signal_hook::flag::register(SIGURG, Arc::clone(&flag));
     }
     flag
@@ -69,7 +72,7 @@ fn suspension(config: &Config, executor: &Executor) -> Option<Arc<Suspension>> {
         .map(Slots::suspension)
 }
 
-/// Kills this process. The watchdog then kills the suspended commands without continuing them.
+/// Kills this process with KILL. The worker's watchdog process then kills the suspended commands without resuming them.
 fn kill_worker() {
     let _ = kill_process(getpid(), Signal::KILL);
 }
@@ -100,8 +103,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Ends this worker if its suspended commands have lost their deliveries, and either other hosts get those
-    /// tasks or this worker will not connect again.
+    /// Terminates this worker if the connection was lost while its commands were suspended, and their tasks will not
+    /// come back here: other hosts get those tasks, or this worker will not connect again.
     pub(super) fn check_lost_tasks(&self) {
         let has_peers = self.config.hosted.as_ref().is_some_and(|it| it.has_peers);
         if (has_peers || self.core.is_stopping()) && self.held_suspension().is_some() {
@@ -109,8 +112,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Checks for other workers if suspended commands have lost their deliveries. The only host of `-S` gets its
-    /// tasks back, unless the queue has workers that `-S` has not started.
+    /// If the connection was lost while the commands were suspended, checks whether other workers may have taken over
+    /// their tasks. Even if `-S` names only this host, the queue may have workers that were started in another way.
     pub(super) fn look_for_takers(&self) {
         if self.held_suspension().is_some() {
             self.peers.check();
@@ -136,7 +139,7 @@ impl EventLoop<'_> {
     fn give_up(&self) {
         let reason = "it lost the broker while its tasks were suspended";
         self.reporter.tell_launcher(Tag::Error, reason);
-        // The launcher restarts a worker that is killed, but not a worker that exits.
+        // `worker -S` restarts a worker that was killed, but not a worker that exits. So a stopping worker exits.
         if self.core.is_stopping() {
             process::exit(Fault::new(Kind::Lost, reason).exit_code().0.into());
         }

@@ -1,4 +1,4 @@
-//! What the event loop does for the ledger of a `worker run`.
+//! What the event loop does for the ledger of a `worker run`, which is the run's record of each input's outcome.
 
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
@@ -9,16 +9,16 @@ use crate::consumer::run_output::Lines;
 use work_queue::base::Fault;
 
 impl EventLoop<'_> {
-    /// Passes the ledger's pending notices to the core. Call this before each action, so that no task starts after
-    /// an outcome that halts the job.
+    /// Passes pending instructions from the `worker run`, such as a halt, to the worker's state machine. Call this
+    /// before each action, so that no task starts after an outcome that halts the job.
     pub(super) fn obey_ledger(&mut self) {
         while let Some(input) = self.outcomes.as_mut().and_then(Outcomes::next_input) {
             self.input(input);
         }
     }
 
-    /// Passes `event` to the run's ledger, unless stdout has failed. A task whose JSON event was not written does
-    /// not count as finished, and must run again.
+    /// Passes `event` to the `worker run` for recording, unless stdout has failed. A task whose JSON event was not
+    /// written does not count as finished, and must run again.
     pub(super) fn record_outcome(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         if let Some(outcomes) = &mut self.outcomes {
             self.reporter.flush();
@@ -28,7 +28,7 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Prints the lines of a running task, after the events that preceded them.
+    /// Prints output lines of a task that is still running. Pending events are reported first, to keep the order.
     pub(super) fn forward_lines(&mut self, lines: &Lines) {
         self.report_pending_events();
         match &self.outcomes {
@@ -42,8 +42,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Reports to the run that the successes of the inputs at `positions` may be wrong. Pending events are reported
-    /// first, because a success must be recorded before it can be revoked.
+    /// Reports to the `worker run` that the successes of the inputs at `positions` may be wrong. Pending events are
+    /// reported first, because a success must be recorded before it can be revoked.
     pub(super) fn report_suspects(&mut self, positions: Vec<u64>) {
         self.report_pending_events();
         if let Some(outcomes) = &self.outcomes {
@@ -51,7 +51,7 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Acknowledges the tasks whose outcomes are recorded by now.
+    /// Acknowledges the tasks whose outcomes the `worker run` has recorded by now.
     pub(super) fn acknowledge_recorded(
         &mut self,
         subscription: &mut Subscription,
@@ -62,9 +62,9 @@ impl EventLoop<'_> {
         Ok(())
     }
 
-    /// Waits until the last outcomes are recorded, and acknowledges their tasks. The wait ends early if the session
-    /// of `-S` ends or a signal arrives. That is safe, because a resumed job skips inputs that were recorded but
-    /// not acknowledged.
+    /// Waits until the `worker run` has recorded the last outcomes, and acknowledges their tasks. The wait ends early
+    /// if the SSH session of `-S` ends or a signal arrives. That is safe, because a resumed job skips inputs that were
+    /// recorded but not acknowledged.
     pub(super) fn acknowledge_last(&mut self, subscription: &mut Subscription) {
         loop {
             self.obey_ledger();

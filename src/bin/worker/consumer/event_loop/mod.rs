@@ -62,7 +62,7 @@ pub struct EventLoop<'a> {
     rate_limiter: Option<RateLimiter>,
     watcher: Watcher,
     reporter: Reporter<'a>,
-    /// Present in a worker of `worker run`.
+    /// Passes the outcomes of tasks to the `worker run` that this worker belongs to; `None` in any other worker.
     outcomes: Option<Outcomes<'a>>,
     monitoring: Monitoring,
     recorder: Option<Recorder>,
@@ -73,7 +73,7 @@ pub struct EventLoop<'a> {
 }
 
 impl<'a> EventLoop<'a> {
-    /// Starts the components.
+    /// Creates the event loop and starts its components, such as monitoring and the rate limiter.
     pub fn new(
         config: &'a Config,
         executor: Executor,
@@ -167,7 +167,7 @@ impl<'a> EventLoop<'a> {
         })
     }
 
-    /// Runs tasks until the core decides to exit.
+    /// Runs tasks until the worker's state machine decides to exit, and returns the exit code.
     pub fn run(mut self) -> Result<ExitCode, Fault> {
         let exit = self.run_connections();
         self.shut_down(exit)
@@ -240,14 +240,15 @@ impl<'a> EventLoop<'a> {
         }
     }
 
-    /// Handles the messages that are in the inbox now.
+    /// Handles the messages that other threads have already sent to the event loop, without waiting for more.
     fn drain_inbox(&mut self) {
         for incoming in self.inbox.try_iter().take(self.inbox.len()) {
             self.receive(incoming);
         }
     }
 
-    /// Handles messages until `condition` holds or `timeout` expires. Returns whether it holds.
+    /// Handles messages from other threads until `condition` holds or `timeout` expires. Returns whether `condition`
+    /// holds.
     fn wait_until(&mut self, timeout: Duration, condition: fn(&Self) -> bool) -> bool {
         let deadline = Instant::now() + timeout;
         while !condition(self) {

@@ -1,4 +1,5 @@
-//! Counts the core's events and passes them to the reporter, monitoring, the history and `worker status`.
+//! Counts the events of the worker's state machine, and passes them to the reporter, monitoring, the history and
+//! `worker status`.
 
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
@@ -18,10 +19,10 @@ use work_queue::history::{body_start, now_ms};
 use work_queue::output::progress::TICK;
 use work_queue::task::headers;
 
-/// How often the queue length on the terminal is updated. One request costs the broker about 0.1 ms.
+/// How often the queue length on the terminal is updated. Each update costs the broker about 0.1 ms.
 const QUEUE_LENGTH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Facts about the worker that are only displayed. No task depends on them.
+/// Facts about the worker that are only displayed, and never affect what happens to a task.
 pub(super) struct Statistics {
     started_at: Instant,
     counters: Counters,
@@ -29,7 +30,7 @@ pub(super) struct Statistics {
     /// The delays for which this worker has put tasks in delay queues.
     used_delays: BTreeSet<Duration>,
     queue_length: Option<QueueLength>,
-    /// The stderr of each slot's latest failed command, for the event that follows.
+    /// The stderr of each slot's latest failed command, kept until the task's `Failed` event is recorded.
     stderr: HashMap<usize, Vec<u8>>,
     failures: LatestFailures,
 }
@@ -96,7 +97,8 @@ impl EventLoop<'_> {
                 self.monitoring.record(&job.task, event);
             }
             Event::Consuming { is_first } => {
-                // The count from before the consumer started includes the tasks that it now takes.
+                // The queue length is counted again, because the old count includes the tasks that the new consumer
+                // takes.
                 self.statistics.forget_queue_length();
                 let outage = self.reconnector.consuming();
                 self.statistics.counters.reconnects += u64::from(outage.is_some());
@@ -117,7 +119,8 @@ impl EventLoop<'_> {
             self.fleet.handle(Instant::now(), notice);
         }
         match &event {
-            // The line about a failure follows the command's own errors.
+            // The outcome goes to the `worker run` first, which prints the command's own errors. The worker's line
+            // about the failure then comes after them.
             Event::Task(job, event) if self.reporter.prints_only_output() => {
                 self.record_outcome(job, event);
                 self.reporter.task(job, event);
@@ -136,7 +139,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Prints a command's output, after the events that preceded its exit.
+    /// Prints the output of a command that has exited, and returns its outcome. Pending events are reported first, to
+    /// keep the order.
     pub(super) fn forward_output(&mut self, slot: usize, mut output: RunOutput) -> Outcome {
         self.report_pending_events();
         if let Some(recorder) = &mut self.recorder {
@@ -156,7 +160,8 @@ impl EventLoop<'_> {
     }
 
     pub(super) fn count_delivery(&mut self, job: &DeliveredTask) {
-        // A quorum queue also flags deliberate requeues, but does not count them.
+        // A quorum queue sets the redelivered flag even after a deliberate requeue, so its delivery count is used
+        // instead, which leaves such requeues out.
         let is_redelivery = if self.is_quorum() {
             headers::count(&job.task, headers::DELIVERY_COUNT) > 0
         } else {
@@ -196,8 +201,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Returns when to redraw the progress. Hidden progress is redrawn too while the broker is unreachable, because
-    /// the status line may then have to appear.
+    /// Returns when to redraw the status line on the terminal. While the broker is unreachable, a redraw is scheduled
+    /// even if the line is hidden, because the line may then have to appear.
     pub(super) fn next_redraw(&self) -> Option<Instant> {
         let is_needed = self.reporter.shows_progress() || self.disconnected_since().is_some();
         is_needed.then(|| Instant::now() + TICK)
@@ -213,8 +218,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Counts the queue for the status line on the terminal. A stopping worker does not count it, because after the
-    /// second signal any request would close the connection.
+    /// Counts the tasks in the queue for the status line on the terminal. A stopping worker skips this, because after a
+    /// second signal any request to the broker would close the connection.
     pub(super) fn update_queue_length(&mut self, subscription: &Subscription) -> Result<(), Fault> {
         let is_shown = self.reporter.shows_progress() && !self.core.is_stopping();
         let is_stale = |length: QueueLength| length.counted_at.elapsed() >= QUEUE_LENGTH_INTERVAL;
@@ -229,7 +234,7 @@ impl EventLoop<'_> {
 
     /// Builds the reply to a status request.
     pub(super) fn status(&mut self) -> WorkerStatus {
-        // The counters must include every task that has left the core's table.
+        // Pending events are counted first, so that a task that has just finished is not missing from the status.
         self.report_pending_events();
         let now = Instant::now();
         let statistics = &self.statistics;

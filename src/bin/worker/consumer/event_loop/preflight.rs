@@ -42,27 +42,29 @@ impl EventLoop<'_> {
         Ok(())
     }
 
-    /// Informs the core if the job has delay queues, because such a job needs a watcher from the start. A distant
-    /// worker skips the check, since it watches from the start anyway.
+    /// Tells the worker's state machine if the job has delay queues, because `--until-done` must watch such a job from
+    /// the start. A worker that is far from the broker skips the check, since it watches from the start anyway.
     fn look_for_delay_queues(&mut self, connection: &mut Connection) {
         if connection.round_trip() >= DISTANT {
             return;
         }
         let index = Auxiliary::DelayIndex.name(&self.config.queue.name);
-        // A limit may allow only one channel.
+        // The spare channel is closed first, because a broker limit may allow only one channel.
         connection.spare = None;
         if matches!(inspect_briefly(connection, &index), Ok(Some(_))) {
             self.input(Input::HasDelayQueues);
         }
     }
 
-    /// Warns before simulated work empties a long queue, and gives a person time to interrupt.
+    /// Warns if a worker without a command is about to empty a long queue by simulating work. On a terminal, also gives
+    /// the user time to interrupt.
     fn warn_about_forgotten_command(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let queue = &self.config.queue.name;
         let channel = connection.channel()?;
         let waiting = match channel.count(queue.as_str()) {
             Ok(found) => found.ready,
-            // The queue is missing, or the user may consume from it but not inspect it.
+            // There is nothing to warn about if the queue is missing, or the account may consume from it but not
+            // inspect it.
             Err(fault) if matches!(fault.kind, Kind::Refused | Kind::Queue) => return Ok(()),
             Err(fault) => return Err(fault),
         };

@@ -11,10 +11,11 @@ use work_queue::base::{ExitCode, Fault, Kind, counted};
 /// How long a slot may take to report that its command was killed.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A longer wait for the end of the rate interval is explained to the user.
+/// If the exit has to wait longer than this for the end of the `--rate` interval, the worker tells the user why.
 const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
 
-/// How long the exit waits for the last records of the history, and how long after a forced stop.
+/// How long an exiting worker waits for its last history records (`--history`) to be stored. `HURRIED_HISTORY_TIMEOUT`
+/// applies instead after a forced stop.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
 const HURRIED_HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -56,8 +57,9 @@ impl EventLoop<'_> {
         }
 
         if self.config.is_embedded {
-            // The run's ledger decides whether the tasks succeeded. It does not know whether a persistent command
-            // may have given wrong replies, so the exit code reports that.
+            // In a `worker run`, the run decides whether the tasks succeeded, so failed tasks do not affect this exit
+            // code. The run cannot know that a persistent command may have given wrong replies, so the code reports
+            // that.
             return fault.map_or(
                 Ok(match exit.reason {
                     StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
@@ -76,8 +78,8 @@ impl EventLoop<'_> {
         if let Some(fault) = fault.or(self.reporter.write_error()) {
             return Err(fault);
         }
-        // With `--until-done` only the dead letters that are still in their queue count, because a replay may have
-        // fixed this worker's dead letters.
+        // With `--until-done` this worker's own count of dead letters is ignored, because a replay may have fixed them.
+        // Only the dead letters that are still in their queue count.
         let own = match exit.reason {
             StopReason::Done => Counters {
                 dead_lettered: 0,
@@ -95,7 +97,8 @@ impl EventLoop<'_> {
         Ok(ExitCode::DONE)
     }
 
-    /// Returns the reason why a worker with `--until-done` must not exit with 0, if there is a reason.
+    /// Returns the error with which a worker with `--until-done` exits: the job is not known to be finished, or it has
+    /// dead letters and `--fail` is given. Returns `None` otherwise.
     fn judge_job(&self, reason: StopReason) -> Option<Fault> {
         let queue = &self.config.queue.name;
         if reason != StopReason::Done {
@@ -124,7 +127,7 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Waits for persistent commands to exit, and returns their problems.
+    /// Tells the persistent commands to exit, waits for them, and returns the errors that occurred.
     fn close_persistent_commands(&mut self) -> Vec<Fault> {
         let mut remaining = self.executor.close_persistent();
         let kill_after = self.config.core.exit.kill_after.unwrap_or_default();
@@ -147,8 +150,8 @@ impl EventLoop<'_> {
         problems
     }
 
-    /// Keeps the turn under `--rate` until the interval after the last start is over. Otherwise a
-    /// series of short-lived workers would exceed the rate.
+    /// Under `--rate`, delays the exit until the interval after the last task's start is over, so that no other worker
+    /// starts a task sooner. Otherwise a series of short-lived workers would exceed the rate.
     fn wait_for_rate_interval(&mut self) {
         let Some(limiter) = self.rate_limiter.take() else {
             return;

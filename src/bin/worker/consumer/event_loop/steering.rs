@@ -1,4 +1,4 @@
-//! Drives the fleet's core: control requests, cancellations and pauses.
+//! Drives `Fleet`, the state machine that handles control requests (such as `worker stop`), cancellations and pauses.
 
 use super::EventLoop;
 use crate::consumer::fleet::core::{Action, Notice};
@@ -6,7 +6,8 @@ use crate::consumer::inbox::Incoming;
 use std::time::Instant;
 
 impl EventLoop<'_> {
-    /// Passes a notice to the fleet, and executes the resulting actions.
+    /// Passes a notice to the state machine for control requests, cancellations and pauses, and executes the resulting
+    /// actions.
     pub(super) fn steer(&mut self, notice: Notice) {
         self.fleet.handle(Instant::now(), notice);
         self.execute_fleet_actions();
@@ -30,7 +31,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Informs the fleet when the broker stops or resumes counting a worker that holds tasks.
+    /// Tells the `Fleet` state machine when this worker starts or stops being invisible to others: holding tasks
+    /// without appearing in the broker's consumer count.
     pub(super) fn update_visibility(&mut self) {
         let is_uncounted = self.core.is_uncounted(self.is_quorum());
         if is_uncounted != self.fleet.is_uncounted() {
@@ -39,7 +41,7 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Fires the fleet's timers. Usually it has none, and the clock is not read.
+    /// Lets the `Fleet` state machine handle its timers. Usually it has none, and reading the clock is then skipped.
     pub(super) fn tick_fleet(&mut self) {
         if self.fleet.wakes_at().is_some() {
             self.steer(Notice::Time);
