@@ -1,4 +1,5 @@
-//! Decides when the listener performs, or retries, each of its duties. No I/O.
+//! Decides when the listener thread performs or retries each of its duties, such as consuming control requests. This
+//! module does no I/O.
 
 use super::core::Duty;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,11 +10,12 @@ use work_queue::queues::QueueType;
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// A failed attempt is not repeated for this multiple of its duration, because requests wait during each attempt.
+/// After a failed attempt at a duty, the listener thread waits at least this many times the attempt's duration before
+/// it retries. The reason is that control requests go unanswered during each attempt.
 const SLOW_FAILURE_FACTOR: u32 = 20;
 
-/// A cluster without a majority leaves a declaration unanswered for half a minute, and then closes
-/// the connection. A call that stalled this long before the connection was lost is taken as the cause.
+/// A broker call that has hung for this long when the connection is lost is taken to be the cause of the loss. A
+/// cluster without a majority leaves a declaration unanswered for half a minute, and then closes the connection.
 const STALL: Duration = Duration::from_secs(10);
 
 /// The reply code with which the broker closes a connection after one of its channels has crashed.
@@ -21,11 +23,11 @@ const INTERNAL_ERROR: u16 = 541;
 
 pub struct Schedule {
     created: Instant,
-    /// The work queue is a quorum queue, so the worker cannot work without a majority of the cluster. Losing a
-    /// connection to a cluster without a majority then costs nothing.
+    /// Whether the work queue is a quorum queue, which needs a majority of the cluster. While there is no majority, the
+    /// worker then cannot work anyway, so a call that costs it the connection does no harm.
     needs_majority: bool,
     assigned: BTreeSet<Duty>,
-    /// Duties that can never succeed, for lack of permission or because a name is too long.
+    /// The duties that cannot succeed on this connection, for lack of permission or because a queue name is too long.
     impossible: BTreeSet<Duty>,
     not_before: BTreeMap<Duty, Instant>,
     /// The backoff of each duty whose last attempt failed.
@@ -52,7 +54,8 @@ impl Schedule {
         self.assigned.remove(&duty);
     }
 
-    /// Records a new connection. Permissions may have changed, so the impossible duties are tried once more.
+    /// Records a new connection. The duties that were given up as impossible are tried again, since permissions may
+    /// have changed.
     pub fn reconnected(&mut self, queue_type: Option<QueueType>) {
         self.needs_majority = queue_type == Some(QueueType::Quorum);
         self.impossible.clear();
@@ -70,12 +73,13 @@ impl Schedule {
         self.next(|_| false).is_some()
     }
 
-    /// Returns the earliest duty that is not running yet, and when it is due.
+    /// Returns the duty that is due first among those that are not running yet, and when it is due.
     pub fn next(&self, is_running: impl Fn(Duty) -> bool) -> Option<(Instant, Duty)> {
         self.assigned
             .difference(&self.impossible)
             .filter(|duty| !is_running(**duty))
-            // Clients expect a reply from every worker on the roster.
+            // The worker joins the roster (the queue that counts the workers that reply) only once it receives
+            // requests, because clients expect a reply from every worker on it.
             .filter(|duty| **duty != Duty::Roster || is_running(Duty::Requests))
             .map(|duty| (*self.not_before.get(duty).unwrap_or(&self.created), *duty))
             .min()
@@ -85,7 +89,8 @@ impl Schedule {
         self.not_before.insert(duty, until);
     }
 
-    /// Postpones a duty further, unless it is due or its last attempt failed.
+    /// Postpones `duty` to `until`, if that is later than planned. Does nothing if the duty is already due, or if its
+    /// last attempt failed.
     pub fn extend(&mut self, duty: Duty, until: Instant, now: Instant) {
         let due = self.not_before.get_mut(&duty).filter(|due| **due > now);
         if let Some(due) = due.filter(|_| !self.failing.contains_key(&duty)) {
@@ -123,13 +128,15 @@ impl Schedule {
     /// seems to be the cause, the duty is postponed, so that the worker can work on its next connection.
     pub fn lost_connection(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
         let has_stalled = now >= started + STALL;
-        // The worker must reply to requests as soon as the cluster works again.
+        // In these cases the duty is not postponed, so that the worker replies to requests as soon as the cluster works
+        // again.
         if fault.reply().is_some_and(refusal::is_failed_consumer)
             || (has_stalled && self.needs_majority && duty == Duty::Requests)
         {
             return;
         }
-        // Postponing the probe lets cancelled tasks run, so only a stall justifies it.
+        // A crashed channel does not postpone the check for the stream of cancellations (`Duty::Probe`), because
+        // cancelled tasks may run until that check is made. Only a hanging call justifies that.
         let has_crashed_channel = duty != Duty::Probe
             && fault
                 .reply()

@@ -15,13 +15,13 @@ use work_queue::queues::QueueName;
 const MIN_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-/// The wait after a failure that only an administrator can fix.
+/// How long to wait before reading the stream again, after a failure that only an administrator can fix.
 const PERMANENT_FAILURE_WAIT: Duration = Duration::from_secs(60);
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Starts the thread, which ends when the returned handle is dropped. `shared` is a handle to the
-/// worker's consuming connection.
+/// Starts the thread that reads cancellations and pauses. The thread ends when the returned handle is dropped. `shared`
+/// is a handle to the connection on which the worker consumes tasks.
 pub fn start(
     connector: Connector,
     queue: QueueName,
@@ -51,7 +51,8 @@ struct Follower {
     notify: Notify,
     stop: WhenInterrupted,
     backoff: Backoff,
-    /// The node of the last attempt. The next attempt prefers another node, which may have a replica of the stream.
+    /// The broker node of the last connection attempt. The next attempt prefers another node, which may have a replica
+    /// of the stream.
     last_node: Option<String>,
 }
 
@@ -86,12 +87,13 @@ impl Follower {
             .connect_with(self.last_node.as_deref(), Ok, |_| {})?;
         self.last_node = Some(connection.address().to_owned());
         let result = read(self, &mut connection).map_err(|fault| connection.diagnose(fault));
-        // Nothing depends on a clean close.
+        // An error in closing is ignored, because nothing depends on a clean close.
         let _ = connection.close();
         result
     }
 
-    /// Reports the stored records, and then new ones until the follower is stopped.
+    /// Reports the stream's stored cancellations and pauses to the event loop, and then new ones until the thread is
+    /// stopped.
     fn follow(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let channel = connection.channel()?;
         let mut pause = None;
@@ -108,7 +110,7 @@ impl Follower {
         }
     }
 
-    /// Reports the stored records once.
+    /// Reads the stream's stored cancellations and pauses once, and reports them to the event loop.
     fn poll(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         if !stream::exists(&connection.channel()?, &self.queue)? {
             self.report(StreamEvent::Absent);

@@ -1,7 +1,8 @@
-//! The thread that receives control requests and polls whether the stream exists.
+//! The thread that receives control requests, and checks periodically whether the stream of cancellations and pauses
+//! exists.
 //!
-//! The listener uses one channel of the worker's consuming connection and never publishes, so an alarm
-//! cannot block that connection. In a cluster with a frozen node any call here may take minutes.
+//! The listener uses one channel of the worker's consuming connection. It never publishes, so a memory or disk alarm of
+//! the broker cannot block that connection. In a cluster with a frozen node any call here may take minutes.
 
 use super::Notify;
 use super::core::{Duty, Notice, ReplyAddress, StreamEvent};
@@ -17,12 +18,12 @@ use work_queue::base::{Fault, Kind, spawn};
 use work_queue::control::stream;
 use work_queue::queues::{Auxiliary, QueueName, QueueType};
 
-/// How often the listener polls for the stream and checks its idle consumers.
+/// How often the listener thread checks whether the stream of cancellations exists, and whether its consumers are still
+/// alive.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long the listener waits before it declares its control queues. Declaring them costs the broker several disk
-/// writes, which a worker that exits sooner avoids. Clients repeat their requests for workers that have not joined
-/// yet.
+/// How long a new worker waits before it declares its control queues. Declaring them costs the broker several disk
+/// writes, which a worker that exits sooner avoids. Clients cope with the delay by repeating their requests.
 const JOIN_DELAY: Duration = Duration::from_millis(100);
 
 /// How many request IDs are kept to recognize repeated requests.
@@ -30,12 +31,13 @@ const REMEMBERED_REQUESTS: usize = 64;
 
 /// An instruction to the listener thread.
 pub enum ListenerRequest {
-    /// Use this handle to the worker's new connection.
+    /// Switch to this handle to the worker's new connection.
     Connection {
         connection: Box<Connection>,
         queue_type: Option<QueueType>,
     },
-    /// Perform exactly these duties, and tag stream events with `generation`.
+    /// Perform exactly these duties. Tag findings about the stream of cancellations with `generation`, so that outdated
+    /// ones can be ignored.
     Duties {
         duties: BTreeSet<Duty>,
         generation: u64,
@@ -44,7 +46,7 @@ pub enum ListenerRequest {
     DeleteQueues,
 }
 
-/// Starts the thread, which ends when the returned sender is dropped.
+/// Starts the thread that receives control requests. The thread ends when the returned sender is dropped.
 pub fn start(
     connector: Connector,
     queue: QueueName,
@@ -105,7 +107,8 @@ impl Listener {
             {
                 Ok(Closed::Channel) => {}
                 Ok(Closed::WorkerExited) => return,
-                // The connection is lost. The event loop reports that, and sends the next connection.
+                // The connection is lost, so this thread waits for the event loop to send the next one. The event loop
+                // also reports the loss.
                 Err(_) => current = None,
             }
         }
@@ -132,7 +135,8 @@ impl Listener {
                     self.report(StreamEvent::Unknown);
                 }
                 if duties.contains(&Duty::PausedMark) {
-                    // A paused worker is no consumer, so only the roster makes clients wait for it.
+                    // A paused worker starts receiving requests without delay. It does not consume from the work queue,
+                    // so until then clients would not know that they must wait for its reply.
                     self.schedule.expedite(Duty::Requests);
                 }
                 self.schedule.assign(duties);
@@ -160,8 +164,8 @@ impl Listener {
         }
     }
 
-    /// Performs the next duty that is due, or else waits for a control request or an instruction from the event
-    /// loop.
+    /// Performs the listener's next duty (such as declaring a control queue) if one is due. Otherwise waits for a
+    /// control request, or for an instruction from the event loop.
     fn step<'a>(
         &mut self,
         connection: &Connection,
@@ -236,7 +240,8 @@ impl Listener {
     }
 
     fn receive(&mut self, delivery: &Delivery) {
-        // Anyone who may send tasks can reach these queues through the default exchange.
+        // Only messages from the control exchange are accepted, because anyone who may send tasks could reach this
+        // queue through the default exchange.
         if delivery.exchange != Auxiliary::ControlExchange.name(&self.queue) {
             return;
         }
@@ -256,7 +261,7 @@ impl Listener {
             let now = Instant::now();
             self.schedule.extend(Duty::Probe, now + POLL_INTERVAL, now);
         }
-        // A request must not make the worker publish into a queue.
+        // Only direct reply-to addresses are accepted, so that a request cannot make the worker publish into a queue.
         let address = delivery
             .properties
             .reply_to()
@@ -268,9 +273,9 @@ impl Listener {
         (self.notify)(Notice::Request { request, reply_to });
     }
 
-    /// Performs `duty` with the consumer of requests cancelled, so that requests wait in their queue. A refused
-    /// duty closes the channel. RabbitMQ 4.3 may still deliver on the closed channel, and amiquip would then drop
-    /// the whole connection.
+    /// Performs `duty` while the consumer of control requests is cancelled, so that the requests wait in their queue.
+    /// The reason is that the broker closes the channel if it refuses the duty. RabbitMQ 4.3 may still deliver on the
+    /// closed channel, and the AMQP client amiquip would then drop the whole connection.
     fn perform_undisturbed<'a>(
         &mut self,
         duty: Duty,
@@ -307,7 +312,8 @@ impl Listener {
         consumers.insert(duty, consumer);
         self.schedule.succeeded(duty);
         if duty == Duty::Requests {
-            // The first pause may have been announced before the request queue was bound.
+            // Check again whether the stream of cancellations and pauses exists. The pause that created it may have
+            // been announced before this worker could receive requests.
             self.schedule.expedite(Duty::Probe);
         }
         Ok(())

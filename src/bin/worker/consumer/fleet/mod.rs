@@ -15,5 +15,5 @@ mod topology;
 use std::sync::Arc;
 pub(super) use threads::Threads;
 
-/// Delivers a notice from one of the threads to the event loop.
+/// A callback with which a control thread sends a notice to the event loop.
 type Notify = Arc<dyn Fn(core::Notice) + Send + Sync>;

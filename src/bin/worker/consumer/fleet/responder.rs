@@ -1,7 +1,7 @@
-//! The thread that publishes control messages.
+//! The thread that publishes the worker's replies to control requests, and its broadcasts to other workers.
 //!
-//! An alarm blocks a connection that publishes, acknowledgements included. The responder therefore
-//! opens a connection of its own, and closes it when requests stop coming.
+//! During a memory or disk alarm the broker blocks every connection that publishes, acknowledgements included. The
+//! responder therefore opens a connection of its own, and closes it when requests stop coming.
 
 use super::Notify;
 use super::core::{Notice, Outbound};
@@ -13,23 +13,25 @@ use work_queue::amqp::{OptionalConnection, Properties};
 use work_queue::base::{Backoff, Fault, spawn};
 use work_queue::queues::{Auxiliary, QueueName};
 
-/// How long an unused connection stays open. This is longer than the interval of `worker status --watch`, whose
-/// requests therefore reuse the connection.
+/// How long the connection for replies stays open while it is unused. This is longer than the interval of
+/// `worker status --watch`, whose requests therefore reuse the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How many round trips are added to the idle timeout, because surveys are further apart with a distant broker.
+/// How many round trips to the broker are added to the time that the connection for replies stays open while unused.
+/// With a distant broker, status requests come further apart.
 const IDLE_ROUND_TRIPS: u32 = 20;
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How often publishing a message is tried. A broker limit may refuse the first attempts, until other threads have
-/// released their resources.
+/// The maximum number of attempts to publish one message. The first attempts may fail at a broker limit, until other
+/// threads have given up their optional connections or channels.
 const ATTEMPTS: usize = 3;
 
-/// Messages beyond this backlog are dropped, and the worker counts as silent.
+/// The maximum number of replies and other messages that wait to be published. Further messages are dropped, and the
+/// requester gets no reply from this worker.
 const MAX_BACKLOG: usize = 256;
 
-/// Starts the thread, which ends when the returned sender is dropped.
+/// Starts the thread that publishes replies to control requests. The thread ends when the returned sender is dropped.
 pub fn start(
     connector: Connector,
     queue: &QueueName,
@@ -80,7 +82,7 @@ impl Responder {
                 self.publish(&exchange, "", &Properties::default(), &request.encode());
                 self.disconnect();
             }
-            // A failure is reported when it prevents a reply.
+            // A failure to connect in advance is ignored. It is reported later if it prevents a reply.
             Outbound::Connect if self.connector.options.route.is_slow() => {
                 let _ = self.connection.get(&self.connector);
             }
@@ -116,7 +118,7 @@ impl Responder {
 
     fn disconnect(&mut self) {
         if let Some(connection) = std::mem::take(&mut self.connection).current() {
-            // Closing the channel waits until the broker has routed its messages.
+            // Dropping the channel closes it, which waits until the broker has routed the messages published on it.
             connection.spare = None;
         }
     }

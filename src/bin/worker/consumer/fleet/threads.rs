@@ -1,4 +1,5 @@
-//! Executes the core's commands, and starts each thread when it is first needed.
+//! Executes the commands of the `Fleet` state machine on its three threads, and starts each thread when it is first
+//! needed.
 
 use super::core::{Access, Command, Notice, Outbound};
 use super::listener::{self, ListenerRequest};
@@ -21,11 +22,12 @@ pub struct Threads {
 }
 
 impl Threads {
-    /// Creates the handle without starting a thread. `notify` is called on other threads, and must deliver each
-    /// notice to the fleet's core.
+    /// Creates the handle without starting any thread. The threads call `notify`, which must deliver each notice to the
+    /// `Fleet` state machine.
     pub fn new(connector: &Connector, queue: QueueName, notify: Notify) -> Self {
         Self {
-            // Each thread has its own backoff, and must see every failure.
+            // The connector must not retry by itself, because each thread has its own backoff and must see every
+            // failure.
             connector: connector.without_retries(),
             queue,
             notify,
@@ -41,7 +43,8 @@ impl Threads {
         self.connection = Some((connection.share(), queue_type));
     }
 
-    /// Executes a command without blocking. If that fails, returns a notice for the core.
+    /// Passes `command` to the thread that carries it out, without blocking. If that fails, returns a notice for the
+    /// `Fleet` state machine.
     pub fn execute(&mut self, command: Command) -> Option<Notice> {
         match command {
             Command::Listen => return self.listen().err().map(Notice::NoThread),
@@ -77,7 +80,7 @@ impl Threads {
 
     fn order(&self, order: ListenerRequest) {
         if let Some(listener) = &self.listener {
-            // The listener runs as long as this sender exists.
+            // Sending cannot fail, because the listener thread runs as long as this sender exists.
             let _ = listener.send(order);
         }
     }
@@ -96,8 +99,8 @@ impl Threads {
         Ok(())
     }
 
-    /// Passes `message` to the responder. If the acknowledgement of a stop request cannot be passed on, returns the
-    /// notice that lets the worker stop anyway.
+    /// Passes `message` to the thread that publishes replies. If that fails for the acknowledgement of `worker stop`,
+    /// returns the notice that lets the worker stop anyway.
     fn send(&mut self, message: Outbound) -> Option<Notice> {
         if self.responder.is_none() {
             self.responder =

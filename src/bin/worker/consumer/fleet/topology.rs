@@ -1,4 +1,5 @@
-//! Declares, consumes from and deletes the listener's queues.
+//! Declares, consumes from and deletes the control queues: the worker's queue for requests, and the queues that count
+//! workers.
 
 use std::collections::BTreeSet;
 use work_queue::amqp::connector::Connector;
@@ -6,17 +7,17 @@ use work_queue::amqp::{Channel, Connection, ConsumeOptions, Consuming, ExchangeK
 use work_queue::base::Fault;
 use work_queue::queues::{Auxiliary, QueueName, QueueType, inspect_briefly};
 
-/// The prefetch count of the listener's consumers. With a lower count, a distant worker would receive requests more
-/// slowly than nearby clients repeat them.
+/// The prefetch count for control requests. With a lower count, a worker far from the broker would receive requests
+/// more slowly than nearby clients repeat them.
 const PREFETCH: u16 = 100;
 
 pub struct Topology {
     connector: Connector,
     queue: QueueName,
     request_queue: String,
-    /// The broker may be a cluster: the work queue is a quorum queue, or several endpoints are given.
+    /// Whether the broker may be a cluster, because the work queue is a quorum queue or several endpoints are given.
     may_be_clustered: bool,
-    /// Declared queues that outlive their consumer.
+    /// The declared control queues that the broker does not delete when their consumer is cancelled.
     declared: BTreeSet<String>,
     to_delete: BTreeSet<String>,
 }
@@ -36,12 +37,13 @@ impl Topology {
     pub fn reconnected(&mut self, queue_type: Option<QueueType>) {
         self.may_be_clustered =
             queue_type == Some(QueueType::Quorum) || self.connector.endpoints.len() > 1;
-        // The broker may still hold the previous connection, and with it the exclusive queue.
+        // The request queue gets a new name, because the old one is exclusive to the previous connection, which the
+        // broker may still consider open.
         self.declared.remove(&self.request_queue);
         self.request_queue = new_request_queue(&self.queue);
     }
 
-    /// Declares this worker's request queue, and consumes from it.
+    /// Declares the queue on which this worker receives control requests, and consumes from it.
     pub fn open_requests<'a>(
         &mut self,
         connection: &Connection,
@@ -56,7 +58,7 @@ impl Topology {
         self.resume_requests(connection, channel)
     }
 
-    /// Consumes from the request queue, which exists already.
+    /// Consumes again from this worker's existing queue for control requests.
     pub fn resume_requests<'a>(
         &self,
         connection: &Connection,
@@ -65,7 +67,8 @@ impl Topology {
         consume(connection, channel, &self.request_queue)
     }
 
-    /// Declares a queue that counts workers, and consumes from it.
+    /// Declares the empty queue `list`, whose consumer count tells clients a number of workers, and adds this worker to
+    /// the count by consuming from it.
     pub fn join<'a>(
         &mut self,
         list: Auxiliary,
@@ -85,18 +88,19 @@ impl Topology {
             consume(connection, channel, &name)
         };
         if may_be_elsewhere {
-            // If the queue's node has frozen since the check, the channel stalls permanently. Unless the worker
-            // reconnects, it sends no replies, and `worker wait` considers it lost.
+            // A timeout is needed because the channel would hang for good if the queue's node has frozen since the
+            // check. Without a reconnect the worker would send no more replies, and `worker wait` would consider it
+            // lost.
             channel.with_usual_timeout(join)
         } else {
-            // Creating a queue may have to wait until the cluster has given up a frozen node.
+            // No timeout applies here, because creating a queue may have to wait until the cluster has given up on a
+            // frozen node.
             join()
         }
     }
 
-    /// Returns whether the shared `queue` exists on a broker that may be a cluster. Fails if the queue's node is
-    /// down. The check uses a separate connection, because declaring such a queue would stall the listener's
-    /// channel.
+    /// Returns whether `queue` already exists and may be on another node of a cluster. Fails if the queue's node is
+    /// down. The check uses a separate connection, because declaring such a queue would hang the listener's channel.
     fn check_node(&self, queue: &str) -> Result<bool, Fault> {
         if !self.may_be_clustered {
             return Ok(false);
@@ -115,7 +119,7 @@ impl Topology {
         !self.to_delete.is_empty()
     }
 
-    /// Deletes the scheduled queues. Each is tried once.
+    /// Deletes the queues that were scheduled for deletion. A failed deletion is not repeated.
     pub fn delete_scheduled(&mut self, channel: &Channel) -> Result<(), Fault> {
         while let Some(queue) = self.to_delete.pop_first() {
             channel.delete(&queue)?;

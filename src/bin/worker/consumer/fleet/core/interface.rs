@@ -1,4 +1,4 @@
-//! The core's interface: [`Notice`]s go in, [`Action`]s come out.
+//! The interface of the `Fleet` state machine: [`Notice`]s go in, [`Action`]s come out.
 
 use crate::consumer::core::{Event, Input};
 use crate::requests::{Reply, Request, TerminatedTask, WorkerStatus};
@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use work_queue::base::Fault;
 use work_queue::control::stream::{Pause, StreamRecord};
 
-/// Something that the fleet's threads or the worker report.
+/// An input of the state machine for control requests, cancellations and pauses. It comes from one of that component's
+/// threads, or from the event loop.
 #[derive(Clone, Debug)]
 pub enum Notice {
-    /// The work queue is declared on a new connection. The resulting actions must be executed
+    /// The worker has connected and declared the work queue. The actions that follow from this notice must be executed
     /// before the worker consumes.
     Connected,
     Disconnected,
@@ -17,7 +18,8 @@ pub enum Notice {
         request: Request,
         reply_to: Option<ReplyAddress>,
     },
-    /// Progress in reading the stream. An event of an earlier `generation` is stale.
+    /// Progress in reading the stream of cancellations and pauses. `generation` increases whenever the reading
+    /// restarts, and events of an earlier generation are ignored.
     Stream {
         generation: u64,
         event: StreamEvent,
@@ -26,28 +28,30 @@ pub enum Notice {
     Failed(Fault),
     /// The thread for [`Command::Listen`] or [`Command::Follow`] could not be started.
     NoThread(Fault),
-    /// The reply to a stop request was sent, or cannot be.
+    /// The worker's reply to `worker stop` has been sent, or cannot be sent. Either way, the worker may now stop.
     StopAcknowledged,
-    /// The reply to [`Action::QueryStatus`].
+    /// The worker's status, as requested by [`Action::QueryStatus`], together with the reply that it completes.
     Status(PendingReply, Box<WorkerStatus>),
     /// The worker is paused, for whatever cause.
     Paused,
-    /// The worker has resumed, or is draining.
+    /// The worker is no longer paused: it has resumed, or is finishing its running tasks before it exits.
     NotPaused,
     /// The circuit breaker has closed.
     Recovered,
-    /// Whether the worker holds tasks although the broker counts none of its consumers.
+    /// Whether the worker holds tasks but does not appear in the broker's consumer count for the work queue.
     Uncounted(bool),
-    /// The broker does not allow the worker to receive requests, for this reason.
+    /// The broker does not allow the worker to receive control requests such as `worker stop`. The text gives the
+    /// reason.
     RequestsRefused(String),
     /// The cancellation with this timestamp has terminated a running task.
     Terminated(u64, TerminatedTask),
-    /// Time has passed.
+    /// Nothing has happened except that time has passed, so a timer may be due.
     Time,
 }
 
 impl Notice {
-    /// Converts an event of the worker's core into a notice, if the event concerns the fleet.
+    /// Converts an event of the worker into a notice. Returns `None` for events that do not matter for control
+    /// requests.
     pub fn of(event: &Event) -> Option<Self> {
         match event {
             Event::Paused { .. } => Some(Self::Paused),
@@ -63,19 +67,19 @@ impl Notice {
 
 #[derive(Clone, Debug)]
 pub enum StreamEvent {
-    /// Nothing was ever cancelled or paused.
+    /// The stream of cancellations and pauses does not exist, so nothing was ever cancelled or paused.
     Absent,
-    /// The stream exists and must be read.
+    /// The stream of cancellations and pauses exists, and must be read.
     Exists,
-    /// The worker cannot find out whether the stream exists.
+    /// The worker cannot find out whether the stream of cancellations and pauses exists.
     Unknown,
     StreamRecord(StreamRecord),
-    /// All stored records have been reported, and this pause is in force.
+    /// All stored cancellations and pauses have been read. The value is the pause that is in force, if any.
     UpToDate(Option<Pause>),
     Unreadable(Fault),
 }
 
-/// Where the sender of a request waits for replies.
+/// The address at which the sender of a control request, such as `worker status`, waits for replies.
 #[derive(Clone, Debug)]
 pub struct ReplyAddress {
     pub routing_key: String,
@@ -85,27 +89,28 @@ pub struct ReplyAddress {
 /// Something that the event loop must do. Actions are executed in order.
 #[derive(Debug)]
 pub enum Action {
-    /// Pass this to the worker's core.
+    /// Pass this input to the state machine that decides about tasks.
     Input(Input),
-    /// Pass on the core's pending events, and then report [`Notice::Status`].
+    /// Collect the worker's current status for this reply, and pass both back as a [`Notice::Status`].
     QueryStatus(PendingReply),
     Warn(String),
     Command(Command),
 }
 
-/// An instruction to the fleet's threads.
+/// An instruction to the threads that receive control requests, send replies, and read cancellations and pauses.
 #[derive(Debug)]
 pub enum Command {
-    /// Give the worker's new connection to the listener.
+    /// Give the worker's new connection to the listener thread, which receives control requests.
     Listen,
-    /// Make the listener perform exactly these duties, and tag stream events with `generation`.
+    /// Make the listener thread perform exactly these duties. It tags its findings about the stream of cancellations
+    /// with `generation`, so that outdated ones can be ignored.
     Assign {
         duties: BTreeSet<Duty>,
         generation: u64,
     },
-    /// Delete the queues that the listener has declared.
+    /// Delete the control queues that the listener thread has declared.
     DeleteQueues,
-    /// Start reading the stream from its beginning.
+    /// Start reading the stream of cancellations and pauses from its beginning.
     Follow {
         access: Access,
         generation: u64,
@@ -114,34 +119,36 @@ pub enum Command {
     Send(Outbound),
 }
 
-/// One optional job of the listener. Each duty needs its own permissions, and may fail independently of the others.
+/// One optional job of the thread that listens for control requests. Each duty needs its own permissions, and may fail
+/// independently of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
-    /// Poll whether the stream exists.
+    /// Check periodically whether the stream of cancellations and pauses exists.
     Probe,
-    /// Consume control requests.
+    /// Receive control requests, such as `worker status` and `worker stop`.
     Requests,
-    /// Be counted among the workers that reply.
+    /// Consume from the empty queue whose consumer count tells clients how many workers should reply to a request.
     Roster,
-    /// Be counted among the paused workers.
+    /// Consume from the empty queue whose consumer count tells clients how many workers are paused.
     PausedMark,
-    /// Be counted without a consumer. Needed only if [`Duty::Requests`] is refused.
+    /// Consume from a special empty queue, so that clients can count this worker while it takes no tasks. Needed only
+    /// if the broker has refused [`Duty::Requests`].
     UnlistedMark,
 }
 
-/// How the follower reaches the stream.
+/// Which connection the worker uses to read the stream of cancellations and pauses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Over a connection of its own. This is the default, since RabbitMQ 4.3 closes the whole
+    /// Read the stream over a connection of its own. This is the default, since RabbitMQ 4.3 closes the whole
     /// connection of a client that reads a stream too soon after a restart.
     Dedicated,
-    /// Over the worker's consuming connection, when connections are scarce.
+    /// Read the stream over the connection that consumes tasks. Used after the broker's connection limit was hit.
     Shared,
-    /// Over a brief connection every few seconds, when channels are scarce.
+    /// Read the stream over a brief connection every few seconds. Used after the broker's channel limit was hit.
     Polling,
 }
 
-/// A job for the responder.
+/// An instruction to the responder thread, which publishes the worker's replies and broadcasts.
 #[derive(Debug)]
 pub enum Outbound {
     Reply {
@@ -150,32 +157,32 @@ pub enum Outbound {
     },
     /// Send a request to all workers, expecting no reply.
     Broadcast(Request),
-    /// Replies will be needed, so connect now if that takes long.
+    /// Connect in advance if connecting is slow, because the worker will soon have to send replies.
     Connect,
-    /// Close the connection now.
+    /// Close the connection that publishes replies, without waiting for its idle timeout.
     Disconnect,
-    /// Flush earlier replies, and report [`Notice::StopAcknowledged`].
+    /// Make sure that the reply to `worker stop` has reached the broker, then report [`Notice::StopAcknowledged`].
     AcknowledgeStop,
 }
 
-/// A reply that still lacks the worker's status.
+/// A reply to a control request that cannot be sent until the worker's status has been added.
 #[derive(Clone, Debug)]
 pub struct PendingReply {
     pub(super) to: ReplyAddress,
     pub(super) outcome: Outcome,
 }
 
-/// What the worker did about a request.
+/// What the worker did about a control request, which determines its reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Ignored,
     Applied,
-    /// The reply is sent only if the worker holds tasks.
+    /// The worker replies to the request only if it holds tasks.
     IfBusy,
-    /// The worker has read the awaited record, which has this timestamp.
+    /// The worker has read the cancellation that the request waits for. `at` is the cancellation's timestamp.
     Read {
         at: u64,
     },
-    /// The worker drains once the reply is sent. An idle worker would otherwise exit before that.
+    /// The worker will stop, but only once its reply is sent. An idle worker would otherwise exit without replying.
     Stopping,
 }

@@ -32,21 +32,24 @@ use visibility::Visibility;
 use work_queue::base::{Fault, Limit};
 use work_queue::queues::Declare;
 
-/// The shortest time between two announcements, by any workers of a queue, that a circuit breaker has closed.
+/// The minimum time between two broadcasts that a circuit breaker has closed, across all workers of a queue.
 const RECOVERY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct Settings {
-    /// With [`Declare::No`] the fleet does nothing.
+    /// Whether the worker may declare queues. With [`Declare::No`] it ignores control requests, cancellations and
+    /// pauses.
     pub declare: Declare,
     pub host: String,
-    /// The name by which `-S` refers to the host; empty without `-S`.
+    /// This host's name as the user gave it to `-S`; empty if the worker was not started over SSH.
     pub alias: String,
     pub pid: u32,
-    /// False for workers that simulate work, or that do not acknowledge after the task.
+    /// Whether the worker obeys `worker cancel`. False if it only simulates work, or uses `--ack auto` or
+    /// `--ack never`.
     pub obeys_cancellations: bool,
 }
 
-/// The worker's membership in the fleet of its queue.
+/// The state machine through which a worker takes part in the fleet (all workers of its queue): it answers control
+/// requests, and applies cancellations and pauses.
 pub struct Fleet {
     settings: Settings,
     /// The time of the notice that is being handled.
@@ -56,7 +59,7 @@ pub struct Fleet {
     stream: Stream,
     scarcity: Scarcity,
     receipts: Receipts,
-    /// When some worker has last announced that its breaker has closed.
+    /// When any worker last announced that its circuit breaker has closed.
     recovered_at: Option<Instant>,
     actions: VecDeque<Action>,
 }
@@ -76,12 +79,12 @@ impl Fleet {
         }
     }
 
-    /// Removes the next pending action.
+    /// Removes and returns the next action that the event loop must execute.
     pub fn poll(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// Returns when the fleet needs a [`Notice::Time`].
+    /// Returns when the next timer is due, at which the event loop must send a [`Notice::Time`].
     pub fn wakes_at(&self) -> Option<Instant> {
         let timers = [self.stream.state.deadline(), self.scarcity.next_expiry()];
         timers.into_iter().flatten().min()
@@ -130,8 +133,8 @@ impl Fleet {
         }
     }
 
-    /// Announces to all workers that this worker's breaker has closed, unless some worker has announced that
-    /// recently. Workers that recover because of an announcement therefore do not repeat it.
+    /// Announces to all workers that this worker's circuit breaker has closed, unless some worker has made such an
+    /// announcement recently. Workers that recover because of an announcement therefore do not repeat it.
     fn announce_recovery(&mut self) {
         if self
             .recovered_at
@@ -142,14 +145,16 @@ impl Fleet {
         }
     }
 
-    /// If `fault` is a broker limit, makes all workers release their optional resources of that kind.
+    /// If `fault` says that the broker's limit on connections, channels or queues is reached, makes all workers give up
+    /// the ones that they can do without.
     fn check_limit(&mut self, fault: &Fault) {
         if let Some(resource) = fault.limit().filter(|resource| self.free(*resource)) {
             self.send(Outbound::Broadcast(Request::FreeResources { resource }));
         }
     }
 
-    /// Releases this worker's optional resources of one kind. Returns false if it already has.
+    /// Gives up the connections, channels or queues (as `resource` says) that this worker can do without. Returns false
+    /// if it has already done so.
     fn free(&mut self, resource: Limit) -> bool {
         if !self.scarcity.insert(resource, self.now) {
             return false;
@@ -164,7 +169,8 @@ impl Fleet {
         true
     }
 
-    /// Rearranges the threads after `resource` has become scarce, or available again.
+    /// Changes what the control threads use, after the broker's limit on `resource` was hit or is assumed to have
+    /// eased.
     fn adapt_to(&mut self, resource: Limit) {
         match resource {
             Limit::Queues => self.assign_duties(),

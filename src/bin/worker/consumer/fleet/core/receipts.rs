@@ -1,19 +1,21 @@
-//! Remembers recent records and the tasks they terminated, for replies to refresh requests.
+//! Remembers the cancellations and pauses that were read recently, and the tasks that they terminated. The worker needs
+//! these to confirm to commands such as `worker cancel` that it has applied their change.
 
 use super::interface::{Outcome, ReplyAddress};
 use crate::requests::TerminatedTask;
 use std::collections::VecDeque;
 
-/// The capacity of each list. The oldest entries are dropped first.
+/// The maximum number of entries in each list of `Receipts`. The oldest entries are dropped first.
 const CAPACITY: usize = 128;
 
 #[derive(Default)]
 pub(super) struct Receipts {
-    /// The ID of each recent record, and what the worker did about it.
+    /// The ID of each recently read cancellation, pause or resume, and what the worker did about it.
     records: VecDeque<(String, Outcome)>,
     /// Terminated tasks, each with the timestamp of its cancellation.
     terminated: VecDeque<(u64, TerminatedTask)>,
-    /// Requests that await the record with this ID.
+    /// The requests that are answered once the worker has read a certain cancellation, pause or resume: the ID of that
+    /// record, and the reply address.
     waiting: VecDeque<(String, ReplyAddress)>,
 }
 
@@ -30,7 +32,8 @@ impl Receipts {
         push_bounded(&mut self.waiting, (record, reply_to));
     }
 
-    /// Removes a request whose record has been read, and returns it with the record's outcome.
+    /// Removes a request that was waiting for a cancellation, pause or resume which has been read by now. Returns the
+    /// request's reply address, and what the worker did about that record.
     pub fn pop_satisfied(&mut self) -> Option<(ReplyAddress, Outcome)> {
         let (index, outcome) =
             self.waiting

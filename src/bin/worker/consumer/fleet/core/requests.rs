@@ -19,7 +19,8 @@ impl Fleet {
                 marker,
                 ..
             } => {
-                // The job ends with a survey of all workers, so the responder connects in advance.
+                // At the end of the job all workers are asked for their status. If there are only a few workers, each
+                // opens the connection for its reply in advance.
                 if (1..=SMALL_FLEET).contains(&workers)
                     && !self.scarcity.contains(Limit::Connections)
                 {
@@ -80,11 +81,12 @@ impl Fleet {
         if let Some(to) = reply_to {
             self.receipts.add_waiting(record, to);
         }
-        // A first failure gets no reply, because the replicas of a new stream take a moment to start.
+        // The request is refused only after a second failure to read the stream. The first failure is often harmless,
+        // because the replicas of a new stream take a moment to start.
         self.stream.is_last_attempt = self.stream.error.is_some();
         match self.stream.state {
             StreamState::UpToDate if !self.stream.is_mid_read => self.answer_refreshes(),
-            // The follower's backoff may outlast the sender's wait.
+            // Reading restarts at once, because the reading thread's backoff may last longer than the requester waits.
             state @ StreamState::Reading { .. } if self.stream.is_last_attempt => {
                 self.restart_stream(state);
             }
@@ -93,22 +95,23 @@ impl Fleet {
         }
     }
 
-    /// Replies to the refresh requests whose records have been read.
+    /// Replies to each request that was waiting for the worker to read a certain cancellation, pause or resume, if that
+    /// record has been read.
     pub(super) fn answer_refreshes(&mut self) {
         while let Some((to, outcome)) = self.receipts.pop_satisfied() {
             self.queue_reply(to, outcome);
         }
     }
 
-    /// Replies to all refresh requests that their records cannot be read.
+    /// Gives a negative reply to all requests that wait for the worker to read a cancellation, pause or resume.
     pub(super) fn refuse_refreshes(&mut self) {
         while let Some(to) = self.receipts.pop_waiting() {
             self.queue_reply(to, Outcome::Ignored);
         }
     }
 
-    /// Queues a reply to `to`. The status is queried by an action, so that it includes the effects of earlier
-    /// actions.
+    /// Queues a reply to `to`. The worker's status is added by a later action, so that it includes the effects of the
+    /// actions that are already queued.
     fn queue_reply(&mut self, to: ReplyAddress, outcome: Outcome) {
         self.actions
             .push_back(Action::QueryStatus(PendingReply { to, outcome }));

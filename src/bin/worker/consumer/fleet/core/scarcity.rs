@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use work_queue::base::{Backoff, Limit};
 
-/// How long a resource stays released. The time doubles whenever the limit is hit again, since
-/// exceeding a channel limit costs the worker its connection.
+/// How long the worker at first does without its optional connections, channels or queues after hitting the broker's
+/// limit on them. The time doubles whenever the limit is hit again, since exceeding a channel limit costs the worker
+/// its connection.
 const MIN_RELEASE: Duration = Duration::from_secs(5 * 60);
 const MAX_RELEASE: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -16,7 +17,7 @@ pub struct Scarcity {
 }
 
 impl Scarcity {
-    /// Marks a resource as scarce. Returns false if it already was.
+    /// Records that the broker's limit on `resource` was hit. Returns false if the resource already counts as scarce.
     pub fn insert(&mut self, resource: Limit, now: Instant) -> bool {
         if self.contains(resource) {
             return false;
@@ -37,7 +38,7 @@ impl Scarcity {
         self.released_until.values().min().copied()
     }
 
-    /// Removes and returns one resource that may be used again.
+    /// Removes and returns one kind of resource whose limit was hit so long ago that the worker may use it again.
     pub fn pop_expired(&mut self, now: Instant) -> Option<Limit> {
         let (&resource, _) = self
             .released_until
@@ -48,7 +49,8 @@ impl Scarcity {
     }
 }
 
-/// Returns the warning that a worker prints when it releases `resource`.
+/// Returns the warning that a worker prints when it hits the broker's limit on `resource`, and gives up its optional
+/// uses.
 pub fn warning(resource: Limit) -> String {
     let name = match resource {
         Limit::Connections => "connection",

@@ -1,4 +1,5 @@
-//! Applies the stream's cancellations and pauses, and holds the worker while they are unknown.
+//! Applies the cancellations and pauses that are stored in a RabbitMQ stream. Keeps tasks from starting until the
+//! stream has been read.
 
 use super::interface::Outcome;
 use super::stream_state::StreamState;
@@ -10,25 +11,30 @@ use work_queue::queues::Cancellation;
 
 const UNREADABLE: &str = "cannot read which tasks are cancelled or whether the queue is paused";
 
-/// The progress in reading the stream.
+/// The progress in reading the stream of cancellations and pauses.
 #[derive(Default)]
 pub(super) struct Stream {
     pub state: StreamState,
     pub has_follower: bool,
-    /// Increases whenever the follower is stopped, which makes earlier stream events stale.
+    /// A number that increases whenever the reading of the stream stops. Events that carry an earlier number are
+    /// ignored.
     pub generation: u64,
-    /// Records have arrived since the last [`StreamEvent::UpToDate`], so a pause may not be applied yet.
+    /// Whether records have arrived since the last [`StreamEvent::UpToDate`]. A pause among them has not been applied
+    /// yet.
     pub is_mid_read: bool,
     is_paused: bool,
-    /// The current failure to read the stream has been reported.
+    /// Whether the user has been warned about the current failure to read the stream.
     has_warned: bool,
-    /// Why the stream cannot be read. A deleted stream is no error, because it has no cancellations or pauses.
+    /// Why the stream of cancellations and pauses cannot be read. A deleted stream is not an error: it only means that
+    /// nothing is cancelled or paused.
     pub error: Option<String>,
-    /// A refresh request arrived during a failure, and is refused if the next attempt fails too.
+    /// Whether the requests that wait for the stream to be read are refused if the next attempt to read it fails. Set
+    /// when such a request arrives after an attempt has already failed.
     pub is_last_attempt: bool,
 }
 
-/// Whether retrying soon is pointless: the stream was deleted, or the user may not read it.
+/// Whether `fault` makes it pointless to try reading the stream again soon: the stream was deleted, or the account may
+/// not read it.
 pub fn is_permanent(fault: &Fault) -> bool {
     is_deleted(fault) || matches!(fault.kind, Kind::Refused | Kind::Config)
 }
@@ -44,7 +50,8 @@ impl Fleet {
         self.restart_stream(StreamState::probing(self.now));
     }
 
-    /// Stops reading, and ends the hold. What has been read stays in force.
+    /// Stops reading the stream of cancellations and pauses, and no longer makes tasks wait for it. What has been read
+    /// stays in force.
     pub(super) fn leave_stream(&mut self) {
         self.stop_follower();
         self.stream.error = None;
@@ -52,7 +59,7 @@ impl Fleet {
         self.assign_duties();
     }
 
-    /// Ends the hold if it has lasted too long.
+    /// Lets tasks start, with a warning, if they have waited too long for the stream of cancellations and pauses.
     pub(super) fn expire_stream(&mut self) {
         if let Some(state) = self.stream.state.expired(self.now) {
             let cause = match &self.stream.error {
@@ -89,7 +96,7 @@ impl Fleet {
                 self.stream.error = None;
                 self.stream.is_last_attempt = false;
                 self.stream.is_mid_read = false;
-                // The pause comes first, so that the worker is held without a gap.
+                // The pause is applied before the wait for the stream ends, so that no task can start in between.
                 self.set_pause(pause);
                 self.set_stream(StreamState::UpToDate);
                 self.answer_refreshes();
@@ -98,7 +105,8 @@ impl Fleet {
         }
     }
 
-    /// Applies a cancellation. A pause waits until the stream has been read, since a resume may follow.
+    /// Handles one record of the stream. A cancellation is applied at once. A pause is applied only when the whole
+    /// stream has been read, since a resume may follow.
     fn on_record(&mut self, StreamRecord { id, at, change }: StreamRecord) {
         let outcome = match change {
             Change::Cancel(_) if !self.settings.obeys_cancellations => Outcome::Ignored,
@@ -120,7 +128,8 @@ impl Fleet {
         if is_permanent(fault) {
             self.set_stream(StreamState::Unavailable);
         } else if lacks_channel && self.stream.state == StreamState::UpToDate {
-            // The work needs the last channel, so holding tasks would not free it.
+            // Tasks do not wait for the stream here. The worker needs the last allowed channel to consume tasks, so
+            // waiting would not free a channel for the stream.
             self.set_stream(StreamState::Unavailable);
         } else {
             self.set_stream(self.stream.state.after_failure(self.now));
@@ -143,7 +152,8 @@ impl Fleet {
         }
     }
 
-    /// Discards the current follower or probe, and starts the one that `state` calls for.
+    /// Restarts the reading of cancellations and pauses in `state`. Reads the stream if it is known to exist, and
+    /// otherwise checks whether it exists.
     pub(super) fn restart_stream(&mut self, state: StreamState) {
         if !self.is_connected {
             return;

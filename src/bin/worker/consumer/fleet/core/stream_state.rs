@@ -2,28 +2,29 @@
 
 use std::time::{Duration, Instant};
 
-/// How long tasks wait for the broker to say whether there is a stream.
+/// How long tasks wait for the broker to say whether the stream of cancellations and pauses exists.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long tasks wait for a stream that exists but cannot be read.
+/// How long tasks wait if the stream of cancellations and pauses exists but cannot be read.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the worker knows about the stream.
+/// What the worker knows about the stream of cancellations and pauses, and whether tasks must wait for it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StreamState {
-    /// Tasks wait until the broker says whether the stream exists.
+    /// Tasks wait until the broker says whether the stream of cancellations and pauses exists, at most until
+    /// `deadline`.
     Probing {
         deadline: Instant,
     },
-    /// No stream is known to exist.
+    /// No stream of cancellations and pauses is known to exist, so tasks may start.
     #[default]
     Absent,
-    /// Tasks wait until the stream has been read.
+    /// Tasks wait until the stream of cancellations and pauses has been read, at most until `deadline`.
     Reading {
         deadline: Instant,
     },
     UpToDate,
-    /// The stream cannot be read, and tasks run regardless.
+    /// The stream of cancellations and pauses cannot be read, and tasks run regardless.
     Unavailable,
 }
 
@@ -40,7 +41,7 @@ impl StreamState {
         }
     }
 
-    /// Returns until when tasks must wait, or `None` if they may start.
+    /// Returns until when tasks must wait for the stream of cancellations and pauses, or `None` if they may start.
     pub fn deadline(self) -> Option<Instant> {
         match self {
             Self::Probing { deadline } | Self::Reading { deadline } => Some(deadline),
@@ -52,7 +53,7 @@ impl StreamState {
         !matches!(self, Self::Probing { .. } | Self::Absent)
     }
 
-    /// Returns the state after a temporary failure. Repeated failures do not extend the wait.
+    /// Returns the state after a temporary failure to read the stream. Repeated failures do not make tasks wait longer.
     pub fn after_failure(self, now: Instant) -> Self {
         match self {
             Self::UpToDate => Self::reading(now),
@@ -61,7 +62,8 @@ impl StreamState {
         }
     }
 
-    /// Returns the state in which tasks run without the stream, if the deadline has passed.
+    /// If the deadline for reading the stream has passed, returns the next state, in which tasks run without waiting
+    /// for it.
     pub fn expired(self, now: Instant) -> Option<Self> {
         match self {
             Self::Probing { deadline } if now >= deadline => Some(Self::Absent),

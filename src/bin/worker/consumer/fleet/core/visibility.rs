@@ -10,10 +10,10 @@ use work_queue::queues::Declare;
 
 #[derive(Default)]
 pub(super) struct Visibility {
-    /// The worker counts as paused in `worker --status`, for whatever cause.
+    /// Whether the worker counts as paused in `worker status`, because of `worker pause` or a busy host.
     pub is_paused: bool,
     is_uncounted: bool,
-    /// The broker has refused the request queue.
+    /// Whether the broker has refused the queue through which this worker would receive control requests.
     is_unlisted: bool,
     has_warned: bool,
 }
@@ -25,7 +25,8 @@ impl Visibility {
 }
 
 impl Fleet {
-    /// Returns the value of the latest [`super::Notice::Uncounted`].
+    /// Whether the worker holds tasks without appearing in the broker's consumer count, as last reported by
+    /// [`super::Notice::Uncounted`].
     pub fn is_uncounted(&self) -> bool {
         self.visibility.is_uncounted
     }
