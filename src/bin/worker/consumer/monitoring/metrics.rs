@@ -24,7 +24,8 @@ pub(super) struct Metrics {
     process: Registry,
     attempts: IntCounterVec,
     failures: IntCounterVec,
-    /// A vector without labels, so that the series is absent until the first attempt ends.
+    /// When the last attempt finished. This is a vector without labels instead of a plain gauge, so that the series is
+    /// absent until the first attempt ends.
     last_outcome: GaugeVec,
     duration: Histogram,
     wait: Histogram,
@@ -103,7 +104,7 @@ impl Metrics {
             .set(now.as_secs_f64());
     }
 
-    /// Builds the response to one scrape.
+    /// Encodes all metrics in Prometheus's text format, as the response to one scrape.
     pub fn encode(&self, snapshot: &Snapshot) -> Result<String> {
         let labels = HashMap::from([("queue".to_owned(), self.queue.clone())]);
         let registry = Registry::new_custom(Some("task_worker".to_owned()), Some(labels))?;

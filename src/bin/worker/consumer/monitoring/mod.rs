@@ -22,18 +22,18 @@ use work_queue::output::Report;
 use work_queue::queues::QueueName;
 use work_queue::task::Task;
 
-/// How often an idle event loop updates the snapshot.
+/// How often an idle event loop updates the state that `/metrics` and the health probes serve.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// `/livez` fails if the snapshot is older than this. A healthy loop can block on a few broker
-/// requests in a row, each of which times out after 30 seconds.
+/// `/livez` fails if the event loop has not updated its state for this long. The time is generous because a healthy
+/// loop can block on a few broker requests in a row, each of which times out after 30 seconds.
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// The state of the worker at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
     pub state: WorkerState,
-    /// The explanation of `state`, escaped.
+    /// Why the worker is in its `state`, as escaped text.
     pub reason: String,
     /// Whether the consuming connection is open.
     pub connected: bool,
@@ -63,7 +63,7 @@ struct Latest {
 }
 
 impl Monitoring {
-    /// Finds the service manager, if any, and serves HTTP at `address`, if given.
+    /// Starts monitoring: notifications to systemd if it has asked for them, and an HTTP server if `address` is given.
     pub fn start(
         address: Option<&ListenAddress>,
         queue: &QueueName,
@@ -112,7 +112,8 @@ impl Monitoring {
         }
     }
 
-    /// Publishes a snapshot. Fails the first time that the service manager cannot be notified.
+    /// Makes `snapshot` the state that HTTP clients and systemd see. Returns an error only the first time that systemd
+    /// cannot be notified.
     pub fn update(&mut self, snapshot: Snapshot) -> io::Result<()> {
         let notified = match &mut self.notifier {
             Some(notifier) => notifier.update(&snapshot, Instant::now()),
@@ -157,7 +158,7 @@ impl Endpoints {
                 },
                 Err(_) => Response::line(http::UNAVAILABLE, "the metrics cannot be encoded"),
             },
-            // An unreachable broker does not count: restarting the worker would not help.
+            // `/livez` succeeds even if the broker is unreachable, because restarting the worker would not help.
             "/livez" if updated_at.elapsed() <= LIVENESS_TIMEOUT => {
                 Response::line(http::OK, "live")
             }
@@ -175,7 +176,8 @@ impl Endpoints {
 fn readiness(snapshot: &Snapshot) -> Response {
     let reason = match snapshot.state {
         WorkerState::Active | WorkerState::RateLimited => return Response::line(http::OK, "ready"),
-        // A pause must not stall a rolling update: deploying is a common reason to pause.
+        // A paused worker counts as ready, so that it does not stall a rolling update. Deploying is a common reason to
+        // pause.
         WorkerState::Paused => return Response::line(http::OK, "ready, but the queue is paused"),
         WorkerState::Starting if snapshot.connected => "starting, connected to the broker",
         WorkerState::Starting | WorkerState::Unknown => "starting, not connected to the broker yet",

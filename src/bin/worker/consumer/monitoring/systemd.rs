@@ -9,16 +9,16 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
 
-/// The longest time between two notifications.
+/// The longest time between two notifications to systemd.
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The shortest time between two updates of the counters, and between two retries.
+/// The shortest time between two notifications to systemd that only update the counters, or that retry a failed one.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Notifier {
     socket: OsString,
-    /// How often to notify even if nothing has changed.
+    /// How often to notify the service manager even if nothing has changed.
     keepalive: Duration,
     /// The last snapshot that the service manager received.
     delivered: Option<Snapshot>,
@@ -30,7 +30,7 @@ pub(super) struct Notifier {
 }
 
 impl Notifier {
-    /// Returns `None` unless a service manager has set `NOTIFY_SOCKET`.
+    /// Creates a notifier from the environment. Returns `None` unless a service manager has set `NOTIFY_SOCKET`.
     pub fn from_environment() -> Option<Self> {
         let socket = env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty())?;
         let number = |name: &str| env::var(name).ok()?.parse::<u64>().ok();
@@ -51,7 +51,8 @@ impl Notifier {
         self.next_due
     }
 
-    /// Sends a notification if one is due. Only the first failure is returned.
+    /// Notifies the service manager of `snapshot` if a notification is due. Returns an error only for the first failure
+    /// to notify it.
     pub fn update(&mut self, snapshot: &Snapshot, now: Instant) -> io::Result<()> {
         let interval = match &self.delivered {
             _ if self.last_attempt_failed => MIN_INTERVAL,
@@ -106,7 +107,7 @@ impl Notifier {
             _ => SocketAddr::from_pathname(&self.socket)?,
         };
         let socket = UnixDatagram::unbound()?;
-        // A service manager that does not read must not block the worker.
+        // The socket is non-blocking, so that a service manager that does not read cannot block the worker.
         socket.set_nonblocking(true)?;
         socket.send_to_addr(notification.as_bytes(), &manager)?;
         Ok(())

@@ -48,7 +48,7 @@ impl fmt::Display for ListenAddress {
 #[derive(Debug)]
 pub struct SocketFile {
     path: PathBuf,
-    /// Device and inode.
+    /// The device and inode numbers of the socket file.
     identity: (u64, u64),
 }
 
@@ -78,7 +78,7 @@ fn bind_path(path: &Path) -> io::Result<UnixListener> {
             if !fs::symlink_metadata(path)?.file_type().is_socket() {
                 return Err(io::Error::other("the file exists and is not a socket"));
             }
-            // A stale socket refuses connections.
+            // The existing socket file is replaced only if it refuses connections, which shows that its server is gone.
             match UnixStream::connect(path) {
                 Err(refused) if refused.kind() == io::ErrorKind::ConnectionRefused => {}
                 _ => return Err(error),

@@ -38,7 +38,7 @@ impl Response {
         self.head() + &self.body
     }
 
-    /// Serializes the status line and headers. There is no keep-alive, which probes do not need.
+    /// Serializes the status line and headers. The connection is always closed, since health probes need no keep-alive.
     pub(super) fn head(&self) -> String {
         let allow = match self.status {
             METHOD_NOT_ALLOWED => "Allow: GET, HEAD\r\n",
@@ -54,7 +54,7 @@ impl Response {
     }
 }
 
-/// The maximum headers per request. Scrapers and probes send about ten.
+/// The maximum number of headers in an HTTP request. Metrics scrapers and health probes send about ten.
 const MAX_HEADERS: usize = 64;
 
 /// The parts of an HTTP request that the server uses.

@@ -17,10 +17,11 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The maximum concurrent clients. Further clients wait in the listen backlog.
+/// The maximum number of clients that are served at once. Further clients wait in the listen backlog.
 const MAX_CLIENTS: usize = 16;
 
-/// The file descriptors a server needs: its clients, the listener, and one to build a response.
+/// The number of file descriptors that the HTTP server needs: one per client, one for the listener, and one to build a
+/// response.
 pub const OPEN_FILES: u64 = MAX_CLIENTS as u64 + 2;
 
 /// If the server is full and no client finishes within this time, idle clients are evicted. A
@@ -36,11 +37,11 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a request.
 const MAX_REQUEST_BYTES: usize = 8 * 1024;
 
-/// The most bytes to drain after a request. Closing a socket with unread data resets the
-/// connection, which can discard the response.
+/// The maximum number of surplus bytes that are read and discarded after a request. They are read because closing a
+/// socket with unread data resets the connection, which can discard the response.
 const MAX_DRAIN_BYTES: usize = 64 * 1024;
 
-/// Serves clients; never returns.
+/// Accepts HTTP clients on `listener`, and answers each request with `handler`. Never returns.
 pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + Sync + 'static) {
     let handler = Arc::new(handler);
     let (notify_finished, finished) = bounded(1);
@@ -50,7 +51,7 @@ pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + 
         if clients.len() >= MAX_CLIENTS {
             if finished.recv_timeout(EVICTION_DELAY).is_err() {
                 for client in clients.iter().filter_map(Weak::upgrade) {
-                    // A request that has already arrived is still served.
+                    // Only the reading side is shut down, so a request that has already arrived is still served.
                     let _ = client.shutdown(Shutdown::Read);
                 }
             }
@@ -70,10 +71,10 @@ pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + 
         let notify_finished = notify_finished.clone();
         let client = thread::Builder::new().name("client".to_owned());
         let spawned = client.spawn(move || {
-            // An error affects only this client, which can no longer be notified.
+            // An error is ignored: it affects only this client, and can no longer be reported to it.
             let _ = serve_client(&socket, &*handler);
             drop(socket);
-            // One pending notification is enough, because the loop recounts all clients.
+            // The notification may be dropped if one is already pending, because the accept loop recounts all clients.
             let _ = notify_finished.try_send(());
         });
         if spawned.is_err() {
