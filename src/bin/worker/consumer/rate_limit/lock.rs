@@ -18,13 +18,15 @@ use work_queue::queues::{Auxiliary, RATE_TOKENS, WorkQueue};
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often a waiting worker checks that the tokens have not been purged or expired.
+/// How often a worker that waits for the lock checks that the lock queue still has its token messages, which may have
+/// been purged or have expired.
 const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often a holder exchanges its token, to stay below the broker's acknowledgement timeout.
+/// How often the holder of the lock requeues its token message and receives one again, to stay below the broker's
+/// acknowledgement timeout.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How many recent round trips the estimate is based on.
+/// How many recent measurements go into the estimate of the time that handing over the lock takes.
 const ROUND_TRIP_SAMPLES: usize = 9;
 
 pub struct Lock<'a> {
@@ -36,11 +38,12 @@ pub struct Lock<'a> {
 }
 
 impl<'a> Lock<'a> {
-    /// Declares the lock queue and supplies it with tokens.
+    /// Declares the queue that implements the lock. If the queue is empty, fills it with the token messages whose
+    /// delivery grants the lock.
     pub fn open(connection: &'a mut Connection, work: &WorkQueue) -> Result<Self, Fault> {
         let queue = Auxiliary::Rate.name(&work.name);
-        // Only a declaration proves that the queue has a single active consumer. Without that,
-        // every worker would hold the lock at once.
+        // The queue is always declared, because only that proves that it has a single active consumer. Without that
+        // setting, every worker would hold the lock at once.
         let channel = connection.channel()?;
         let found = channel.declare(&queue, &Auxiliary::Rate.arguments(&work.name))?;
         connection.spare = Some(channel);
@@ -74,13 +77,13 @@ impl<'a> Lock<'a> {
         })
     }
 
-    /// Whether another worker has joined the line.
+    /// Whether another worker is waiting for the lock.
     pub fn is_contended(&self) -> Result<bool, Fault> {
         Ok(self.channel.inspect(&self.queue)?.consumers > 1)
     }
 
-    /// Returns the round-trip time of the network alone. Unlike [`Self::round_trip`], it is known from the first
-    /// [`Self::join`] on, and a busy host does not inflate it.
+    /// Returns the network's round-trip time to the broker, taken from the fastest [`Self::join`]. Unlike
+    /// [`Self::round_trip`], it is known after the first join, and a busy host does not inflate it.
     pub fn latency(&self) -> Duration {
         self.fastest_join.get() / 2
     }
@@ -108,8 +111,8 @@ impl<'a> Lock<'a> {
     }
 }
 
-/// Fills the lock queue. Under the policy `overflow: reject-publish`, the broker refuses the
-/// surplus tokens of workers that start together.
+/// Publishes the token messages of the lock queue. A refusal is no error if the queue has tokens already: under the
+/// policy `overflow: reject-publish`, the broker refuses the surplus tokens of workers that start together.
 fn supply_tokens(connection: &mut Connection, queue: &str) -> Result<(), Fault> {
     for _ in 0..RATE_TOKENS {
         if let Err(fault) =
@@ -124,7 +127,7 @@ fn supply_tokens(connection: &mut Connection, queue: &str) -> Result<(), Fault> 
     Ok(())
 }
 
-/// A place in the line and, once acquired, the lock itself.
+/// A worker's place in the line for the lock and, once acquired, the lock itself.
 pub struct Ticket<'a> {
     lock: &'a Lock<'a>,
     consumer: Consuming<'a>,
@@ -163,7 +166,8 @@ impl Ticket<'_> {
         }
     }
 
-    /// Returns the latest time at which [`Self::hold_until`] or [`Self::release_at`] must be called.
+    /// Returns when the lock must be renewed, by a call of [`Self::hold_until`], or else released with
+    /// [`Self::release_at`].
     pub fn renewal(&self) -> Instant {
         self.renewal
     }
@@ -181,7 +185,7 @@ impl Ticket<'_> {
 
     /// Passes the lock to the next worker in line at `deadline`.
     pub fn release_at(mut self, deadline: Instant) -> Result<(), Fault> {
-        // A late wake-up delays the handover just as the network does, so it is measured too.
+        // The handover is timed from `deadline`, because waking up late delays it just as the network does.
         let started = deadline.max(Instant::now());
         self.hold_until(deadline)?;
         self.consumer.cancel()?;

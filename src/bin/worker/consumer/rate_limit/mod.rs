@@ -18,41 +18,42 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::{Backoff, Fault, Kind, spawn};
 use work_queue::queues::WorkQueue;
 
-/// A worker with more tasks keeps the lock for this many round trips. A handover takes one round trip, and so costs
-/// little of the rate even if the broker is far away.
+/// A worker that has more tasks to start keeps the `--rate` lock for this many round trips to the broker. Handing the
+/// lock over takes one round trip, and so costs little of the rate even if the broker is far away.
 const TURN_ROUND_TRIPS: u32 = 80;
 
-/// The bounds on the length of such a turn. A worker that is cut off must end its turn before the
-/// broker has missed two heartbeats and passes the lock on.
+/// The shortest and longest time for which a worker with more tasks keeps the `--rate` lock. The maximum ensures that a
+/// worker that is cut off stops starting tasks before the broker has missed two heartbeats and passes the lock on.
 const MIN_TURN: Duration = Duration::from_millis(100);
 const MAX_TURN: Duration = Duration::from_secs(5);
 
-/// The bounds on the lifetime of a permit, which is otherwise a hundredth of the interval. A permit that the event
-/// loop handles too late is void, because the start could come too close to the next worker's start. A void permit
-/// costs a whole interval.
+/// The shortest and longest time for which a permit to start a task is valid; within these bounds it is a hundredth of
+/// the `--rate` interval. Permits expire because a late start could come too close to the next worker's start. An
+/// expired permit wastes a whole interval.
 const MIN_PERMIT_LIFETIME: Duration = Duration::from_millis(100);
 const MAX_PERMIT_LIFETIME: Duration = Duration::from_secs(1);
 
-/// The longest heartbeat interval of the lock's connection. It is short because a frozen worker keeps the lock
-/// until the broker has missed two heartbeats.
+/// The longest heartbeat interval of the connection that holds the `--rate` lock. It is short because a frozen worker
+/// keeps the lock until the broker has missed two heartbeats.
 const MAX_HEARTBEAT: Duration = Duration::from_secs(3);
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The event loop's handle to the thread.
+/// The event loop's handle to the thread that grants permits to start tasks under `--rate`.
 pub struct RateLimiter {
     interval: Duration,
-    /// Why no turn can be taken, as last reported by the thread.
+    /// The error that keeps the rate limiter's thread from granting permits; `None` while it works.
     pub outage: Option<Fault>,
     requests: Sender<()>,
-    /// Dropping this sender stops the thread.
+    /// Dropping this sender stops the rate limiter's thread.
     _stop: Sender<Infallible>,
-    /// Disconnects when the thread has exited.
+    /// A channel that disconnects when the rate limiter's thread has exited.
     exited: Receiver<Infallible>,
 }
 
 impl RateLimiter {
-    /// Starts the thread. It sends [`Input::Failed`] if the lock cannot be set up.
+    /// Starts the thread that grants permits under `--rate`. The thread sends [`Input::Failed`] if it cannot set up the
+    /// lock that the workers share.
     pub fn start(
         interval: Duration,
         queue: &WorkQueue,
@@ -60,7 +61,8 @@ impl RateLimiter {
         outbox: Outbox,
     ) -> Result<Self, Fault> {
         let mut connector = connector.without_retries();
-        // A silent host must lose its turn, or no worker could start a task.
+        // This connection keeps its heartbeats even through an SSH tunnel. A silent host must lose the lock, or no
+        // worker could start a task.
         connector.options.is_supervised = false;
         connector.options.heartbeat = connector.options.heartbeat.min(MAX_HEARTBEAT);
         let (request_sender, requests) = unbounded();
@@ -90,9 +92,9 @@ impl RateLimiter {
         })
     }
 
-    /// Requests one [`Input::Permit`].
+    /// Requests permission to start one task. The reply is an [`Input::Permit`].
     pub fn request(&self) {
-        // The thread exits early only after it has reported a failure.
+        // A failure to send is ignored, because the thread exits early only after it has reported its own error.
         let _ = self.requests.send(());
     }
 
@@ -100,38 +102,39 @@ impl RateLimiter {
         self.interval + CLOSE_TIMEOUT
     }
 
-    /// Stops the thread. The returned channel disconnects when the current interval is over.
+    /// Stops the rate limiter's thread. The returned channel disconnects when the interval after the last start is
+    /// over.
     pub fn close(self) -> Receiver<Infallible> {
         self.exited
     }
 }
 
-/// Whether the worker had to wait for its turn, which suggests that other workers want the next turn.
+/// Whether the worker had to wait for the `--rate` lock, which suggests that other workers want the lock next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Contention {
     Alone,
     Shared,
 }
 
-/// The state of the thread.
+/// The state of the thread that grants permits to start tasks under `--rate`.
 struct Pacer {
     interval: Duration,
     queue: WorkQueue,
     requests: Receiver<()>,
     stop: Receiver<Infallible>,
     outbox: Outbox,
-    /// A request was received and has no permit yet.
+    /// Whether the event loop has requested a permit to start a task, and has not received it yet.
     has_request: bool,
-    /// The end of the interval after this worker's last permit.
+    /// The earliest time for the next start: one `--rate` interval after this worker's last permit.
     next_start: Instant,
-    /// The current interruption has been reported.
+    /// Whether the user has been warned about the current failure of the rate limiter.
     has_warned: bool,
-    /// The lock was set up at least once.
+    /// Whether the `--rate` lock has been set up successfully at least once.
     has_worked: bool,
 }
 
 impl Pacer {
-    /// Grants permits until the worker stops, reconnecting after each failure.
+    /// Grants permits to start tasks until the worker stops, reconnecting after each failure.
     fn run(&mut self, connector: &Connector) {
         let mut backoff = Backoff::default();
         let mut limit_retries = 10;
@@ -141,7 +144,8 @@ impl Pacer {
             else {
                 return;
             };
-            // Optional features give up their connections and queues when they learn of a limit.
+            // A broker limit is retried a few times, because workers give up their optional connections and queues when
+            // they learn of it.
             let may_pass = if fault.is_limit() {
                 self.outbox.send(Incoming::LimitReached(fault.clone()));
                 limit_retries -= 1;
@@ -171,12 +175,13 @@ impl Pacer {
     fn serve(&mut self, mut connection: Connection) -> Result<(), Fault> {
         let served = self.take_turns(&mut connection);
         served.map_err(|fault| connection.diagnose(fault))?;
-        // A clean close only keeps a warning out of the broker's log.
+        // An error in closing is ignored: a clean close only keeps a warning out of the broker's log.
         let _ = connection.close();
         Ok(())
     }
 
-    /// Grants requests until the worker stops.
+    /// Repeatedly acquires the `--rate` lock, grants the requested permits and passes the lock on, until the worker
+    /// stops.
     fn take_turns(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let lock = Lock::open(connection, &self.queue)?;
         self.outbox.send(Incoming::RateOutage(None));
@@ -199,12 +204,14 @@ impl Pacer {
                 Contention::Shared
             };
             self.grant_turn(&lock, &mut ticket, contention)?;
-            // The request that ends this turn must reach the broker as the interval ends.
+            // The lock is released one round trip early, so that the release reaches the broker just as the interval
+            // ends.
             let round_trip = lock.round_trip();
             if self.wait_for_request(self.before_next_start(4 * round_trip), &ticket)
                 && Instant::now() < self.before_next_start(3 * round_trip)
             {
-                // Joining takes two round trips. Joining now lets them overlap with the rest of the interval.
+                // The worker joins the line for the lock again before releasing it, so that the two round trips of
+                // joining overlap with the rest of the interval.
                 next_ticket = Some(lock.join()?);
             }
             ticket.release_at(self.before_next_start(round_trip))?;
@@ -212,14 +219,15 @@ impl Pacer {
         Ok(())
     }
 
-    /// Grants evenly spaced permits for as long as requests come in time and the turn lasts.
+    /// Grants evenly spaced permits to start tasks while this worker holds the lock. Returns when the next request does
+    /// not come in time, or the worker has had the lock long enough.
     fn grant_turn(
         &mut self,
         lock: &Lock,
         ticket: &mut Ticket,
         contention: Contention,
     ) -> Result<(), Fault> {
-        // After a reconnect, this worker's own last interval may not be over.
+        // Wait for the interval after this worker's own last start, which may not be over after a reconnect.
         ticket.hold_until(self.next_start)?;
         self.next_start = Instant::now();
         let latency = lock.latency();
@@ -233,9 +241,11 @@ impl Pacer {
                 expires: now + lifetime,
             });
             self.has_request = false;
-            // Small delays of the timer are made up for. Making up for larger delays would cause a burst.
+            // The next start is counted from the planned time, which makes up for small timer delays. It is at least
+            // half an interval away, because making up for larger delays would cause a burst.
             self.next_start = (self.next_start + self.interval).max(now + self.interval / 2);
-            // Joining the line again would cost a lone worker two more round trips.
+            // A worker without competitors may keep the lock longer, because releasing it and joining the line again
+            // would cost two more round trips.
             let may_extend = contention == Contention::Alone
                 && self.interval < turn
                 && now + turn < ticket.renewal();
@@ -244,7 +254,8 @@ impl Pacer {
             }
             let last_request = match contention {
                 Contention::Alone => self.next_start + 3 * latency,
-                // The event loop needs a moment for its request, even if the handover is due now.
+                // The event loop always gets a moment to request the next permit, even if the lock is due to be passed
+                // on now.
                 Contention::Shared => self
                     .before_next_start(lock.round_trip())
                     .max(now + latency / 4),
@@ -258,7 +269,8 @@ impl Pacer {
         }
     }
 
-    /// Returns whether a request has arrived by `deadline`, or by the time the lock needs renewal.
+    /// Waits for the event loop to request a permit, until `deadline` or until the lock needs renewal. Returns whether
+    /// there is a request.
     fn wait_for_request(&mut self, deadline: Instant, ticket: &Ticket) -> bool {
         if !self.has_request {
             self.has_request = self
