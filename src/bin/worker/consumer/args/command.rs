@@ -20,7 +20,8 @@ use work_queue::cli::Common;
 
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("task_format").requires("command"))]
-// `--job` joins this group, because it takes the command from the job.
+// The group `what_to_run` holds the arguments that supply a command. `--job` joins the group, because it takes the
+// command from the job.
 #[command(group = ArgGroup::new("what_to_run").arg("command").multiple(true))]
 pub struct CommandArgs {
     /// Command to run for each task, with its arguments; exit code 0 means done
@@ -165,7 +166,8 @@ impl CommandArgs {
         Some(OutputTemplate::new(text, self.input_syntax()))
     }
 
-    /// How long a persistent command may take to exit after its last task.
+    /// Returns how long a persistent command (`--lines`, `--json-lines`) may take to exit after its last task. Returns
+    /// zero for any other command.
     pub fn closing_time(&self) -> Duration {
         self.protocol().map_or(Duration::ZERO, |_| self.kill_after)
     }
@@ -260,7 +262,7 @@ impl CommandArgs {
             let text = "--output needs a command per task, so it cannot be used with --lines or --json-lines";
             return Some(text.to_owned());
         }
-        // Without a shell, the program's name has no placeholders.
+        // Without a shell the first word is skipped, because placeholders are not replaced in the program's name.
         let (syntax, mut words) = (
             self.syntax(),
             self.command.iter().skip((!self.shell).into()),
@@ -359,7 +361,8 @@ fn secret_files(common: &Common) -> Vec<PathBuf> {
 }
 
 fn column_separator(text: &str) -> Result<String, &'static str> {
-    // GNU parallel takes a regular expression, in which these two characters need a backslash.
+    // `\|` and `\.` are accepted for compatibility with GNU parallel, whose separator is a regular expression in which
+    // these two characters need a backslash.
     let text = text
         .replace("\\t", "\t")
         .replace("\\|", "|")

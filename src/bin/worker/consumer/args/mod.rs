@@ -52,14 +52,15 @@ impl WorkerArgs {
         self.work.mistake().or_else(|| self.command.mistake())
     }
 
-    /// Stores the options as the user typed them, if `-S` must pass them on to the workers on its hosts.
+    /// Stores the options as the user typed them, so that they can be passed on to the workers on the SSH hosts. Does
+    /// nothing without `-S`.
     pub fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
         if self.has_hosts() {
             self.given = options();
         }
     }
 
-    /// Whether `-S` is given.
+    /// Whether the user has named SSH hosts to run the workers on (`-S`).
     pub fn has_hosts(&self) -> bool {
         self.remote.has_hosts()
     }
@@ -95,7 +96,8 @@ impl WorkerArgs {
         })
     }
 
-    /// Builds the settings for `-S`. Returns `None` if there are no hosts, or in a dry run.
+    /// Builds the settings for running workers on the SSH hosts of `-S`. Returns `None` if there are no hosts, or in a
+    /// dry run.
     pub(super) fn remote_config(&self) -> Option<remote::Config<'_>> {
         let is_remote = self.has_hosts() && self.command.dry_run.is_none();
         let retry_for = self.retry_for.unwrap_or(RetryFor::Forever);

@@ -131,12 +131,13 @@ impl WorkArgs {
         matches!(self.metrics, Some(ListenAddress::Unix(_)))
     }
 
-    /// Builds the settings for `-S`. `closing_time` is how long a persistent command may take to exit after its
-    /// last task.
+    /// Builds the settings for running workers on the SSH hosts of `-S`. `closing_time` is how long a persistent
+    /// command may take to exit after its last task.
     pub fn remote_settings(&self, closing_time: Duration, retry_for: RetryFor) -> remote::Settings {
         let drops = self.failures.policy().on_failure == OnFailure::Drop;
         remote::Settings {
-            // `--until-done` counts the dead letters in their queue.
+            // With `--until-done`, `--fail` goes by the dead-letter queue, so failures need to be counted separately
+            // only if failed tasks are dropped.
             counts_failures: self.failures.fail && (!self.until_done || drops),
             until_done: self.until_done,
             has_max_tasks: self.max_tasks.is_some(),
@@ -203,8 +204,8 @@ impl WorkArgs {
                 grace: self.grace,
                 kill_after: command.map(TaskCommand::kill_after),
             },
-            // A silent broker counts as lost after two heartbeat intervals, and the timer may notice that one
-            // interval late.
+            // A silent broker counts as lost after two heartbeat intervals. The third interval is added because the
+            // timer may notice the silence one interval late.
             loss_detection_time: connector.options.heartbeat * 3,
         };
         Ok(Config {
@@ -243,7 +244,7 @@ impl WorkArgs {
     fn initial_prefetch(&self, slots: NonZeroU16) -> Prefetch {
         match self.prefetch {
             Some(PrefetchOption::Count(count)) => count.into(),
-            // Without acknowledgements, any limit would stop deliveries once it is reached.
+            // With `--ack never`, a prefetch limit would stop all deliveries for good once it is reached.
             None if self.ack == Ack::Never => Prefetch::Unlimited,
             _ => Prefetch::AtMost(slots),
         }
@@ -293,7 +294,7 @@ fn start_interval(text: &str) -> Result<Duration, String> {
     let (count, period) = text.split_once('/').ok_or(FORMAT)?;
     let count: f64 = count.trim().parse().map_err(|_| FORMAT)?;
     let period = match period.trim() {
-        // `M` would mean a month.
+        // A capital `M` is rejected because the duration parser would read it as months, not minutes.
         unit if unit.ends_with('M') || !unit.ends_with(char::is_alphabetic) => {
             return Err(FORMAT.to_owned());
         }
