@@ -25,16 +25,18 @@ use work_queue::task::headers;
 pub struct Settings {
     pub queue: QueueName,
     pub dead_letters: QueueName,
-    /// The highest concurrency so far. After the concurrency is lowered, tasks may still overlap in the output.
+    /// The highest number of slots so far. It is never lowered, because tasks may still overlap in the output after the
+    /// concurrency is reduced.
     pub slots: usize,
     pub ack: Ack,
-    /// The simulated work per dot; `None` if the worker has a command.
+    /// How long simulated work takes for each dot in a task's body; `None` if the worker has a command.
     pub dot: Option<Duration>,
-    /// See [`super::config::Config::is_embedded`].
+    /// Whether the worker is part of a `worker run`, which prints the output of tasks itself.
     pub is_embedded: bool,
-    /// See [`super::config::Config::defaults_to_stdin`].
+    /// Whether the command gets its task on stdin only by default: the command has no placeholder, and no option asks
+    /// for stdin.
     pub defaults_to_stdin: bool,
-    /// Under `-S`, the name of the host, for the lines about failures.
+    /// This host's name, which the lines about failed tasks include; `None` unless the worker was started by `-S`.
     pub host: Option<String>,
 }
 
@@ -60,7 +62,8 @@ pub struct Reporter<'a> {
     settings: Settings,
     report: &'a mut Report,
     bars: TaskBars,
-    /// The last warning while disconnected. Each new connection may fail in the same way.
+    /// The last warning since the connection was lost; `None` while connected. Repeats of it are suppressed, because
+    /// each new connection may fail in the same way.
     last_outage_warning: Option<String>,
     has_noted_ignored_task: bool,
     has_warned_about_stdin: bool,
@@ -120,7 +123,7 @@ impl<'a> Reporter<'a> {
                     counted(slots as u64, TASK.as_str())
                 ));
             }
-            // The task is reported as cancelled when its command has exited.
+            // Nothing is printed yet: the task is reported as cancelled once its command has exited.
             Event::Terminated { .. } => {}
             Event::Note(text) => self.note(&text),
             Event::LongWait(text) => self.warn_always(&text),
@@ -166,7 +169,8 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Warns once if the command gets an input on stdin that its `worker run` passes as an argument.
+    /// Warns once if this worker passes a task to its command on stdin, although the task comes from a `worker run`
+    /// that passes its inputs as arguments.
     fn check_passing(&mut self, job: &DeliveredTask) {
         let passing = || job.task.properties.header(headers::RUN);
         if self.settings.defaults_to_stdin
@@ -187,7 +191,7 @@ impl<'a> Reporter<'a> {
         self.settings.is_embedded && !self.report.is_json()
     }
 
-    /// Reports that the first consumer has started.
+    /// Reports that the worker is ready for tasks for the first time.
     pub fn waiting(&mut self, broker: &str) {
         let queue = self.settings.queue.as_str();
         self.report.detail(&format!("connected to {broker}"));
@@ -204,7 +208,8 @@ impl<'a> Reporter<'a> {
         self.flush();
     }
 
-    /// Reports that consuming has resumed. `outage` is `None` if only the channel was replaced.
+    /// Reports that consuming has resumed. `outage` is how long the worker was disconnected, or `None` if only the
+    /// channel was replaced.
     pub fn reconnected(&mut self, broker: &str, outage: Option<Duration>) {
         self.json("reconnected", json!({ "broker": broker }));
         if let Some(outage) = outage {
@@ -212,11 +217,12 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Prints the buffered output of the command that ran in `slot`.
+    /// Prints the buffered output of the command that ran in `slot`, and returns the command's outcome.
     pub fn command_output(&mut self, slot: usize, run: RunOutput) -> Outcome {
         self.clear_slot(slot);
         if run.outcome.status != ExitStatus::Exit(0) && !self.prints_only_output() {
-            // A command that inherits stdout may have failed because the pipe is closed.
+            // Check whether stdout is still open: a command that shares the worker's stdout may have failed because
+            // that pipe is closed.
             self.report.check_stdout();
         }
         if run.has_ignored_task && !self.has_noted_ignored_task {
@@ -241,7 +247,8 @@ impl<'a> Reporter<'a> {
                 self.report.output_failed(&error);
             }
         }
-        // A line that an earlier command left unterminated stays open.
+        // Remember whether the command's output ended without a newline. A complete output is recorded only on a
+        // terminal; elsewhere a line that an earlier command left unterminated still counts as open.
         if stream == OutputStream::Stdout && (is_line_open || self.report.is_terminal()) {
             self.report.record_foreign_output(is_line_open);
         }
@@ -252,7 +259,7 @@ impl<'a> Reporter<'a> {
         if text.is_empty() {
             return;
         }
-        // Writing to stderr never fails.
+        // The result is ignored, because `OutputStream` never reports an error for stderr.
         let _ = self
             .report
             .keep_together(|| OutputStream::Stderr.write_buffer(text));
@@ -265,7 +272,8 @@ impl<'a> Reporter<'a> {
 
     pub fn draw(&mut self, progress: &Progress) {
         if self.settings.streams_output() {
-            // The status line appears only to show that an idle worker is still reconnecting.
+            // The command writes directly to the terminal, so the status line appears only to show that an idle worker
+            // is still reconnecting.
             if progress.disconnected_for.as_secs() == 0 || progress.running > 0 {
                 self.bars.clear();
             } else if !self.bars.is_visible() {
@@ -308,7 +316,8 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Explains the exit code of `--fail` where `--quiet` has suppressed the summary.
+    /// Prints why `--fail` makes the worker exit with 1. This is needed only with `--quiet`, which suppresses the
+    /// summary.
     pub fn explain_failure(&self, counters: &Counters) {
         if self.report.is_quiet() {
             let totals = summary::totals(counters, &self.settings);
@@ -318,7 +327,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Emits an event that has no text form, without buffering.
+    /// Emits an event that exists only as JSON, and flushes it at once.
     fn json(&mut self, name: &str, fields: Fields) {
         self.report.json_event(name, || fields);
         self.flush();
@@ -347,7 +356,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// See [`Report::output_loss`].
+    /// Returns the error that keeps the worker from writing to stdout, if any. See [`Report::output_loss`].
     pub fn write_error(&self) -> Option<Fault> {
         self.report.output_loss().cloned()
     }

@@ -13,7 +13,7 @@ use work_queue::task::headers;
 /// What a warning says instead of "dead letter", a term that the user of `worker run` need not know.
 const GIVING_UP: &str = "giving up";
 
-/// The greatest width of an input in a warning, which is about one line.
+/// The maximum width of an input that a warning quotes, which is about one line.
 const INPUT_WIDTH: usize = 80;
 
 /// Builds the line that `event` prints on stdout. Returns `None` if the event prints no line.
@@ -32,7 +32,7 @@ pub fn line(
     };
     let prefix = match event {
         TaskEvent::Received => " [x] Received",
-        // With one slot it is clear which task is meant.
+        // With one slot, the line need not name the task, because only one task can be meant.
         TaskEvent::Done { .. } if settings.slots == 1 => return Some(" [x] Done".to_owned()),
         TaskEvent::Done { .. } => " [x] Done",
         TaskEvent::Cancelled => " [x] Cancelled",
@@ -47,7 +47,8 @@ pub fn line(
             consequence(settings.ack, *disposition),
             host()
         ),
-        // For a task that ran here, the line about its failure says this already.
+        // A dead letter gets a line of its own only if the task has not run here. Otherwise the line about its failure
+        // has already mentioned the dead letter.
         TaskEvent::DeadLettered { reason } if job.slot.is_none() => &format!(
             "{highlight} [!] Dead letter{highlight:#} ({}{})",
             escape(reason.as_bytes()),
@@ -58,8 +59,8 @@ pub fn line(
     Some(format!("{prefix} {}", job.task.line()))
 }
 
-/// Builds the warning about a failed attempt. It replaces the usual line when stdout is reserved for the output of
-/// commands.
+/// Builds the warning about a failed attempt. It replaces the ` [!] Failed` line when stdout is reserved for the output
+/// of commands.
 pub fn failure(settings: &Settings, job: &DeliveredTask, event: &TaskEvent) -> Option<String> {
     let reason = match event {
         TaskEvent::Failed {
@@ -98,7 +99,7 @@ fn consequence(ack: Ack, disposition: Disposition) -> String {
     text.to_owned()
 }
 
-/// Builds the fields of the JSON event.
+/// Builds the fields of the JSON line that reports a task's `event`.
 pub fn fields(job: &DeliveredTask, event: &TaskEvent) -> Fields {
     let slot = job.slot.map(|slot| json!({ "slot": slot + 1 }));
     let mut fields = slot.unwrap_or_default();
