@@ -12,21 +12,23 @@ pub struct Config {
     pub queue: WorkQueue,
     pub connector: Connector,
     pub core: Settings,
-    /// The simulated work per dot, for a worker without a command.
+    /// How long a worker without a command simulates work for each dot in a task's body (`--dot`).
     pub dot: Duration,
-    /// Neither a command nor `--dot` was given, so the user may have forgotten the command.
+    /// Whether the user may have forgotten the command, because neither a command nor `--dot` was given.
     pub may_lack_command: bool,
-    /// The command has no placeholder, and no option asks for the task on stdin.
+    /// Whether the command gets its task on stdin only by default: the command has no placeholder, and no option asks
+    /// for stdin.
     pub defaults_to_stdin: bool,
     /// Whether the worker exits with 1 if a task has failed permanently (`--fail`).
     pub fail: bool,
-    /// The worker belongs to a `worker run`, which prints the output of tasks and decides whether the job
-    /// succeeded.
+    /// Whether the worker is part of a `worker run`. The run, not the worker, then prints the output of tasks and
+    /// decides whether the job succeeded.
     pub is_embedded: bool,
-    /// The ledger of a `worker run` records this worker's outcomes. This is false for a worker that has only joined
-    /// the job.
+    /// Whether this worker's outcomes go to the ledger of a `worker run` (the run's record of finished inputs). False
+    /// for a worker that has only joined the job.
     pub has_ledger: bool,
-    /// The instructions from `worker -S`, if that command has started this worker.
+    /// The settings that `worker -S` has passed to this worker when it started the worker over SSH; `None` for any
+    /// other worker.
     pub hosted: Option<Hosted>,
     pub metrics: Option<ListenAddress>,
     pub host: HostLimits,
@@ -34,7 +36,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns the name by which `-S` refers to this host.
+    /// Returns this host's name as the user gave it to `-S`, if this worker was started over SSH.
     pub fn alias(&self) -> Option<&str> {
         self.hosted.as_ref()?.alias.as_deref()
     }

@@ -13,7 +13,7 @@ use work_queue::queues::{
     Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect, verify_zeros,
 };
 
-/// From this version on, a task requeued to a quorum queue keeps its position and does not count
+/// The first RabbitMQ version in which a task that is requeued to a quorum queue keeps its position and does not count
 /// towards the delivery limit.
 const FIRST_WITH_FREE_REQUEUE: BrokerVersion = (4, 3);
 
@@ -23,9 +23,10 @@ pub struct QueueConnection<'a> {
     queue: &'a WorkQueue,
     /// The queue's actual type, as far as it is known.
     queue_type: Option<QueueType>,
-    /// Channels without a consumer that still have unsettled deliveries.
+    /// Earlier channels, which have no consumer but stay open until their deliveries are acknowledged or requeued.
     retired: Vec<Channel>,
-    /// The broker's previous counts of the queue were not all zero, which proves that the queue had a leader then.
+    /// Whether the broker's previous message and consumer counts for the queue were not all zero. That proves that the
+    /// quorum queue had a leader then, since a queue without a leader reports only zeros.
     had_leader: Cell<bool>,
 }
 
@@ -60,7 +61,7 @@ impl<'a> QueueConnection<'a> {
         Ok((channel, known))
     }
 
-    /// Builds the input that describes the declared queue to the core.
+    /// Builds the `Input::Opened` that tells the worker's state machine the properties of the declared queue.
     pub fn opened(&self, known: &KnownQueue) -> Input {
         Input::Opened {
             has_unknown_arguments: known.has_unknown_arguments,
@@ -69,13 +70,14 @@ impl<'a> QueueConnection<'a> {
         }
     }
 
-    /// Keeps a channel open until its deliveries are settled.
+    /// Keeps a channel that has no consumer open until all its deliveries are acknowledged or requeued.
     pub fn retire(&mut self, channel: Channel) {
         self.retired.push(channel);
         self.retired.retain(Channel::has_unsettled);
     }
 
-    /// Starts a consumer. Returns `None` if the attempt closed the channel and must be repeated.
+    /// Starts a consumer on `channel`. Returns `None` if the broker refused the consumer timeout and closed the
+    /// channel; the caller must then try again on a new channel.
     pub fn subscribe<'s>(
         &'s mut self,
         channel: &'s Channel,
@@ -94,7 +96,8 @@ impl<'a> QueueConnection<'a> {
                 owner: self,
                 consumer,
             })),
-            // With `--no-declare`, this is the first sign that the queue is classic.
+            // Only a classic queue refuses the consumer timeout. With `--no-declare`, this refusal is how the worker
+            // learns the queue's type.
             Err(fault) if options.timeout.is_some() && is_timeout_refused(&fault) => {
                 self.queue_type = Some(QueueType::Classic);
                 Ok(None)
@@ -103,7 +106,8 @@ impl<'a> QueueConnection<'a> {
         }
     }
 
-    /// Creates a subscription that receives no deliveries, but can settle earlier deliveries and count the queue.
+    /// Creates a subscription that receives no deliveries. It can still acknowledge or requeue earlier deliveries, and
+    /// count the tasks in the queue.
     pub fn without_consumer<'s>(&'s mut self, channel: &'s Channel) -> Subscription<'s, 'a> {
         Subscription {
             consumer: channel.without_consumer(self.connection),
@@ -115,8 +119,8 @@ impl<'a> QueueConnection<'a> {
         self.queue_type == Some(QueueType::Quorum)
     }
 
-    /// Returns `counts`, after checking with [`verify_zeros`] that they are not the false zeros of a quorum queue
-    /// without a leader. The check needs a channel, so it is skipped if the previous counts showed a leader.
+    /// Returns `counts` after making sure that they are real: a quorum queue without a leader falsely reports zeros.
+    /// The check ([`verify_zeros`]) needs an extra channel, so it is skipped if the previous counts were not all zero.
     fn verified(&self, counts: Declared) -> Result<Declared, Fault> {
         let had_leader = self.had_leader.replace(!counts.is_blank());
         if self.is_quorum() && !had_leader {
@@ -125,7 +129,8 @@ impl<'a> QueueConnection<'a> {
         Ok(counts)
     }
 
-    /// Treats a deleted work queue as a lost connection, so that reconnecting declares it again.
+    /// Turns the error for a missing work queue into the error for a lost connection, so that the worker reconnects and
+    /// declares the queue again. Returns any other error unchanged, and all errors with `--no-declare`.
     fn explain_missing(&self, fault: Fault, when: &str) -> Fault {
         let name = &self.queue.name;
         let is_missing = |reply| refusal::is_missing(reply, name.as_str());
@@ -136,19 +141,20 @@ impl<'a> QueueConnection<'a> {
     }
 }
 
-/// A consumer of the work queue. After it is cancelled, it can still settle and count.
+/// A consumer of the work queue. After the consumer is cancelled, the subscription can still acknowledge or requeue
+/// deliveries, and count the tasks in the queue.
 pub struct Subscription<'s, 'a> {
     owner: &'s mut QueueConnection<'a>,
     consumer: Consuming<'s>,
 }
 
 impl Subscription<'_, '_> {
-    /// Waits up to `timeout` for the consumer or for `inbox`.
+    /// Waits up to `timeout` for the next event of the consumer or the next message in `inbox`.
     pub fn wait<T>(&mut self, inbox: &Receiver<T>, timeout: Duration) -> ConsumerEvent<T> {
         self.consumer.wait(inbox, timeout)
     }
 
-    /// Returns an event of the consumer that has already arrived.
+    /// Returns the consumer's next event if it has already arrived, without waiting.
     pub fn try_receive<T>(&mut self) -> Option<ConsumerEvent<T>> {
         self.consumer.try_delivery()
     }
@@ -168,14 +174,15 @@ impl Subscription<'_, '_> {
         self.on_each_channel(|channel| channel.requeue(token))
     }
 
-    /// Calls `settle` for every channel, even after an error. Each channel ignores the tokens of other channels.
+    /// Calls `settle` on the current channel and on all earlier ones that are still open, even after an error. This is
+    /// safe because a channel ignores the acknowledgement tokens of other channels.
     fn on_each_channel(&self, settle: impl Fn(&Channel) -> Result<(), Fault>) -> Result<(), Fault> {
         let channels = self.owner.retired.iter().chain([self.consumer.channel()]);
         channels.map(settle).fold(Ok(()), Result::and)
     }
 
-    /// Counts the tasks in these delay queues, and then in the work queue. Returns `None` if a
-    /// count may be false.
+    /// Counts the tasks in `delay_queues`, and then in the work queue. Returns `None` if a queue is unavailable, so
+    /// that its count cannot be trusted.
     pub fn count(&self, delay_queues: &[String]) -> Result<Option<Counts>, Fault> {
         match self.try_count(delay_queues) {
             Err(fault) if fault.is_unavailable() => Ok(None),
@@ -188,7 +195,7 @@ impl Subscription<'_, '_> {
         for queue in delay_queues {
             delayed = delayed.saturating_add(self.count_delayed(queue)?);
         }
-        // On the consumer's channel, the reply arrives after all earlier deliveries.
+        // The queue is counted on the consumer's own channel, so that the reply arrives after all earlier deliveries.
         let found = self
             .consumer
             .channel()
@@ -203,8 +210,8 @@ impl Subscription<'_, '_> {
         })
     }
 
-    /// Counts a delay queue without opening a channel, which `max-channels` may not allow. If the
-    /// queue was deleted, the consumer's channel closes and the idle worker reconnects.
+    /// Counts the tasks in a delay queue. Uses the consumer's channel, because the broker's `max-channels` may not
+    /// allow another. If the queue was deleted, the broker closes that channel and the idle worker reconnects.
     fn count_delayed(&self, queue: &str) -> Result<u32, Fault> {
         match self.consumer.channel().count(queue) {
             Ok(found) => Ok(found.ready),
@@ -229,7 +236,7 @@ impl Subscription<'_, '_> {
     }
 }
 
-/// Whether the queue's type does not support the consumer argument `x-consumer-timeout`.
+/// Whether `fault` says that the queue's type does not support the consumer argument `x-consumer-timeout`.
 pub(super) fn is_timeout_refused(fault: &Fault) -> bool {
     let reply = fault.reply();
     reply.is_some_and(|reply| reply.code == 406 && reply.text.contains("x-consumer-timeout"))

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 pub struct Counters {
     pub received: u64,
     pub done: u64,
-    /// The done tasks that have not run, because of `--output`.
+    /// How many of the `done` tasks were skipped because their `--output` file was up to date.
     pub up_to_date: u64,
     pub failed: u64,
     pub retried: u64,
@@ -52,8 +52,8 @@ impl Counters {
 /// The shortest time between two samples of the throughput.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How many samples the throughput is based on. They span about this many seconds if tasks are short, and this many
-/// tasks if tasks are long.
+/// The maximum number of samples that the throughput is based on. The samples span about this many seconds if tasks are
+/// short, and this many tasks if tasks are long.
 const MAX_SAMPLES: usize = 30;
 
 #[derive(Clone, Copy)]

@@ -70,7 +70,7 @@ impl Executor {
         }
     }
 
-    /// Closes the stdin of persistent commands. Returns how many slots will report their exit.
+    /// Closes the stdin of all persistent commands, so that they exit. Returns how many slots will report such an exit.
     pub fn close_persistent(&mut self) -> usize {
         match self {
             Self::Commands(slots) => slots.close(),
@@ -78,7 +78,8 @@ impl Executor {
         }
     }
 
-    /// When the next simulated task finishes. Commands report through the inbox instead.
+    /// Returns when the next simulated task finishes. Real commands need no timer, because their slots send the event
+    /// loop a message.
     pub fn wakes_at(&self) -> Option<Instant> {
         match self {
             Self::Commands(_) => None,

@@ -13,7 +13,8 @@ pub enum Incoming {
     Warning(String),
     /// A warning that is shown even with `--quiet`.
     UrgentWarning(String),
-    /// A warning about a consumer that does not reply. `worker -S` may know to which host that consumer belongs.
+    /// A warning that some consumer of the queue does not reply to status requests. It is a variant of its own because
+    /// `worker -S` may know to which host that consumer belongs.
     SilentConsumer(String),
     /// The attempt in this slot finished or could not start.
     Ended {
@@ -21,23 +22,24 @@ pub enum Incoming {
         run: Result<RunOutput, CannotRun>,
     },
     Lines(Box<Lines>),
-    /// The replies to the inputs at these positions of a run may be wrong.
+    /// The inputs of a `worker run` at these positions have succeeded, but the persistent command's replies to them may
+    /// be wrong.
     Suspect(Vec<u64>),
     /// A slot has closed its persistent command at shutdown.
     CommandClosed(Result<(), Fault>),
     /// USR1 or USR2: change the number of slots by this amount.
     AddSlots(i16),
-    /// The available memory has fallen below `--min-memory`. This message follows the hold for the shortage.
+    /// The available memory has fallen below `--min-memory`. This message is sent after the one that pauses the worker.
     MemoryLow,
-    /// Why the lock of `--rate` is unavailable, or `None` once it is back.
+    /// Why the lock that the workers share for `--rate` is unavailable, or `None` once it is available again.
     RateOutage(Option<Fault>),
-    /// A message from one of the fleet's threads.
+    /// A message from one of the threads that handle control requests, cancellations and pauses.
     Fleet(Notice),
     /// A broker limit has refused a connection, channel or queue that the work needs.
     LimitReached(Fault),
 }
 
-/// The sending end of the event loop's inbox.
+/// The handle with which other threads send messages to the event loop.
 #[derive(Clone)]
 pub struct Outbox(Sender<Incoming>);
 

@@ -64,14 +64,14 @@ pub enum JobEnd {
     Stopped,
 }
 
-/// Runs the worker here or on hosts, or makes a dry run.
+/// Runs the worker on this machine or on the SSH hosts of `-S`. With `--dry-run`, only prints the command.
 pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     let uplink = args.hosted.as_ref().map(|it| Uplink::open(it, report));
     let uplink = uplink.transpose()?.flatten();
     run_with(args, uplink.as_ref().map(|it| it as _), report)
 }
 
-/// Works on the job of a `worker run`, whose `sink` gets the outcomes.
+/// Runs the workers for the job of a `worker run`, and passes the outcome of each task to `sink`.
 pub fn run_job(
     args: &WorkerArgs,
     sink: &dyn OutcomeSink,
@@ -96,12 +96,12 @@ fn run_with(
             "no COMMAND follows `--`, so work is only simulated: tasks are removed without being run",
         );
     }
-    // The command may exist only on the hosts.
+    // With `-S` this returns before the command is looked up, because the command may exist only on the SSH hosts.
     if let Some(config) = args.remote_config() {
         return ssh::run(&config, sink, report);
     }
-    // Only `worker run` warns about an input that the command takes as an option, because its inputs are mostly
-    // file names. The sender of an ordinary task may intend the body as an option.
+    // `is_for_run` enables the warning about an input that the command would take as an option. Only `worker run` wants
+    // it, because its inputs are mostly file names. An ordinary task's body may be meant as an option.
     let config = args
         .command
         .config(&args.common)?
@@ -120,7 +120,7 @@ fn run_with(
     startup::run(args, command, sink, report)
 }
 
-/// Prints the command for a task with this body and position 1, quoted for a shell.
+/// Prints the command that would run for a task with this `body`, quoted for a shell. The task is given the number 1.
 fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Result<ExitCode> {
     let input = Input {
         body,

@@ -1,4 +1,5 @@
-//! Hands the final outcomes to the sink of a `worker run`, and holds acknowledgements until they are recorded.
+//! Hands the final outcomes of tasks to a `worker run`, and delays their acknowledgements until the run has recorded
+//! them.
 
 mod describe;
 
@@ -12,30 +13,30 @@ use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
 use work_queue::amqp::AckToken;
 
-/// The output of a command that has exited, kept until the core reports what becomes of the task.
+/// The output of a command that has exited, kept until the worker has decided what becomes of its task.
 #[derive(Default)]
 struct Exited {
     output: Output,
     is_line_open: bool,
-    /// The end of stderr, after a failure.
+    /// The end of the command's stderr if the command has failed; empty otherwise.
     stderr: Vec<u8>,
 }
 
 pub struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
-    /// The inputs for the core that the sink's notices have produced, until the core takes them.
+    /// The instructions from the `worker run` that have not been passed to the worker's state machine yet.
     inputs: VecDeque<Input>,
     host: String,
     is_live: bool,
     exited: HashMap<usize, Exited>,
     has_seen_added_task: bool,
-    /// How many outcomes the sink could not record immediately. `recorded` counts how many of them it has recorded
-    /// since.
+    /// How many outcomes the `worker run` could not record immediately. `recorded` counts how many of them it has
+    /// recorded since.
     pending: u64,
     recorded: u64,
-    /// The acknowledgements that are held back, each with the value that `recorded` must reach before they are
-    /// sent.
+    /// The acknowledgements that wait until the `worker run` has recorded their tasks' outcomes. Each group has the
+    /// value that `recorded` must reach before the group is sent.
     held: VecDeque<(u64, Vec<AckToken>)>,
     is_closed: bool,
 }
@@ -57,7 +58,8 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Returns the input that tells the core, before its first delivery, which inputs of the run are finished.
+    /// Returns the message that tells the worker's state machine which inputs of the `worker run` are already finished.
+    /// It must be handled before the first delivery.
     pub fn first_input(&self) -> Input {
         Input::FinishedInputs(self.sink.settings().batches.clone(), self.sink.finished())
     }
@@ -66,7 +68,8 @@ impl<'a> Outcomes<'a> {
         self.sink.settings().may_halt()
     }
 
-    /// Handles the sink's notices, and returns the next input for the core that results from them.
+    /// Handles the pending notices of the `worker run`, and returns the next resulting input for the worker's state
+    /// machine.
     pub fn next_input(&mut self) -> Option<Input> {
         while let Ok(notice) = self.notices.try_recv() {
             self.on_notice(notice);
@@ -118,7 +121,7 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Passes on the stderr of an attempt that is not its task's last.
+    /// Passes the failure and stderr of an attempt to the `worker run`, if the attempt's task will run again.
     fn report_retry(&self, position: Option<u64>, failure: Option<Box<Failure>>, output: Output) {
         let output = Output {
             stderr: output.stderr,
@@ -130,8 +133,8 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Reports `event` to the sink, and records the task's outcome if no further attempt follows. The stdout of an
-    /// attempt that is not the last is printed only if output is live.
+    /// Reports `event` to the `worker run`, including the task's final outcome if no further attempt follows. The
+    /// stdout of any other attempt is printed only if output is shown live.
     pub fn on_event(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
@@ -182,8 +185,8 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Passes `outcome` to the sink. If the outcome may halt the job, waits until the sink has recorded it, or
-    /// until the session of `-S` ends.
+    /// Passes `outcome` to the `worker run`. If the outcome may halt the job, waits until the run has recorded it, or
+    /// until the SSH session of `-S` ends.
     fn record(&mut self, outcome: &TaskOutcome, output: &Output) {
         self.pending += u64::from(self.sink.record(outcome, output) == Receipt::Pending);
         let settings = self.sink.settings();
@@ -205,14 +208,16 @@ impl<'a> Outcomes<'a> {
         self.held.push_back((self.pending, tokens));
     }
 
-    /// Removes the next acknowledgements whose outcomes are recorded.
+    /// Removes and returns the next group of delayed acknowledgements, if the `worker run` has recorded their tasks'
+    /// outcomes.
     pub fn release(&mut self) -> Option<Vec<AckToken>> {
         let (pending, _) = self.held.front()?;
         let is_recorded = *pending <= self.recorded;
         is_recorded.then(|| self.held.pop_front().map(|(_, tokens)| tokens))?
     }
 
-    /// Whether acknowledgements wait for a notice that may still come.
+    /// Whether acknowledgements still wait for the `worker run` to record their tasks' outcomes, and the run can still
+    /// report that.
     pub fn awaits_receipt(&self) -> bool {
         !self.held.is_empty() && !self.is_closed
     }

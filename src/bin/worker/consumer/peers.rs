@@ -1,4 +1,5 @@
-//! Requests the status of the queue's other workers, for the circuit breaker and for last attempts.
+//! Requests the status of the queue's other workers. The worker needs it for its circuit breaker, and to decide where a
+//! task's last attempt runs.
 
 use super::core::{Input, PeerSurvey};
 use super::inbox::Outbox;
@@ -8,14 +9,16 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::{Fault, run_with_timeout, spawn};
 use work_queue::queues::QueueName;
 
-/// How long to wait for consumers that do not reply.
+/// How long to wait for the other workers to reply to a status request.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The limit for a whole check, including connecting. Tasks may be waiting for it, but a frozen node
-/// delays the request by seconds, and without replies a broken host would take last attempts.
+/// The time limit for getting the status of the other workers, including connecting. Tasks may be waiting meanwhile,
+/// but the limit must be generous: a frozen node delays the request by seconds, and without replies a broken host would
+/// use up the last attempts of tasks.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How many round trips are added to the limit for a whole check, to allow for a distant broker.
+/// How many round trips are added to the time limit for getting the status of the other workers, to allow for a distant
+/// broker.
 const CHECK_ROUND_TRIPS: u32 = 24;
 
 #[derive(Clone)]
@@ -36,8 +39,8 @@ impl Peers {
         }
     }
 
-    /// Starts a check that always ends with one [`Input::Peers`]. If the peers cannot be reached,
-    /// the check is inconclusive.
+    /// Requests the status of the other workers on a new thread. Exactly one [`Input::Peers`] always follows, which is
+    /// marked as inconclusive if the workers cannot be reached.
     pub fn check(&self) {
         let peers = self.clone();
         let started = spawn("peer check", move || {

@@ -29,25 +29,28 @@ const SUBJECT: &str = "retries and dead letters";
 /// How many messages to one destination may be unconfirmed.
 const WINDOW: usize = 256;
 
-/// Maximum number of request groups taken before the driver checks for other events.
+/// The maximum number of groups of publish requests that the publisher thread takes in a row before it checks for other
+/// events.
 const MAX_GROUPS_PER_TURN: usize = 16;
 
-/// Consecutive lost connections before a warning. The worker already reports an ordinary outage.
+/// How many times in a row the publishing connection must be lost before a warning is printed. A single loss needs
+/// none, because the worker already reports an ordinary outage.
 const LOSSES_BEFORE_WARNING: u32 = 5;
 
 type Requests = Vec<Input<Payload>>;
 
-/// The handle to the publisher thread, whose outcomes arrive in the worker's inbox.
+/// The event loop's handle to the publisher thread. The thread reports the outcome of each message back to the event
+/// loop.
 pub struct Publishing {
     queue: WorkQueue,
     connector: Connector,
     outbox: Outbox,
-    /// The channel to the thread, which starts on first use.
+    /// The channel to the publisher thread; `None` until the first message starts the thread.
     requests: Option<Sender<Requests>>,
-    /// Requests to send as one group. Publishing messages one by one costs the broker several times
-    /// as much.
+    /// The requests that go to the publisher thread as one group at the next flush. Publishing messages one by one
+    /// would cost the broker several times as much.
     buffered: Requests,
-    /// The retry delays that are shorter than the wait for a new delay queue; `None` outside a `worker run`.
+    /// The retry delays that are shorter than the time it takes to create a delay queue; `None` outside a `worker run`.
     short_delays: Option<Vec<Duration>>,
 }
 
@@ -69,8 +72,8 @@ impl Publishing {
         }
     }
 
-    /// Buffers a message until [`Publishing::flush`]. `queue_type`, the work queue's type if
-    /// known, is only used by the first call.
+    /// Buffers a message until [`Publishing::flush`]. The first call starts the publisher thread, and is the only one
+    /// that uses `queue_type`, the work queue's type if known.
     ///
     /// Fails if the thread cannot be started.
     pub(super) fn publish(
@@ -97,15 +100,16 @@ impl Publishing {
         Ok(())
     }
 
-    /// Withdraws a message, unless it has already been published.
+    /// Cancels the publishing of the message with this `number`, unless it has already been published.
     pub(super) fn withdraw(&mut self, number: u64) {
         self.buffered.push(Input::Withdraw(number));
     }
 
-    /// Sends the buffered requests to the thread.
+    /// Sends the buffered requests to the publisher thread.
     pub(super) fn flush(&mut self) {
         if let (Some(requests), false) = (&self.requests, self.buffered.is_empty()) {
-            // The thread ends only when this sender is dropped, or the user wants to stop at once.
+            // A failure to send is ignored: while this sender exists, the publisher thread ends only if the user wants
+            // to stop at once.
             let _ = requests.send(std::mem::take(&mut self.buffered));
         }
     }
@@ -145,19 +149,19 @@ impl Publishing {
     }
 }
 
-/// The publisher's client, which relays the worker's requests and their outcomes.
+/// Connects the worker to the generic publisher: passes it the worker's messages, and reports their outcomes back.
 struct Relay {
     requests: Receiver<Requests>,
-    /// Whether the worker has dropped its handle.
+    /// Whether the worker has closed the channel through which it sends messages to publish.
     is_closed: bool,
     outbox: Outbox,
     declare: Declare,
-    /// The delays whose queues are declared together with the first delay queue, so that the waits for the new
-    /// queues overlap.
+    /// The retry delays whose queues are still to be declared. They are all declared along with the first delay queue
+    /// that is needed, so that the waits for the new queues overlap.
     unprepared: Vec<Duration>,
-    /// How many connections were lost since the last confirm.
+    /// How many connections were lost since the broker last confirmed a message.
     losses: u32,
-    /// Whether a broker limit has been reported since the last confirm.
+    /// Whether the user has been warned of a broker limit since the broker last confirmed a message.
     has_reported_limit: bool,
 }
 
@@ -191,7 +195,7 @@ impl Relay {
         }
     }
 
-    /// Reports `outcome` for every unfinished message.
+    /// Gives up all messages that are not confirmed yet, and reports `outcome` for each.
     fn abandon(&self, core: &mut Core<Payload>, outcome: &PublishOutcome) {
         for (number, ..) in core.take_unfinished() {
             self.report(number, outcome.clone());
@@ -290,8 +294,8 @@ impl ConfirmHandler<Payload> for Relay {
         });
     }
 
-    /// Refuses the waiting messages after a permanent error. The next message triggers a new
-    /// attempt.
+    /// Reports all waiting messages as refused, after a permanent error. The publisher keeps running, and tries again
+    /// with the next message.
     fn on_give_up(&mut self, fault: Fault, core: &mut Core<Payload>) -> Result<(), Fault> {
         if fault.kind == Kind::Interrupted {
             return Err(fault);

@@ -6,7 +6,7 @@ use work_queue::amqp::Connection;
 use work_queue::amqp::connector::{Connecting, Connector, RetryFor};
 use work_queue::base::{Backoff, Fault};
 
-/// A connection that lasted this long resets the backoff.
+/// If a connection has lasted this long before it is lost, the backoff for reconnecting starts over.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// The worker reconnects for at least this long, however short `--retry-for` is.
@@ -15,12 +15,12 @@ const MIN_RETRY_TIME: Duration = Duration::from_secs(1);
 pub struct Reconnector {
     connector: Connector,
     backoff: Backoff,
-    /// The delay before the next attempt.
+    /// The delay before the next attempt to connect.
     delay: Duration,
     /// The broker's address for the current or last connection, which was opened at `connected_at`.
     address: Option<String>,
     connected_at: Instant,
-    /// The current interruption of consuming.
+    /// The current period in which the worker has no consumer because it lost its connection, if any.
     outage: Option<Outage>,
 }
 
@@ -47,20 +47,20 @@ impl Reconnector {
         self.address.as_deref()
     }
 
-    /// Returns when the consumer was lost, if no consumer has started since.
+    /// Returns when the worker lost its connection, if no consumer has started since.
     pub fn lost_at(&self) -> Option<Instant> {
         self.outage.as_ref().map(|outage| outage.since)
     }
 
-    /// Starts connecting on another thread. The node of the last connection is tried last.
+    /// Starts connecting on another thread. The broker node of the previous connection is tried last.
     pub fn start(&self) -> Result<Receiver<Connecting>, Fault> {
         self.connector
             .clone()
             .connect_on_thread(self.address.clone(), self.delay)
     }
 
-    /// Returns the error to exit with, if no connection has led to a consumer within `--retry-for`. A connection
-    /// alone is not enough, because connecting can succeed while the queue's node is down.
+    /// Returns the error to exit with, if the worker has not managed to consume again within `--retry-for`. Merely
+    /// connecting does not count, because that can succeed while the queue's node is down.
     pub fn exhausted(&self) -> Option<Fault> {
         let outage = self.outage.as_ref()?;
         match self.connector.retry_for {
@@ -87,7 +87,7 @@ impl Reconnector {
         self.connected_at = Instant::now();
     }
 
-    /// Ends the current outage, and returns how long it lasted.
+    /// Records that a consumer has started. Returns how long the worker was disconnected, if it was.
     pub fn consuming(&mut self) -> Option<Duration> {
         self.outage.take().map(|outage| outage.since.elapsed())
     }
@@ -97,7 +97,8 @@ impl Reconnector {
             self.backoff.reset();
             self.delay = Duration::ZERO;
         } else {
-            // A broker that accepts connections and drops them must not be hammered.
+            // After a short-lived connection the delay grows, so that a broker that accepts connections and drops them
+            // is not hammered.
             self.delay = self.backoff.step();
         }
         let since = self.lost_at().unwrap_or_else(Instant::now);

@@ -1,4 +1,4 @@
-//! Turns the events of tasks into records of the history.
+//! Turns the events of tasks into records of the job's history (`--history`).
 
 use super::config::Config;
 use super::core::{
@@ -12,18 +12,19 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, milliseconds};
 use work_queue::history::{Attempt, Origin, Outcome, Writer, now_ms};
 
-/// How many bytes from the end of stderr a record holds after a failure, and otherwise.
+/// How many bytes from the end of stderr a history record holds after a failure. `STDERR_BYTES` applies after a
+/// success.
 const FAILURE_STDERR_BYTES: usize = 1024;
 const STDERR_BYTES: usize = 256;
 
-/// Stands for the omitted start of stderr.
+/// The mark that replaces the part of stderr that a history record omits.
 const CUT_MARK: &str = "…";
 
 /// An attempt that is running or has just ended.
 struct Run {
     job: DeliveredTask,
     started: Instant,
-    /// Present once the command has exited.
+    /// How the attempt ended; `None` while its command runs.
     end: Option<End>,
 }
 
@@ -58,9 +59,10 @@ pub struct Recorder {
     has_consumed: bool,
     /// The attempt in each slot.
     slots: Vec<Option<Run>>,
-    /// Last attempts, whose outcome depends on whether the broker confirms the dead letter.
+    /// The final failed attempts whose records are not written yet, because their outcome depends on whether the broker
+    /// confirms the dead letter.
     settling: Vec<Run>,
-    /// The batches of the input lists, if the worker belongs to a `worker run`.
+    /// The batch IDs under which a `worker run` has sent its lists of inputs; `None` if the worker belongs to no run.
     batches: Option<Batches>,
 }
 
@@ -91,7 +93,7 @@ impl Recorder {
         &self.writer
     }
 
-    /// Keeps the details of a command that has exited, for the event that follows.
+    /// Stores how the command in `slot` has ended, until the task's `Done` or `Failed` event writes the history record.
     pub fn command_ended(&mut self, slot: usize, outcome: &RunOutcome) {
         if let Some(Some(run)) = self.slots.get_mut(slot) {
             run.finish(outcome);
@@ -106,7 +108,8 @@ impl Recorder {
                 self.writer.resume();
             }
             Event::Disconnected { .. } => {
-                // A task whose delivery is lost may get no further event, so its attempt is recorded now.
+                // Attempts that wait for their dead letter to be confirmed are recorded as failed now, because their
+                // tasks may get no further event after the connection is lost.
                 self.record_unsettled();
                 self.writer.suspend();
             }
@@ -114,7 +117,8 @@ impl Recorder {
         }
     }
 
-    /// Records the attempts that have no outcome yet, and waits at most `timeout` for the broker.
+    /// Records the attempts that have no final outcome yet, and waits at most `timeout` for the broker to store the
+    /// history.
     pub fn close(mut self, timeout: Duration) -> Result<(), Fault> {
         if !self.has_consumed {
             return Ok(());
@@ -171,7 +175,8 @@ impl Recorder {
                     self.record_if_ended(run, Outcome::Interrupted);
                 }
             }
-            // A task that a later input list has replaced is recorded as cancelled, or the history would lack it.
+            // A task that is skipped because a later input list of its `worker run` has replaced it is recorded as
+            // cancelled. It would otherwise be missing from the history.
             TaskEvent::Skipped
                 if self
                     .batches
@@ -194,7 +199,8 @@ impl Recorder {
             started: Instant::now(),
             end: None,
         };
-        // A task that is being requeued has left its slot before its event.
+        // The slot may still hold an earlier attempt, because a task that is being requeued leaves its slot before its
+        // `Returned` event arrives.
         if let Some(earlier) = self.slots[slot].replace(run) {
             self.record_if_ended(earlier, Outcome::Interrupted);
         }
@@ -204,8 +210,8 @@ impl Recorder {
         self.slots.get_mut(job.slot?)?.take_if(|run| run.is_of(job))
     }
 
-    /// Removes the attempt of `job`, and sets its duration to `elapsed`, as measured by the core. Events of short
-    /// tasks arrive in batches, so the times at which they arrive say little.
+    /// Removes and returns the attempt of `job`, with its duration set to the `elapsed` time that the worker has
+    /// measured. The recorder cannot time attempts itself, because the events of short tasks arrive in batches.
     fn take_judged(
         &mut self,
         job: &DeliveredTask,
@@ -214,7 +220,7 @@ impl Recorder {
     ) -> Option<Run> {
         let mut run = self.take(job)?;
         if run.end.is_none() {
-            // Simulated work has no command.
+            // Simulated work has no command whose exit was recorded, so the attempt is ended here.
             run.finish(&status.clone().into());
         }
         run.end.as_mut()?.elapsed = elapsed;
@@ -227,7 +233,7 @@ impl Recorder {
         }
     }
 
-    /// Records an attempt, unless its command has never run to an end.
+    /// Writes the history record of an attempt. Does nothing if the attempt's command has not exited.
     fn record_if_ended(&self, run: Run, outcome: Outcome) {
         let Some(end) = run.end else { return };
         let (exit_code, signal) = match end.status {

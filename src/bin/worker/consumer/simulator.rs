@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// How long the simulated work for `body` takes.
+/// Returns how long the simulated work for `body` takes: the time `dot` for each `.` in it.
 pub fn simulated_duration(dot: Duration, body: &[u8]) -> Duration {
     let dots = u32::try_from(memchr::memchr_iter(b'.', body).count()).unwrap_or(u32::MAX);
     dot.saturating_mul(dots).min(MAX_DURATION)
 }
 
-/// Timers that stand in for running commands.
+/// Simulates work for a worker without a command, with one timer per running task.
 pub struct Simulator {
     dot: Duration,
     /// The finish time and slot of each running task.

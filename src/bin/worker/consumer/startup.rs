@@ -103,8 +103,9 @@ fn forward_slot_signals(outbox: Outbox) -> Result<(), Fault> {
     })
 }
 
-/// Makes TSTP suspend the commands, and CONT continue them. The agent of `-S` sends these signals. They do not pass
-/// through the event loop, which may itself be waiting for the connection that has gone silent.
+/// Makes TSTP suspend the commands, and CONT continue them. Under `-S`, the process that supervises this worker on its
+/// host sends these signals. They bypass the event loop, which may itself be waiting for a connection that has gone
+/// silent.
 fn forward_suspension_signals(suspension: Arc<Suspension>, outbox: Outbox) -> Result<(), Fault> {
     let mut signals = subscribe([SIGTSTP, SIGCONT])?;
     spawn("suspension", move || {
@@ -119,7 +120,8 @@ fn forward_suspension_signals(suspension: Arc<Suspension>, outbox: Outbox) -> Re
     })
 }
 
-/// Makes Ctrl+Z suspend the commands of `worker run`, which have sessions of their own.
+/// Makes Ctrl+Z suspend the commands of `worker run` too. The terminal's signal does not reach them, because they run
+/// in Unix sessions of their own.
 fn suspend_with_process(suspension: Arc<Suspension>, report: &Report) -> Result<(), Fault> {
     on_suspend(report.bar(), move |stop| {
         suspension.suspend();

@@ -1,4 +1,5 @@
-//! The thread that watches for the end of the job while this worker is elected (`--until-done`).
+//! The thread that watches for the end of the job (`--until-done`). It runs only in the worker that was elected for
+//! this.
 
 use super::config::Config;
 use super::core::{Input, Occupation};
@@ -13,7 +14,8 @@ use work_queue::base::{Fault, Kind, spawn};
 
 pub struct Watcher {
     outbox: Outbox,
-    /// Dropping this sender stops the thread.
+    /// Tells the thread that watches for the end of the job whether the worker is busy. Dropping this sender stops the
+    /// thread.
     thread: Option<Sender<Occupation>>,
 }
 
@@ -25,11 +27,11 @@ impl Watcher {
         }
     }
 
-    /// Sends `occupation` to the watcher's thread, or starts the thread if there is none. Unless it is stopped, the
-    /// thread ends by sending [`Input::JobFinished`] or [`Input::Failed`].
+    /// Tells the thread that watches for the end of the job whether this worker is busy, and starts the thread if there
+    /// is none. Unless it is stopped, the thread ends by sending [`Input::JobFinished`] or [`Input::Failed`].
     pub fn watch(&mut self, config: &Config, id: Option<u64>, occupation: Occupation) {
         if let Some(thread) = &self.thread {
-            // Sending fails only if the thread has ended, and it has then sent its last input.
+            // A failure to send is ignored: it means that the thread has ended, and has already reported its result.
             let _ = thread.send(occupation);
         } else if let Some(id) = id {
             let (sender, changes) = unbounded();
@@ -99,7 +101,7 @@ impl Caller for Thread {
         self.outbox.send(Incoming::SilentConsumer(text.to_owned()));
     }
 
-    /// Does nothing, because the worker itself reports an outage.
+    /// Ignores warnings about the connection, because the worker itself reports an outage.
     fn warn_of_connection(&self, _: &str) {}
 
     fn stats(&self) -> Result<Option<QueueStats>, Fault> {

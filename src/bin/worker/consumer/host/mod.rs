@@ -1,4 +1,4 @@
-//! Holds the worker while its host is busy (`--max-load`, `--min-memory`).
+//! Pauses the worker while its host is busy (`--max-load`, `--min-memory`).
 
 mod parse;
 
@@ -12,12 +12,12 @@ use work_queue::base::{Fault, spawn};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The host must be within its limits for this many polls before tasks start again. Linux updates
-/// the load average every five seconds.
+/// For how many readings in a row (one per second) the host must be within its limits before tasks start again. The
+/// number follows from Linux updating the load average every five seconds.
 const CALM_POLLS: u32 = 5;
 
-/// Starts a thread that holds and releases the worker, if `limits` has a limit. Returns the inputs that the core
-/// needs before its first task.
+/// Starts a thread that pauses the worker while the host exceeds `limits`, if any limit is set. Returns the inputs from
+/// the first reading, which the worker's state machine needs before its first task.
 pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
     let root = Path::new("/");
     let memory = limits.read_memory(root)?;
@@ -33,13 +33,13 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
         spawn("host", move || {
             loop {
                 std::thread::sleep(POLL_INTERVAL);
-                // The first reading succeeded, so an error is temporary.
+                // Errors are ignored here: the reading at startup succeeded, so they are temporary.
                 let load = limits.excess_load(root).unwrap_or_default();
                 let memory = limits.read_memory(root).unwrap_or_default();
                 let shortage = memory.and_then(MemoryReading::shortage);
                 let lacks_memory = shortage.is_some();
-                // A hold must begin before the core acts on the new memory reading, and must end only after the
-                // core has that reading.
+                // A pause is sent before the new memory reading, and the end of a pause after it. No task can then
+                // start on a host that is busy, or on the basis of an outdated reading.
                 let verdict = debounce(&mut calm_polls, load.or(shortage));
                 let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
                 match verdict {
@@ -59,7 +59,8 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
     Ok(first.collect())
 }
 
-/// Turns a reading into an input. `calm_polls` counts consecutive readings within the limits.
+/// Turns one check of the host's limits into an input: a pause as soon as a limit is `exceeded`, and its end only after
+/// several good readings. `calm_polls` counts the consecutive good readings.
 fn debounce(calm_polls: &mut u32, exceeded: Option<String>) -> Input {
     if let Some(reason) = exceeded {
         *calm_polls = 0;
@@ -89,7 +90,8 @@ pub enum MinMemory {
 }
 
 impl HostLimits {
-    /// Describes an exceeded limit, if any. Fails if `root` lacks the system's statistics.
+    /// Returns a description of a limit that the host exceeds, if any. Fails if the load or memory cannot be read from
+    /// the file system at `root`.
     fn exceeded(&self, root: &Path) -> Result<Option<String>, Fault> {
         let shortage = self.read_memory(root)?.and_then(MemoryReading::shortage);
         Ok(self.excess_load(root)?.or(shortage))

@@ -1,4 +1,4 @@
-//! Describes the end of an attempt in the terms of a sink.
+//! Converts the events of a task into the descriptions of its outcome that `worker run` records.
 
 use crate::consumer::core::{DeliveredTask, Disposition, ExitStatus, TaskEvent};
 use crate::sink::{Attempt, Ending, Failure};
@@ -6,7 +6,7 @@ use crate::stderr::describe_failure;
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::task::{TaskBody, headers, line};
 
-/// Returns how the task has ended, or `None` if `event` does not end the task.
+/// Returns the task's final outcome, or `None` if `event` is not the task's end.
 pub(super) fn ending(job: &DeliveredTask, event: &TaskEvent) -> Option<Ending> {
     match event {
         TaskEvent::Done { .. } if headers::attempt(&job.task) > 1 => Some(Ending::Retried),
@@ -17,14 +17,15 @@ pub(super) fn ending(job: &DeliveredTask, event: &TaskEvent) -> Option<Ending> {
             Disposition::Drop => Some(Ending::Discarded),
             _ => None,
         },
-        // For a task that has run here, the `Failed` event has already given the ending.
+        // This covers only a task that was dead-lettered without running. If the task has run here, its `Failed` event
+        // has already reported the dead letter.
         TaskEvent::DeadLettered { .. } if job.slot.is_none() => Some(Ending::Dead),
         _ => None,
     }
 }
 
-/// Describes the attempt that `event` ends. A task that has failed without an exit code or a signal gets the code
-/// 1.
+/// Describes the attempt whose end `event` reports. A task that has failed without an exit code or a signal gets the
+/// exit code 1.
 pub(super) fn attempt(job: &DeliveredTask, event: &TaskEvent, host: &str) -> Attempt {
     let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
     let (elapsed, (exit_code, signal)) = match event {

@@ -1,4 +1,5 @@
-//! A message that the worker publishes. The time that it waits to be published may be deducted from its delay.
+//! A message that the worker publishes. If it is delayed, the time that it waits to be published may be deducted from
+//! the delay.
 
 use std::time::{Duration, Instant};
 use work_queue::amqp::Properties;
@@ -26,10 +27,10 @@ impl Payload {
         }
     }
 
-    /// Makes the wait for a new delay queue a part of the delay.
+    /// Starts the task's delay now, so that any wait for its delay queue to be created counts as part of the delay.
     ///
-    /// Only `worker run` does this, because its ledger notices a missing task. After a restart of the broker,
-    /// `completion` assumes that tasks stay in a delay queue for their whole delay.
+    /// This is safe only in a `worker run`, which notices a missing task by itself. Elsewhere the check for the end of
+    /// a job assumes, after a restart of the broker, that tasks stay in a delay queue for their whole delay.
     pub fn start_delay_now(&mut self) {
         self.delay_started_at = Some(Instant::now());
     }

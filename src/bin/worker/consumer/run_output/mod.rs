@@ -15,7 +15,7 @@ pub struct RunOutput {
     pub outcome: Outcome,
     /// The output that the worker has yet to print.
     pub output: CommandOutput,
-    /// The command succeeded without reading its task.
+    /// Whether the command succeeded without reading its task from stdin.
     pub has_ignored_task: bool,
 }
 
@@ -29,12 +29,12 @@ impl From<ExitStatus> for RunOutput {
     }
 }
 
-/// Whole lines of a task that is still running.
+/// Complete output lines of a task that is still running.
 pub struct Lines {
     pub job: DeliveredTask,
     /// The lines, which are either all from stdout or all from stderr.
     pub text: Output,
-    /// The slot waits until this is dropped.
+    /// The slot that sent these lines waits until this sender is dropped.
     pub(super) _pending: Sender<()>,
 }
 
@@ -44,9 +44,9 @@ pub struct CommandOutput {
     pub(super) stdout: SpillBuffer,
     pub(super) stderr: SpillBuffer,
     pub(super) size: usize,
-    /// The last line of stdout lacks a newline.
+    /// Whether the last line of the command's stdout lacks a newline.
     pub is_line_open: bool,
-    /// The first error in relaying stdout.
+    /// The first error that occurred while the command's stdout was being passed on to the worker's output.
     pub(super) failure: Option<io::Error>,
 }
 
@@ -56,7 +56,7 @@ impl CommandOutput {
         self.stdout.is_empty() && self.stderr.is_empty() && self.failure.is_none()
     }
 
-    /// How many bytes the command wrote, buffered or not.
+    /// Returns how many bytes the command wrote, including those that were not buffered.
     pub fn size(&self) -> usize {
         self.size
     }
@@ -66,7 +66,7 @@ impl CommandOutput {
         self.stdout.holds_file() || self.stderr.holds_file()
     }
 
-    /// Removes the buffered output, for printing it later.
+    /// Removes and returns the buffered stdout and stderr, so that they can be printed later.
     pub fn take(&mut self) -> Output {
         Output {
             stdout: std::mem::take(&mut self.stdout),
@@ -74,7 +74,8 @@ impl CommandOutput {
         }
     }
 
-    /// Prints the buffered output. Also fails if earlier output could not be relayed.
+    /// Prints the buffered stdout to `to`, and the buffered stderr to stderr. Fails without printing if passing on
+    /// earlier output of the command has failed.
     pub fn write(self, to: OutputStream) -> io::Result<()> {
         self.failure.map_or(Ok(()), Err)?;
         to.write_buffer(&self.stdout)?;

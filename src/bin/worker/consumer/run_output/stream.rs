@@ -40,7 +40,7 @@ impl OutputStream {
     fn write_with(self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
         match self {
             Self::Stdout => write(&mut io::stdout().lock()),
-            // A failure of stderr cannot be reported anywhere.
+            // An error in writing to stderr is ignored, because it cannot be reported anywhere.
             Self::Stderr => write(&mut io::stderr().lock()).or(Ok(())),
         }
     }
