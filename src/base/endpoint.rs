@@ -74,7 +74,7 @@ impl Endpoint {
         if has_stray_comma(text) {
             return Err(invalid_url(
                 "a comma is not followed by amqp:// or amqps://; write each node as a complete \
-                 URL, and %2C for a comma within one",
+                 URL, and write %2C for a comma within a URL",
             ));
         }
         let url = Url::parse(text).map_err(|error| invalid_url(&syntax_hint(text, error)))?;

@@ -29,7 +29,8 @@ pub fn for_output_dir(directory: &Path) -> Option<&'static str> {
     let name = directory.to_string_lossy();
     name.split_once('{')?.1.contains('}').then_some(
         "--output-dir takes no placeholders, so all results go to a directory with exactly that \
-         name; --joblog lists the body for each file's number",
+         name; the files are named by task number, \
+         and --joblog shows which task has which number",
     )
 }
 
@@ -49,12 +50,15 @@ pub fn for_message(words: &[OsString]) -> Option<String> {
             Some("sending `:::` and what follows as one task; --each sends each word".to_owned())
         }
         [_, _, ..] if words.iter().all(is_file) => Some(format!(
-            "sending the names of {} files as one task; --each sends one for each",
+            "sending the names of {} files as one task; --each sends one task per file",
             words.len()
         )),
         _ => words.iter().find(dashed).map(|word| {
             let word = escape(word.as_bytes());
-            format!("`{word}` begins with a dash that is not a hyphen, so it is part of the task")
+            format!(
+                "`{word}` begins with a typographic dash, not a hyphen, so it is sent \
+                     as part of the task, not read as an option"
+            )
         }),
     }
 }

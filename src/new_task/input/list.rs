@@ -202,7 +202,7 @@ impl TaskList {
         }
         let count = self.records_read;
         if count < last {
-            let reason = format!("it has task {last}, but the list ends at task {count}");
+            let reason = format!("the log has task {last}, but the list ends at task {count}");
             return Err(list_mismatch(&reason));
         }
         Ok(chunks)

@@ -81,7 +81,8 @@ impl LoggedTasks {
         });
         chunk.skipped += (before - chunk.records.len()) as u64;
         other.map_or(Ok(()), |(number, body)| {
-            let why = format!("its task {number} differs from the list's, which is `{body}`");
+            let why =
+                format!("task {number} differs between the log and the list, which has `{body}`");
             Err(list_mismatch(&why))
         })
     }

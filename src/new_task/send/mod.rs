@@ -135,7 +135,8 @@ fn prepare_results(
             )?;
             if found == journal::Found::Leftovers {
                 reporter.warn_always(&format!(
-                    "the results `{name}` are left from a queue that was deleted, and will be \
+                    "results named `{name}` remain from an earlier job \
+                     whose queue was deleted, and will be \
                      collected together with the new ones"
                 ));
             }
@@ -175,9 +176,9 @@ fn leave_for_collect(
         }
     }
     if !is_recorded {
-        parts
-            .reporter
-            .warn("their count could not be recorded, so --collect will not exit by itself");
+        parts.reporter.warn(
+            "the number of results could not be recorded, so --collect will not exit by itself",
+        );
     }
 }
 

@@ -76,8 +76,10 @@ impl IndexWriter {
         let index = Auxiliary::DelayIndex.name(work);
         let cause = match fault.kind {
             Kind::Interrupted => return None,
-            Kind::Refused => format!("listing them needs the configure permission on `{index}`"),
-            _ => format!("they could not be listed in `{index}`: {fault}"),
+            Kind::Refused => {
+                format!("recording their delay queue needs the configure permission on `{index}`")
+            }
+            _ => format!("their delay queue could not be recorded in `{index}`: {fault}"),
         };
         Some(format!(
             "`worker wait`, `status` and `delete` may overlook tasks that are delayed by {}: {cause}",

@@ -75,7 +75,7 @@ fn adding_to_the_results_of_a_deleted_queue_causes_a_warning() {
     };
     assert_eq!([send().stderr, send().stderr], ["", ""]);
     admin.delete();
-    send().says("left from a queue that was deleted");
+    send().says("earlier job whose queue was deleted");
     expect_deleted(&admin);
 }
 

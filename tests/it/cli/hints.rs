@@ -145,7 +145,7 @@ fn suspicious_task_arguments_get_a_warning() {
     let together = names.join(" ");
     for (words, task, says) in [
         (&["-"][..], "-", "--file - reads stdin"),
-        (&names[..], &together, "--each sends one for each"),
+        (&names[..], &together, "--each sends one task per file"),
         (
             &["\u{2013}file", "list"],
             "\u{2013}file list",

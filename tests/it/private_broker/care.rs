@@ -114,7 +114,7 @@ fn a_broker_that_a_run_has_started_stops_when_idle_unless_its_url_was_printed() 
     outlast_idle_time();
     owner.worker("broker status").expect(0);
     let set = owner.worker("broker --idle-stop 1h").expect(0);
-    set.says("the one that is running stays");
+    set.says("the broker that is running now stays");
     check_brief_lock(&owner);
 }
 

@@ -68,7 +68,7 @@ fn habits_from_parallel_are_refused_with_an_alternative() {
         ("--wd|{//}|date|:::|a", "no placeholders"),
         ("--joblog|+log|date|:::|a", "must name a file"),
         ("sh|-c|gzip {}|:::|a", "as an argument"),
-        ("sh|-c|gzip $1|:::|a", "its name"),
+        ("sh|-c|gzip $1|:::|a", "the script's name"),
         ("echo|{2}|:::|a", "--colsep"),
         ("--fields|echo|{%}|{}|:::|a", "WORKER_SLOT"),
         ("--resume|--fields", "cannot change"),

@@ -297,7 +297,7 @@ fn the_short_form_warns_about_a_list_that_has_changed() {
         .lines()
         .next()
         .unwrap()
-        .split_once("new one: ")
+        .split_once("new list: ")
         .unwrap();
     assert_eq!(user.bash(line).expect(0).stdout, "b\n");
 }

@@ -45,7 +45,7 @@ fn a_name_that_another_shell_would_split_gets_a_warning() {
 #[test]
 fn a_command_that_is_taken_for_a_program_gets_a_warning() {
     check(&[
-        ("'{} | cat' ::: 'echo a' 'echo b'", "is no program"),
+        ("'{} | cat' ::: 'echo a' 'echo b'", "is not a program"),
         ("--body-as-code 'eval {} | grep -x a' ::: 'echo a'", ""),
         ("'{} | cat' ::: pwd", ""),
     ]);
@@ -56,16 +56,16 @@ fn a_spelling_with_another_meaning_gets_a_warning() {
     check(&[
         ("-C , echo {2} ::: 'a, b'", "with a space"),
         ("-C , echo {1} ::: 'a, b'", ""),
-        ("-C ' +' echo {1} ::: 'a  b'", "no regular expression"),
+        ("-C ' +' echo {1} ::: 'a  b'", "not a regular expression"),
         ("-C '||' echo {1} ::: 'a||b'", ""),
-        ("-C , echo {1} {-1} ::: a,b", "from the first value"),
+        ("-C , echo {1} {-1} ::: a,b", "negative positions"),
         ("-r echo ::: a ''", "even with -r"),
         ("--bar echo ::: a ''", ""),
         ("'echo {} $PARALLEL_SEQ' ::: a", "write {#}"),
         ("'echo {} $PARALLEL_JOBSLOT' ::: a", "write {%}"),
-        ("'echo ~{}' ::: root", "stays as it is"),
-        ("echo ~{}/bin ::: root", "stays as it is"),
-        (r#"'echo "a\"" ~{}' ::: root"#, "stays as it is"),
+        ("'echo ~{}' ::: root", "is not expanded"),
+        ("echo ~{}/bin ::: root", "is not expanded"),
+        (r#"'echo "a\"" ~{}' ::: root"#, "is not expanded"),
         ("echo 'about ~{} items' ::: 3", ""),
         (r#"'echo "about ~{} items"' ::: 3"#, ""),
         (r#""echo 3 | awk '\$1 ~{}'" ::: 3"#, ""),

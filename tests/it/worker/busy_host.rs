@@ -109,7 +109,7 @@ fn slots_come_into_use_only_while_their_memory_is_available() {
         return;
     };
     worker.event("paused");
-    let ended = worker.stopped().says("further slots into use in steps");
+    let ended = worker.stopped().says("running tasks in steps");
     assert_eq!(ended.bodies("received"), ["a", "b"]);
 }
 

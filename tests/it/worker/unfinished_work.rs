@@ -107,7 +107,7 @@ fn a_worker_stopped_during_an_alarm_says_which_done_tasks_run_again() {
     let worker = worker.stopped();
     broker.set_memory_alarm(false);
     let requeued = admin.unsettled(&broker);
-    worker.says(&format!("{requeued} of 4 done will run again"));
+    worker.says(&format!("{requeued} of 4 done tasks will run again"));
 }
 
 #[test]

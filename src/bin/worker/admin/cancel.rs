@@ -112,7 +112,7 @@ pub(super) fn run(
     if needs_hint && terminated == 0 {
         let hint = config.queue.name.hint("worker", "cancel --body TEXT");
         report.note(&format!(
-            "this matches task IDs only; to match a body, use `{hint}`"
+            "this cancellation matches task IDs only; to match a body, use `{hint}`"
         ));
     }
     Ok(())
@@ -163,7 +163,7 @@ fn warn_of_batch_id(ids: &IdList, syntax: CancelSyntax, report: &Report) {
     };
     if let Some(batch) = ids.spellings.iter().find(|id| is_batch_id(id)) {
         report.warn(&format!(
-            "`{batch}` looks like a batch; {option} cancels all of its tasks"
+            "`{batch}` looks like a batch ID; {option} cancels all tasks of a batch"
         ));
     }
 }

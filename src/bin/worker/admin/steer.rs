@@ -173,8 +173,8 @@ fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Surv
     })?;
     if let Some(alarm) = &survey.alarm {
         let text = format!(
-            "the broker accepts no messages for now ({alarm}); the request may still arrive when \
-             the alarm ends. Signals reach workers during an alarm"
+            "the broker accepts no messages for now ({alarm}); the request may still arrive when the alarm ends. You \
+             can still send signals to the workers, as with kill"
         );
         return Err(Fault::new(Kind::NotAccepted, text));
     }
@@ -200,14 +200,14 @@ fn check_reached(
     let names_each_worker = !targets.is_empty() && targets.iter().all(Target::is_single_worker);
     let text = if !missing.is_empty() {
         format!(
-            "no worker replied as {}; `{}` lists the workers",
+            "no worker that matches {} replied; `{}` lists the workers",
             missing.join(", "),
             config.queue.name.hint("worker", "status")
         )
     } else if !names_each_worker && survey.unreached() > 0 {
         format!(
-            "{} did not reply: frozen or older workers, other programs, or workers with \
-             --no-declare or without permission",
+            "{} did not reply: these may be frozen or older workers, other programs, or workers with --no-declare or \
+             without permission",
             counted(survey.unreached(), "consumer")
         )
     } else if !names_each_worker && survey.is_uncounted {

@@ -89,7 +89,7 @@ fn finish(
         }
         Count::AtLeast(0) if snapshot.has_dead_reader && on_unknown == OnUnknown::Ignore => {
             report.warn(
-                "another client is reading the dead letters; ignoring those that it may hold",
+                "another client is reading the dead letters; ignoring any dead letters that the other client may hold",
             );
             report.note(&idle);
             return Ok(());

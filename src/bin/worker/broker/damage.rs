@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, quoted};
 use work_queue::history::now_ms;
 
-const CONSEQUENCES: &str = "That loses the tasks of `new_task`, dead letters, results and histories. Jobs remember \
-    their finished inputs, and continue from their lines, which `worker jobs` prints. Such a line needs the job's \
-    whole list again, even if that came from a pipe. You can remove the moved data later";
+const CONSEQUENCES: &str = "Moving the data loses the tasks of `new_task`, dead letters, results and histories. Jobs \
+    remember their finished inputs; to continue a job, run the command line that `worker jobs` prints for it. That \
+    command line needs the job's whole list again, even if the list came from a pipe. You can remove the moved data \
+    later";
 
 /// The files that the user must move aside to get a working broker.
 #[derive(Clone, Copy, PartialEq, Eq)]

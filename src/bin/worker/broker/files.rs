@@ -39,7 +39,8 @@ pub(super) fn check_not_exhausted(directory: &Path) -> Result<(), Fault> {
 fn exhausted(directory: &Path, files: OpenFiles) -> Fault {
     if files.limit_after_restart() > files.limit {
         let text = format!(
-            "the private broker has run out of its {} open files; after this line, it starts with a higher limit:",
+            "the private broker has run out of its {} open files; stop it with the command below, and its next start \
+             has a higher limit:",
             files.limit
         );
         return Fault::new(Kind::Unreachable, text)
@@ -94,7 +95,7 @@ impl OpenFiles {
     /// Returns a sentence that tells the user how to give the broker a higher limit on open files.
     pub fn remedy(self) -> &'static str {
         if self.limit_after_restart() > self.limit {
-            "Run `worker broker stop`, after which it starts with a higher limit"
+            "Run `worker broker stop`, after which the broker starts with a higher limit"
         } else {
             "Have the hard limit (`ulimit -Hn`) raised and run `worker broker stop`"
         }

@@ -129,8 +129,9 @@ impl Installation {
             );
             if let Some(writer) = writer {
                 let text = format!(
-                    "{problem}; the private broker's data is from RabbitMQ {writer}, and another series may \
-                     not open it. Install that series, as with this line, which needs no root:"
+                    "{problem}; the private broker's data is from RabbitMQ {writer}, and another major or minor \
+                     version may be unable to open it. Install that version, for example with this line, which needs \
+                     no root:"
                 );
                 return Fault::new(Kind::Unreachable, text).with_commands(vec![writer.install_line()]);
             }

@@ -148,14 +148,15 @@ impl Location {
         let path = own.pop().unwrap_or(named);
         if foreign.contains(&path) {
             let text = format!(
-                "the broker in {} belongs to another machine with this name; set XDG_STATE_HOME \
-                 to another directory, or if it was this machine, remove {MACHINE_FILE} there",
+                "the broker in {} belongs to another machine with the same host name; set XDG_STATE_HOME to another \
+                 directory, or if the broker does belong to this machine, remove {MACHINE_FILE} from the broker's \
+                 directory",
                 path.display()
             );
             return Err(Fault::new(Kind::Config, text));
         }
         let remedy = format!(
-            "; to use it, stop this broker and move {} away",
+            "; to use that broker, stop the current broker and move {} away",
             path.display()
         );
         let others = [

@@ -130,7 +130,7 @@ fn set_idle_stop(directory: &Directory, idle_stop: IdleStop, report: &Report) ->
     let path = directory.path();
     let stays = is_running(path).unwrap_or(false) && !Flag::MayStop.is_set(path);
     let exception = if stays && idle_stop != IdleStop::Never {
-        "; the one that is running stays until `worker broker stop`"
+        "; the broker that is running now stays until `worker broker stop`"
     } else {
         ""
     };
@@ -249,8 +249,8 @@ fn start(
     let had_data = has_data(path);
     let other_series = |cause: &str| {
         let text = format!(
-            "RabbitMQ {new} cannot open the data of {old}{cause}; to finish the tasks, run `{}` and \
-             call this again. To do without them",
+            "RabbitMQ {new} cannot open the data of {old}{cause}; to finish the tasks, run `{}` and repeat this \
+             command. To start without the tasks",
             old.install_line()
         );
         with_remedy(Kind::Unreachable, &text, path, Unusable::DataAndState)

@@ -74,7 +74,7 @@ pub(super) fn describe_disk_alarm(directory: &Path) -> String {
 
 pub(super) fn describe_memory_alarm() -> String {
     let remedy = lack_of_memory().unwrap_or_else(|| {
-        "if that lasts, finish or delete the jobs that `worker jobs` lists".to_owned()
+        "if memory stays low, finish or delete the jobs that `worker jobs` lists".to_owned()
     });
     format!("the private broker accepts no tasks while it is low on memory; {remedy}")
 }
@@ -83,7 +83,7 @@ pub(super) fn describe_memory_alarm() -> String {
 pub(super) fn lack_of_memory() -> Option<String> {
     let total = total_memory().filter(|total| *total < AMPLE_MEMORY_BYTES)?;
     Some(format!(
-        "this cgroup or machine has {} MB of memory, so allow {} MB plus what the commands need",
+        "this cgroup or machine has {} MB of memory, but should have {} MB for the broker plus what the commands need",
         megabytes(total),
         megabytes(AMPLE_MEMORY_BYTES)
     ))

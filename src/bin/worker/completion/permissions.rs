@@ -40,7 +40,8 @@ fn explain(fault: Fault) -> Fault {
         return fault;
     }
     let text = format!(
-        "--until-done needs the permissions of `worker wait`, and those to reply to it: {fault}"
+        "--until-done needs the permissions of `worker wait`, and also the permissions \
+         that a worker needs to reply to `worker wait`: {fault}"
     );
     Fault::new(fault.kind, text)
 }

@@ -309,7 +309,7 @@ impl ConfirmHandler<Payload> for Relay {
 pub(super) fn missing(queue: &str) -> Fault {
     let text = format!(
         "there is no queue `{queue}`, where failed tasks go; with --no-declare it must already \
-         exist, or choose otherwise with --on-failure, --retries, --max-redeliveries and \
+         exist, or else avoid that queue with --on-failure, --retries, --max-redeliveries and \
          --fatal-exit"
     );
     Fault::new(Kind::Queue, text)

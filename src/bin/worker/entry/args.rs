@@ -181,7 +181,8 @@ impl EntryArgs {
         self.job.as_ref()?;
         let text = match &self.subcommand {
             Some(WorkerCommand::Run(args)) if !args.resumes_unnamed_job() => {
-                "`run` takes --job only with a --resume that has no name; -q NAME names a new job, and -j N sets the slots"
+                "`run` takes --job only together with --resume, and only if no name follows --resume; -q NAME names a \
+                 new job, and -j N sets the slots"
             }
             Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
             // This is checked here because a conflict declared in clap would also refuse a queue from `TASK_QUEUE`.

@@ -320,7 +320,8 @@ impl Launcher<'_> {
         if let Some(pid) = pid.filter(|_| !self.job.is_tunnelled()) {
             self.fleet.dismiss(&host.name, pid);
             if self.outcomes.is_none() {
-                let text = "the output of its last tasks may be missing, as it reaches the broker directly";
+                let text = "the output of its last tasks may be missing, because the host connects to the broker \
+                    directly and may keep working without ssh";
                 let note = format!("{}: {text}", host.label());
                 self.output.report().note(&note);
             }

@@ -41,7 +41,12 @@ impl Uplink {
         let Some(mut settings) = hosted.run.clone() else {
             return Ok(None);
         };
-        let lost = |why: String| Fault::new(Kind::Lost, format!("cannot hear the launcher: {why}"));
+        let lost = |why: String| {
+            Fault::new(
+                Kind::Lost,
+                format!("cannot receive from `worker run`: {why}"),
+            )
+        };
         let mut pipe = BufReader::new(open_pipe().map_err(|error| lost(error.to_string()))?);
         let mut finished = Vec::new();
         loop {

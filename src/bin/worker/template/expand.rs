@@ -10,10 +10,11 @@ use work_queue::task::line;
 
 const HAS_NUL: &str = "the body contains a NUL byte, so it cannot replace {} in an argument";
 
-const SEVERAL_LINES: &str = "a task has several lines, but a placeholder takes them as one value, so \
-    the command may miss some; read the groups of `new_task -n` from stdin, as with xargs";
-const FINAL_NEWLINE: &str = "a task ends with a newline, which a placeholder passes on as part of \
-    the value; `new_task --file` sends lines without it, unlike --body-file";
+const SEVERAL_LINES: &str = "a task has several lines, but a placeholder takes them as one value, so the command may \
+    miss some lines; for the groups of `new_task -n`, let the command read the lines from stdin, for example with \
+    xargs";
+const FINAL_NEWLINE: &str = "a task ends with a newline, which a placeholder passes on as part of the value; `new_task \
+    --file` sends lines without their newline, unlike --body-file";
 
 /// The parsed arguments of a command.
 pub struct Arguments {

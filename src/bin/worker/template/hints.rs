@@ -53,7 +53,7 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
         (candidates().find(is_negative), syntax)
     {
         hints.push(format!(
-            "`{{{text}}}` is passed as it is, because numbers count only from the first value"
+            "`{{{text}}}` is passed as it is, because negative positions are not supported"
         ));
     }
     if *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field) {

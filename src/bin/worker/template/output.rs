@@ -24,7 +24,7 @@ impl OutputTemplate {
         let has = |text: &&str| memmem::find(&self.text, text.as_bytes()).is_some();
         if let Some(placeholder) = ["{#}", "{%}"].into_iter().find(has) {
             return Some(format!(
-                "--output cannot have `{placeholder}`, which may stand for another input in the next call"
+                "--output cannot have `{placeholder}`, because that number may belong to another input in the next run"
             ));
         }
         if Syntax::WithOutput(self.clone().into()).has_out(&self.text) {

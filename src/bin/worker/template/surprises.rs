@@ -6,17 +6,17 @@ use super::values::{Input, Values};
 use std::ffi::OsString;
 use work_queue::base::quoted;
 
-const OTHER_SHELL: &str = "an input with spaces or shell syntax reaches another shell, which splits or runs it; \
-    quote it for that shell in a line, as in: 'ssh HOST \"wc -l $(printf %q {})\"'";
+const OTHER_SHELL: &str = "an input with spaces or shell syntax reaches another shell, which splits or runs it; write \
+    the command as one shell line that quotes the input for that shell, as in: 'ssh HOST \"wc -l $(printf %q {})\"'";
 
-const NO_PROGRAM: &str = "an input has spaces and is no program, but the line takes it for the name of one; to run \
-    it as a command, write as in: --body-as-code 'eval {} | tee log'";
+const NO_PROGRAM: &str = "an input has spaces and is not a program, but the shell line uses it as a program name; to \
+    run the input as a command, use eval, as in: --body-as-code 'eval {} | tee log'";
 
 const PADDED: &str =
-    "a column begins or ends with a space, which is kept; to drop it, add it to --colsep";
+    "a column begins or ends with a space, which is kept; to remove the space, add it to --colsep";
 
 const NO_PATTERN: &str =
-    "an input does not contain the text of --colsep, which is no regular expression";
+    "an input does not contain the text of --colsep, which is not a regular expression";
 
 pub struct Surprises {
     line: Line,

@@ -94,7 +94,8 @@ impl Candidate {
         };
         if let Some(first) = self.title.first() {
             let doubt = if is_sparse(below) {
-                "although it may be a row with a remark beside it, and NOT SENDING the rows above it"
+                "although it may be a row of data with a remark beside it, \
+                 and NOT SENDING the rows above it"
             } else {
                 "skipping the title above it"
             };

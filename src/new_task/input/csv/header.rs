@@ -72,7 +72,8 @@ impl Header {
         let (chosen, line) = options.header_line.zip(self.line)?;
         (options.columns.is_some() && line != chosen).then(|| {
             format!(
-                "line {chosen} is blank, so line {line} is replaced as the header; to send it as a \
+                "line {chosen} is blank, so line {line} counts as the header \
+                 and is replaced by --csv-columns; to send line {line} as a \
                  task, leave out --csv-header"
             )
         })

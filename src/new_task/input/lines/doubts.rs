@@ -7,7 +7,8 @@ const NUL: &str =
     "contains a NUL byte; NUL-terminated tasks, such as those of `find -print0`, need --null";
 const CARRIAGE_RETURN: &str =
     "contains a carriage return; if the lines end with CR only, use `tr '\\r' '\\n'`";
-const INNER_BOM: &str = "contains a byte order mark (U+FEFF); if files were joined, one lacks its last newline, \
+const INNER_BOM: &str = "contains a byte order mark (U+FEFF); if the list was joined \
+    from several files, one of the files lacks its last newline, \
     and two lines are sent as one task";
 const BLANK: &str =
     "has only spaces or tabs, but is sent; to skip such lines, use `grep '[^[:space:]]'`";

@@ -39,7 +39,7 @@ impl QueuePoller<PendingTask> for Sender<'_, '_> {
                     ));
                 } else if !std::mem::replace(&mut self.has_noted_backlog, true) {
                     self.parts.reporter.note(&format!(
-                        "{ready} inputs are waiting; reading further ones only as these run"
+                        "{ready} inputs are waiting; more inputs are read only as the waiting inputs run"
                     ));
                 }
             }

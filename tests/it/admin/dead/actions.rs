@@ -56,7 +56,7 @@ fn only_copies_of_one_letter_are_listed_and_replayed_once() {
     let replayed = worker(&admin, &["--replay-dead"]).expect(0);
     replayed
         .says("6 of 7 dead letters sent")
-        .says("1 of the same tasks removed");
+        .says("1 removed as duplicates");
     assert_eq!(admin.bodies(), [b"a", b"a", b"b", b"c", b"d", b"d"]);
     admin.expect_empty(&dead);
 }

@@ -41,7 +41,7 @@ fn only_the_selected_worker_stops_and_a_frozen_one_is_reported() {
     job.await_workers(2);
     job.run(&["stop", "--worker", "elsewhere"])
         .expect(1)
-        .says("no worker replied as `elsewhere`");
+        .says("no worker that matches `elsewhere`");
     let replies = job
         .run(&["stop", "--worker", &name])
         .expect(0)

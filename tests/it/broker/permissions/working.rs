@@ -76,7 +76,8 @@ fn retrying_listing_and_replaying() {
     refused
         .says(&format!("warning: there is no queue `{delay}`"))
         .says(&format!(
-            "a failed task cannot be moved and stays in the queue: there is no queue `{delay}`"
+            "a failed task cannot be moved to a delay queue or the dead-letter queue \
+             and stays in the work queue: there is no queue `{delay}`"
         ));
     admin.wait_for_ready(1);
 

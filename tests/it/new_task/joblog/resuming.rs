@@ -114,9 +114,12 @@ fn resuming_with_the_log_of_another_list_sends_nothing() {
     for (list, why) in [
         (
             "one\ntwo\nother\nfour\n",
-            "its task 3 differs from the list's, which is `other`",
+            "task 3 differs between the log and the list, which has `other`",
         ),
-        ("one\ntwo\n", "it has task 3, but the list ends at task 2"),
+        (
+            "one\ntwo\n",
+            "the log has task 3, but the list ends at task 2",
+        ),
     ] {
         let file = Scratch::file("list", list);
         let log = Scratch::file("log", &content);

@@ -40,7 +40,7 @@ fn damaged_data_is_moved_aside_by_the_printed_lines_and_jobs_continue() {
     assert_eq!((&job["done"], &job["left"]), (&1.into(), &1.into()));
     let named = owner.worker("jobs --job half").expect(69);
     assert!(named.stdout.contains("half"), "{named}");
-    let listed = listed.says("That loses").says("continue from their lines");
+    let listed = listed.says("data loses").says("to continue a job");
     assert!(owner.file("data").exists());
     assert!(!steps(&listed).contains("state.json"), "{listed}");
 

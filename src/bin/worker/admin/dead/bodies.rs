@@ -83,7 +83,9 @@ pub fn list_bodies(
     }
     let remedy = match terminator {
         _ if unfit == 0 => return Ok(()),
-        Terminator::Newline => "a line break or byte order mark; add -0, here and to new_task",
+        Terminator::Newline => {
+            "a line break or byte order mark; add -0 to this command and to new_task"
+        }
         Terminator::Nul => "a NUL byte; use `dead replay`, or --log-format json without --bodies",
     };
     let text = format!("left out {} with {remedy}", counted(unfit, "task"));

@@ -146,8 +146,8 @@ impl<'a> Letters<'a> {
         if self.too_new > 0 {
             let letters = counted(self.too_new.into(), "dead letter");
             report.warn_always(&format!(
-                "kept {letters} that, by the workers' clocks, failed while this command waited for \
-                 its turn"
+                "kept {letters} that, by the workers' clocks, failed while this command waited for another reader of \
+                 the dead letters"
             ));
         }
         if self.foreign > 0 {

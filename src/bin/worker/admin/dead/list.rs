@@ -52,7 +52,8 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
         report.flush();
     }
     if matches!(detail, Detail::LastLines { .. }) && entries.iter().any(|(_, it)| it.has_more()) {
-        report.note("for all of a letter's stderr and its log file, add --id ID");
+        report
+            .note("to see a dead letter's whole stderr and the name of its log file, add --id ID");
     }
     note_total(config, letters.total(), report);
     if letters.total() == 0 {

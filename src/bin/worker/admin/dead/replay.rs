@@ -145,7 +145,7 @@ impl Replay<'_> {
             self.config.queue.name
         );
         if copies > 0 {
-            text = format!("{text}; {copies} of the same tasks removed");
+            text = format!("{text}; {copies} removed as duplicates of those tasks");
         }
         self.letters.print(|| self.report.note(&text));
         let in_both = if settled.is_err() {
@@ -155,7 +155,8 @@ impl Replay<'_> {
         };
         if in_both > 0 {
             let tasks = counted(in_both, "task");
-            self.warn(&format!("up to {tasks} may be both queued and dead letters, and would run twice after another replay"));
+            self.warn(&format!("up to {tasks} may be in both the work queue and the dead-letter queue, and would run \
+                twice after another replay"));
         }
         self.fault.take().map_or(ended, Err).and(settled)?;
         self.letters.finish(self.report)

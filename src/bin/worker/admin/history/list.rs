@@ -73,7 +73,7 @@ impl<'a> Selector<'a> {
         }
         if self.uncertain > 0 {
             report.warn(&format!(
-                "{} may be of other tasks: release 0.2.0 recorded only the start and size of a long body",
+                "{} may belong to other tasks: release 0.2.0 recorded only the start and size of a long body",
                 counted(self.uncertain, "attempt")
             ));
         }

@@ -280,7 +280,7 @@ fn print_stored_stderr(
         report.event("log", || Some(text), || json!({}));
     }
     let advice = advice.unwrap_or("--log-dir DIR keeps all output");
-    let text = format!("{name} has no log file, only this end of its stderr; {advice}");
+    let text = format!("{name} has no log file, and only the end of its stderr was kept; {advice}");
     Err(Fault::new(Kind::Other, text))
 }
 

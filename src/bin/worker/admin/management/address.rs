@@ -40,8 +40,7 @@ impl Address {
         })?;
         if url.query().is_some() || url.fragment().is_some() {
             return Err(invalid_url(
-                "it contains a `?` or a `#`; in a password they are %3F and %23, and nothing else \
-                 needs them",
+                "it contains a `?` or a `#`; in a password, write them as %3F and %23; elsewhere, remove them",
             ));
         }
         if url.path().contains('@') {

@@ -120,7 +120,7 @@ fn missing_queues_are_searched_again_only_when_nothing_else_is_left() {
 #[test]
 fn a_sender_is_named_and_awaited_unless_that_is_to_be_ignored() {
     let mut script = Script::wait(with_sender);
-    let warning = "new_task host:7 is still sending; if its input never ends, run it without a \
+    let warning = "new_task host:7 is still sending; if its input never ends, run that new_task without a \
                    history, or use `worker wait --ignore-unknown`";
     assert_eq!(script.round(), ["search", warning]);
     assert_eq!(script.round(), ["survey"]);

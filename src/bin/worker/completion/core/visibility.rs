@@ -41,7 +41,8 @@ impl Visibility {
                     return Ok(());
                 }
                 let cause = seen.survey_fault.as_ref().map_or_else(
-                    || "this worker's own reply does not arrive; see its warnings".to_owned(),
+                    || "this worker asks all workers for their status, but its own reply does not arrive; \
+                         see its earlier warnings".to_owned(),
                     Fault::to_string,
                 );
                 self.keep_trying(&cause, now)

@@ -8,11 +8,12 @@ use work_queue::queues::QueueName;
 
 const HINT: &str = " (see --management and --ignore-unknown)";
 
-const AWAITS_NODE: &str = "waiting a minute or two for hidden tasks, then going by what is visible";
+const AWAITS_NODE: &str = "waiting a minute or two for hidden tasks to reappear, \
+    and then counting only the visible tasks";
 
 /// The advice that is appended to the warning about a sender that is still sending.
-pub const ENDLESS_SENDER_HINT: &str =
-    "; if its input never ends, run it without a history, or use `worker wait --ignore-unknown`";
+pub const ENDLESS_SENDER_HINT: &str = "; if its input never ends, run that new_task without a history, \
+     or use `worker wait --ignore-unknown`";
 
 /// The warnings about why a job is not finished. Each is returned only once, until a snapshot of the job has no
 /// warnings at all. Comparing with the previous snapshot would not suffice, because a frozen broker node changes the
@@ -64,7 +65,10 @@ impl Warnings {
             about_silent.push(text.to_owned());
         }
         warnings.extend(now.lost_sender.iter().map(|name| {
-            format!("new_task {name} has fallen silent before the end of its input; tasks may be missing")
+            format!(
+                "new_task {name} has stopped reporting its progress before the end of its input; \
+                     it may not have sent all its tasks"
+            )
         }));
         // The warning that all workers are backing off has a different text in each snapshot, so `printed` cannot
         // filter the repeats. Add it only when the backoff begins.

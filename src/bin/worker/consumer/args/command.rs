@@ -303,7 +303,7 @@ impl CommandArgs {
                  argument, as in: {example} (or allow it with --body-as-code)"
             )),
             ScriptMistake::LacksName => Some(format!(
-                "the first word after a shell's script is its name, `$0`; write one before \
+                "the first word after a shell's script becomes the script's name, `$0`; put `sh` before \
                  `{placeholder}`, as in: {example}"
             )),
         }

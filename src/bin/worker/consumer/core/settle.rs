@@ -56,7 +56,8 @@ impl Worker {
                 return;
             }
             let queue = escape(reply_to.as_bytes());
-            let details = format!("`{queue}`, which is not allowed; --reply-to allows it");
+            let details =
+                format!("`{queue}`, which is not allowed; to allow that queue, use --reply-to");
             self.warn_once("a task requests its result in queue ", &details);
         }
         self.finish_settlement(held);
@@ -110,7 +111,10 @@ impl Worker {
             _ if disposition == Disposition::CountRedelivery => {
                 if held.token.is_some() {
                     let text = "the broker does not accept the copies that count redeliveries";
-                    self.warn_once(text, "; redelivered tasks run uncounted");
+                    self.warn_once(
+                        text,
+                        "; redelivered tasks still run, but their redeliveries are not counted",
+                    );
                 }
                 self.run_uncounted(held);
             }
@@ -161,7 +165,8 @@ impl Worker {
 
     /// Handles a retry or dead letter that the broker refused.
     fn on_failed_task_refused(&mut self, mut held: Held, fault: &Fault) {
-        const STAYS: &str = "a failed task cannot be moved and stays in the queue";
+        const STAYS: &str = "a failed task cannot be moved to a delay queue or the dead-letter queue \
+            and stays in the work queue";
         let is_body_too_large = fault.reply().is_some_and(|reply| reply.code == 406);
         if affects_all_messages(fault) {
             self.requeue(held);

@@ -80,7 +80,7 @@ impl Worker {
 
     fn explain_ramp(&mut self) {
         const RAMP: &str =
-            "taking further slots into use in steps, as the memory allows (--min-memory)";
+            "raising the number of running tasks in steps, as the memory allows (--min-memory)";
         if self.tally.warned.insert(RAMP) {
             self.report(Event::Note(RAMP.to_owned()));
         }
@@ -215,7 +215,8 @@ impl Worker {
             self.consumer.request_resize();
         }
         if held.runs_alone {
-            let text = "running a task alone, because it was returned often and may be killing its workers";
+            let text = "running a task alone, because it was redelivered often \
+                        and may be killing the workers that run it";
             self.warn_about(&held, text);
         }
         self.report_task(&held, TaskEvent::Received);
@@ -246,7 +247,7 @@ impl Worker {
             }
         };
         if is_first && !self.is_stopping() {
-            self.warn(format!("{reason}; retrying while its task waits"));
+            self.warn(format!("{reason}; the task waits while the worker retries"));
         }
     }
 

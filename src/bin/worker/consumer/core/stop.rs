@@ -135,7 +135,10 @@ impl Worker {
         self.stop.reason = Some(reason);
         if reason == StopReason::Empty && self.tasks.has(POSTPONED) {
             let tasks = counted(self.tasks.count(POSTPONED) as u64, "failed task");
-            let text = format!("{tasks} could not be moved; left in the queue");
+            let text = format!(
+                "{tasks} could not be moved to a delay queue or the dead-letter queue, \
+                and stayed in the work queue"
+            );
             self.stop.fault = Some(Fault::new(Kind::NotAccepted, text));
         }
         self.stop.starts_until = match self.settings.ack {
@@ -388,7 +391,7 @@ impl Worker {
         }
         if self.tasks.has(SETTLING) && self.is_connected() && !is_interrupted {
             let text = "the broker does not accept retries and dead letters";
-            self.warn(format!("{text}; their tasks are requeued"));
+            self.warn(format!("{text}; the failed tasks are requeued"));
         }
         for held in self.tasks.take_all(SETTLING) {
             if held.settlement.disposition == Disposition::Done {

@@ -363,7 +363,10 @@ impl Listener {
         let control = Auxiliary::ControlExchange.name(&self.queue);
         match fault.kind {
             Kind::Refused => {
-                format!("it needs configure, write and read on `{control}` and `{control}.*`")
+                format!(
+                    "the worker's user needs the permissions configure, write and read on `{control}` \
+                         and `{control}.*`"
+                )
             }
             _ => "the queue's name is too long".to_owned(),
         }

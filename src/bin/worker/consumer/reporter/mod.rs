@@ -301,7 +301,7 @@ impl<'a> Reporter<'a> {
     pub fn summary(&self, counters: &Counters, requeued_done: u64) {
         if requeued_done > 0 {
             self.warn_always(&format!(
-                "{requeued_done} of {} done will run again: the broker did not confirm their results",
+                "{requeued_done} of {} done tasks will run again: the broker did not confirm their results",
                 counters.done
             ));
         }

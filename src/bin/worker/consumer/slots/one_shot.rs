@@ -38,8 +38,9 @@ const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 const LATE_OUTPUT: &str = "a command has left a process behind that can still write to its output; such later \
     output is dropped, so `wait` for that process, or redirect its output";
 
-const NEEDLESS_WAIT: &str = "a command has left a process behind, whose output is awaited for up to a second; \
-    to avoid that, redirect its stdout and stderr";
+const NEEDLESS_WAIT: &str = "a command has left a process behind, and the worker waits up to a second \
+    for that process's output; \
+    to avoid the wait, redirect its stdout and stderr";
 
 const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
@@ -47,9 +48,10 @@ const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does
 const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
     if it is a file name, write `./{}`, or `-- {}` if the command accepts that";
 
-const BRACES_IN_SCRIPT: &str = "the script did not read its task, and its braces are passed as they \
-    are; to fill them, write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
-    they are meant literally, `-I {}` silences this";
+const BRACES_IN_SCRIPT: &str = "the script did not read its task, and the braces in it are left as they \
+    are; to use them as placeholders, \
+    write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
+    the braces are meant literally, `-I {}` silences this message";
 
 /// The main loop of a slot's thread. Starts a process for each task that arrives in `requests`, or that the slot takes
 /// from the shared queue of prefetched tasks.

@@ -162,7 +162,8 @@ impl Broker {
         match (lock.other_machine(), elsewhere) {
             (Some(machine), _) if lock.is_flocked() => {
                 let text = format!(
-                    "job {name} is running on {machine}; if that machine has crashed and left its lock on NFS:"
+                    "job {name} is running on {machine}; if that machine has crashed and left its lock on NFS, remove \
+                     the lock:"
                 );
                 let remove = format!("rm {}", quoted(lock.0.as_os_str().as_encoded_bytes()));
                 return Fault::new(Kind::NotAccepted, text).with_commands(vec![remove]);

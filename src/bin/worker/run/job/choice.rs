@@ -21,7 +21,7 @@ use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 const COUNTDOWN_SECONDS: u32 = 5;
 
 const WHERE_TO_LOOK: &str =
-    "`worker jobs` lists yours; a job on another broker needs the same --url or AMQP_URL again";
+    "`worker jobs` lists your jobs; a job on another broker needs the same --url or AMQP_URL again";
 
 pub struct Choice {
     pub job: Job,
@@ -73,7 +73,8 @@ fn no_job(name: Option<&QueueName>) -> Fault {
             as_command(name.as_str())
         ),
         None => format!(
-            "no job was started in this directory; if it has moved, add the job's name and `--workdir .`; {WHERE_TO_LOOK}"
+            "no job was started in this directory; if the job's directory has moved here, add the job's name and \
+             `--workdir .`; {WHERE_TO_LOOK}"
         ),
     };
     Fault::new(Kind::Queue, text)

@@ -34,8 +34,9 @@ pub fn check_room(broker: &Broker, report: &Report) -> Result<(), Fault> {
         return Ok(());
     };
     let text = format!(
-        "the private broker has no room for a new job: it has {} of at most {} files open, and needs the \
-         rest for resuming and for a restart. Each old job keeps some files open. {}, or delete old jobs; this line lists them, and deletes them with --yes:",
+        "the private broker has no room for a new job: it has {} of at most {} files open, and needs the rest for \
+         resuming and for a restart. Each old job keeps some files open. {}, or delete old jobs; the command below \
+         lists them, and deletes them if you add --yes:",
         files.open,
         files.limit,
         files.remedy()
@@ -58,7 +59,7 @@ pub fn remind(broker: &Broker, report: &Report) {
     let jobs = leftover_jobs(broker);
     if jobs.len() >= MANY_JOBS && fs::write(file, "\n").is_ok() {
         report.note(&format!(
-            "the broker keeps {}; this line lists the older jobs, and deletes them with --yes:",
+            "the broker keeps {}; the command below lists the older jobs, and deletes them if you add --yes:",
             counted(jobs.len() as u64, "unfinished or failed job")
         ));
         report.line_on_stderr(&format!("  {}", deletion_line(&jobs, broker)));

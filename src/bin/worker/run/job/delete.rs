@@ -28,7 +28,8 @@ pub fn delete_jobs(
         warn_about_ledgers(jobs, report);
         let jobs = counted(jobs.len() as u64, "job");
         let text = format!(
-            "nothing was deleted; to delete {jobs} with their ledgers and queues, add --yes"
+            "nothing was deleted; to delete {jobs} with their queues and ledgers (the lists of finished inputs), add \
+             --yes"
         );
         return Err(Fault::new(Kind::Other, text));
     }
@@ -59,7 +60,8 @@ fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
     let mut relied_on = jobs.iter().filter(is_relied_on);
     if let Some(first) = relied_on.next() {
         report.warn_always(&format!(
-            "this includes {} that --resume has used, such as {}; after the deletion, such a line runs all its inputs again",
+            "this includes {} that --resume has used, such as {}; after the deletion, the command line of such a job \
+             runs all its inputs again, even with --resume",
             counted(1 + relied_on.count() as u64, "finished job"),
             first.name
         ));
@@ -86,7 +88,8 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     if job.record.has_succeeded()
         && with_connection(connector, report, count)?.is_some_and(has_tasks)
     {
-        let text = "its queue has tasks that were added later; `worker delete` deletes those too";
+        let text = "its queue has tasks that were added later; `worker delete` deletes the job together with those \
+            tasks";
         return Err(Fault::new(Kind::Other, text));
     }
     let config = deletion_config(connector, job, report)?;
@@ -132,7 +135,7 @@ pub fn delete_if_elsewhere(
     };
     delete_record(&job, consent, report)?;
     report.note(&format!(
-        "its queues stay in the private broker of {}",
+        "the job's queues stay in the private broker of {}",
         job.record.host
     ));
     Ok(true)
@@ -145,7 +148,7 @@ fn delete_record(job: &Job, consent: Consent, report: &mut Report) -> Result<(),
         (_, None) => return refusal(format!("cannot delete job {name}: it is running")),
         (Consent::Missing, _) => {
             return refusal(format!(
-                "nothing was deleted; to delete the ledger of job {name}, add --yes"
+                "nothing was deleted; to delete the ledger of job {name} (its list of finished inputs), add --yes"
             ));
         }
         (Consent::Given, Some(lock)) => job.remove(lock),

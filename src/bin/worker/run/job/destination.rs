@@ -57,7 +57,8 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let has_lost_file = job.record.stdout.is_some() && io::stdout().is_terminal();
     if has_lost_file && job.record.end.is_none() {
         report.warn(&format!(
-            "the rest of the output goes to the terminal; to complete the job's file, interrupt, and add `{}`",
+            "the rest of the output goes to the terminal; to append it to the job's output file instead, interrupt \
+             this run and repeat the command with `{}`",
             redirection(job).trim_start()
         ));
     }
@@ -82,13 +83,15 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
             // A redirection with `>>` does not truncate, so an empty file has been rotated and needs no warning.
             if !(if is_stdout { is_stdout_appended() } else { is_appended }) {
             report.warn_always(&format!(
-                "{} has been emptied, so the output of {inputs} is gone, and they do not run again; append with `>>`",
+                "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; next \
+                 time, append with `>>`",
                 display(std::slice::from_ref(path))
             ));
             }
         }
         Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
-            "the output of {inputs} went to a pipe, and is not printed again; whatever its reader had not saved is lost"
+            "the output of {inputs} went to a pipe, and is not printed again; whatever the pipe's reader had not saved \
+             is lost"
         )),
         Destination::Pipe => {}
         Destination::Terminal | Destination::Other => return,
@@ -123,7 +126,8 @@ pub fn warn_about_overwriting(report: &Report) {
     let is_log = fstat(io::stdout()).map(identity) == fstat(io::stderr()).map(identity);
     if stdout_file().is_some() && !is_stdout_appended() && !is_log {
         report.warn_always(
-            "the same line again would empty the file after `>`, and print only what is left; append with `>>`",
+            "repeating this command line would empty the file after `>`, and print only the remaining output; append \
+             with `>>`",
         );
     }
 }
@@ -148,7 +152,7 @@ pub fn instead_of_log(job: &Job) -> String {
         ""
     };
     format!(
-        "the job's {latest}output went to {place}; to keep each input's next time, add --log-dir DIR"
+        "the job's {latest}output went to {place}; to keep a log file for each input next time, add --log-dir DIR"
     )
 }
 

@@ -29,7 +29,7 @@ impl LineLock {
         let directory = state_home()?.join("starting");
         create_directory(&directory)?;
         let path = directory.join(file_name(&key));
-        let text = "another call is just starting this job";
+        let text = "another `worker run` is just starting this job";
         let lock = LockFile(path.clone())
             .lock_line()
             .map_err(|error| cannot_use(&path, &error))?;

@@ -111,7 +111,8 @@ pub fn list_jobs(
     let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != State::Running;
     if jobs.iter().any(is_old) {
         report.note(&format!(
-            "only a job that is done is deleted, after {KEPT_JOBS} newer ones; to delete all old jobs:"
+            "a job is deleted automatically only if it is done and there are {KEPT_JOBS} newer jobs; to delete all old \
+             jobs:"
         ));
         report.line_on_stderr(&format!(
             "  {}",
@@ -192,7 +193,10 @@ fn queue_names(
                 names.map_err(|error| Fault::new(Kind::Other, format!("{error:#}")))
             })
         }
-        None => Err(Fault::new(Kind::Config, "that needs --management URL")),
+        None => Err(Fault::new(
+            Kind::Config,
+            "listing them needs --management URL",
+        )),
     }
 }
 

@@ -114,8 +114,7 @@ impl Attempt {
 /// Exits at once, after another process has taken over the job's lock. An orderly shutdown would write to the job's
 /// files, which now belong to that process. The worker's watchdog process terminates the running commands.
 fn exit_after_takeover() {
-    let text =
-        "error: another call has taken over the job while this run was suspended or cut off\n";
+    let text = "error: another `worker run` has taken over the job while this run was suspended or cut off\n";
     let _ = io::stderr().write_all(text.as_bytes());
     process::exit(ExitCode::NOT_ACCEPTED.0.into());
 }

@@ -84,7 +84,7 @@ pub fn no_job(name: &QueueName) -> Fault {
     } else {
         format!("there is no job `{name}`")
     };
-    Fault::new(Kind::Queue, text + "; `worker jobs` lists yours")
+    Fault::new(Kind::Queue, text + "; `worker jobs` lists your jobs")
 }
 
 /// Returns a copy of `common` that selects the queue and the broker of `job`. Starts no broker.

@@ -80,8 +80,8 @@ impl Others {
                 .collect::<Vec<_>>()
                 .join(", ");
             report.warn_always(&format!(
-                "this job passes each input as an argument, but a worker on {hosts} has passed inputs on \
-                 stdin; they count as done, so check their results"
+                "this job passes each input as an argument, but a worker on {hosts} has passed inputs on stdin; those \
+                 inputs count as done, so check their results"
             ));
         }
         if count > 0 {

@@ -45,7 +45,7 @@ pub fn join_mistake(given: &[GivenOption]) -> Option<String> {
     let is_free = |option: &&GivenOption| FREE.iter().any(|scope| scope.has(&option.name));
     let fixed = given.iter().find(|option| !is_free(option))?;
     Some(format!(
-        "--{} cannot change with --job, which runs inputs as the job does",
+        "--{} cannot change with --job, because an added worker must run inputs in the same way as the job",
         fixed.name
     ))
 }
@@ -99,7 +99,9 @@ fn work_on(
         job.name,
         display(&job.record.command)
     ));
-    report.note("the output of this worker's inputs is printed here, and not by the run");
+    report.note(
+        "the output of this worker's inputs is printed here, and not by the job's `worker run`",
+    );
     let interrupt = on_signal(SignalEscalation::BESIDE_WORKER, || {})?;
     let connector = broker.connector(admin::RETRY_FOR, &interrupt, None)?;
     let config = admin_config(&connector, &job.name)?;

@@ -84,7 +84,8 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
     if may_halt {
         return Some((
             Halt::Drain,
-            "it has --halt, and its run has stopped".to_owned(),
+            "it has --halt, and its run has stopped, so nothing checks the --halt condition"
+                .to_owned(),
         ));
     }
     // Look for a newer job with the same `--output`: the user may have started the command line again, perhaps with a

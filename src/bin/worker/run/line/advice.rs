@@ -25,8 +25,8 @@ const TIPS: [(&str, &str); 13] = [
     ),
     (
         "-N0",
-        "a command gets no input if the placeholder is in a comment, as in: \
-         worker run 'date # {}' < list",
+        "to run a command without passing it the input, put the placeholder in a comment, as in: worker run 'date # \
+         {}' < list",
     ),
     (
         "--resume-failed --retry-failed",
@@ -50,15 +50,15 @@ const TIPS: [(&str, &str); 13] = [
     ),
     (
         "--quote",
-        "a command that needs no shell gets its arguments as they are",
+        "no quoting is needed, because a command that needs no shell gets its arguments as they are",
     ),
     (
         "--exit-when-empty --idle-timeout",
-        "a run ends when its job is done",
+        "a run needs no such option, because it ends when its job is done",
     ),
     (
         "--dead-letter-queue --no-declare --max-priority",
-        "a run creates queues of its own; for others, use `new_task` and a plain `worker`",
+        "a run creates queues of its own; for other queues, use `new_task` and a plain `worker`",
     ),
     (
         "--ack --dot --reply-to",

@@ -17,8 +17,8 @@ use work_queue::cli::{GivenOption, parse_options};
 const BUILTINS: &str = ". [[ ! case cd command declare eval exec exit export for if let read set source \
     time type ulimit umask until while";
 
-const NO_PLACE: &str = "COMMAND has no placeholder, and does not end where an argument can follow; \
-    write {} where the input belongs";
+const NO_PLACE: &str = "COMMAND has no placeholder, and the input cannot be appended to its end; write {} where the \
+    input belongs";
 
 impl Work {
     /// Completes the typed command: decides whether it needs a shell, and adds a missing placeholder. `lists` is the

@@ -50,7 +50,8 @@ pub fn disambiguate(
     if has_command && is_program(word.as_ref().as_ref()) {
         let name = quoted(word.as_bytes());
         return Err(format!(
-            "`{shown}` is both a job and a program; write `--resume -q {name}` or `--resume -- {name}`"
+            "`{shown}` is both a job and a program; write `--resume -q {name}` for the job, or `--resume -- {name}` \
+             for the program"
         ));
     }
     Ok(arguments)
@@ -59,5 +60,5 @@ pub fn disambiguate(
 /// Returns the advice for a `word` after `--resume` that is no job's name.
 pub fn as_command(word: &str) -> String {
     let word = quoted(word.as_bytes());
-    format!("if it is the command, write: worker run --resume -- {word}")
+    format!("if that word is the command to run, write: worker run --resume -- {word}")
 }

@@ -108,7 +108,8 @@ impl Plan {
     pub fn check_resume(request: &Request) -> Result<(), String> {
         match within(&request.given, &Scope::FIXED).first() {
             Some(option) if Name::Queue.matches(option) => {
-                Err("to name the job, write: worker run --resume NAME; to give it the list on stdin, add its command".to_owned())
+                Err("to name the job, write: worker run --resume NAME; to give the job a list on stdin, \
+                    also add the job's command".to_owned())
             }
             Some(option) => Err(format!(
                 "--{} cannot change when a job is resumed, unless the command and the list are given again",

@@ -10,7 +10,8 @@ use work_queue::cli::GivenOption;
 /// The number of slots for `-j 0`. GNU parallel gets about as many from the usual limit on open files.
 const MANY_SLOTS: &str = "250";
 
-pub const QUOTE_TIP: &str = "-q has taken a program's name as the name of the job; it is not parallel's --quote, so leave it out or choose another name";
+pub const QUOTE_TIP: &str = "-q has taken a program's name as the name of the job; -q is not parallel's --quote, so \
+    leave it out or choose another name";
 
 pub const UNGROUP_TIP: &str =
     "-u takes the URL of the broker, such as amqp://HOST, and is not parallel's --ungroup";

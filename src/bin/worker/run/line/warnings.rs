@@ -12,7 +12,8 @@ use work_queue::new_task::{CombinedList, ValueSource};
 /// Options whose value is a separator, as in `cut -d ';'`.
 const SEPARATOR_OPTIONS: [&str; 3] = ["-d", "-F", "-t"];
 
-const QUOTE_ALL: &str = "for a shell, put the whole command in one pair of quotes";
+const QUOTE_ALL: &str =
+    "to run the command in a shell, put the whole command in one pair of quotes";
 
 const SEVERAL_LINES: &str = "the only word after `:::` has several lines, and is one input; for an input per line, use a pipe";
 
@@ -85,7 +86,8 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
         .split([' ', '='])
         .filter_map(|word| word.strip_prefix('~'));
     if homes.any(|rest| rest.starts_with('{') && command.has_placeholder(&rest.into())) {
-        return Some("`~` before a placeholder stays as it is; for a user's home, write $(getent passwd {} | cut -d: -f6)".to_owned());
+        return Some("`~` before a placeholder is not expanded; for a user's home, write $(getent passwd {} \
+            | cut -d: -f6)".to_owned());
     }
     let tag = Name::Tagstring.value(&work.options)?.to_string_lossy();
     tag.contains("=}")

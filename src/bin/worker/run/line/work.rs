@@ -33,7 +33,8 @@ impl Work {
         let name = typed.to_string_lossy();
         if name.contains('{') && name.contains('}') {
             return Err(
-                "--workdir takes no placeholders; write as in: 'cd {//} && make'".to_owned(),
+                "--workdir takes no placeholders; change the directory in the command, as in: 'cd {//} && \
+                 make'".to_owned(),
             );
         }
         let directory = path::absolute(typed);

@@ -155,7 +155,7 @@ impl Summary<'_> {
             None => self.failures.one_by_one(),
         });
         if self.failures.suggest_ok_exit() {
-            lines.push("if exit code 1 is no failure, as with grep, add --ok-exit 1".to_owned());
+            lines.push("if exit code 1 is not a failure, as with grep, add --ok-exit 1".to_owned());
         }
         if let Some(resume) = resume {
             let only_failed = figures.is_some_and(|it| it.state == State::Failed && it.left == 0);
@@ -254,7 +254,7 @@ impl Summary<'_> {
         let mut lines = self.observed.hosts.remarks();
         if let Some(Restarted { count, list }) = &self.observed.restarted {
             lines.push(format!(
-                "{} started again after an interruption; for the list:",
+                "{} started again after an interruption; to list them:",
                 counted(*count, "input")
             ));
             lines.push(format!(

@@ -198,7 +198,7 @@ impl<'a> Conclusion<'a> {
         match self.errors.into_iter().next() {
             Some(error) => Err(error),
             None if self.verdict.is_none() => {
-                let text = "the run was stopped before its list had an input";
+                let text = "the run was stopped before it had read any input";
                 Err(Fault::new(Kind::NotAccepted, text).into())
             }
             None => {

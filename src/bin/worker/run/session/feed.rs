@@ -225,7 +225,7 @@ impl Feed {
             let before = count.swap(matcher.inputs(), Ordering::SeqCst);
             if job.record.keeps_ledger && (before..matcher.inputs()).contains(&MAX_DIGESTS) {
                 report.warn_always(&format!(
-                    "{}; it runs on, but this line cannot continue it",
+                    "{}; the job keeps running, but you cannot resume it by repeating this command line",
                     too_long(&job)
                 ));
             }
@@ -241,7 +241,7 @@ impl Feed {
 pub fn too_long(job: &Job) -> String {
     let millions = MAX_DIGESTS / 1_000_000;
     format!(
-        "job {} has more than {millions} million inputs, which is all that a ledger remembers",
+        "job {} has more than {millions} million inputs, which is the most that a job can remember",
         job.name
     )
 }
@@ -249,8 +249,8 @@ pub fn too_long(job: &Job) -> String {
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn refusal(Mismatch(group): Mismatch) -> Fault {
     let text = format!(
-        "group {group} of the list differs from the job's, and with -n a list may only grow at its end; nothing \
-         has run; give the earlier list, or start a new job with another -q NAME"
+        "group {group} of the list differs from the same group of the job's earlier list, and with -n a list may only \
+         grow at its end; nothing has run; give the earlier list, or start a new job with another -q NAME"
     );
     Fault::new(Kind::Config, text)
 }

@@ -198,8 +198,8 @@ fn check_name_is_free(
         return Ok(());
     };
     let text = format!(
-        "job {name} of {} cannot continue on this broker, where its name is in use; give the URL with which the job \
-         has run before, or discard what has that name here, with all its tasks:",
+        "job {name} from host {} cannot continue on this broker, where its name is in use; give the URL with which the \
+         job has run before, or discard the job or queue that has that name here, with all its tasks:",
         record.host
     );
     Err(Fault::new(Kind::Queue, text).with_commands(vec![discard]))

@@ -133,7 +133,7 @@ fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
     let changed = source.and_then(|it| it.changed_file(&job.record.list_directory()));
     if let Some((file, line)) = changed.zip(broker.whole_line(job)) {
         report.warn_always(&format!(
-            "{} has changed, but job {} keeps the list that it has had; to use the new one: {line}",
+            "{} has changed, but job {} keeps its earlier list; to use the new list: {line}",
             file.display(),
             job.name
         ));
@@ -150,7 +150,8 @@ fn warn_about_changed_link(job: &Job, report: &Report) {
     let (earlier, now) = (place.latest(), Place::of(&path).latest());
     if earlier != now {
         report.warn_always(&format!(
-            "the list of job {} is from {}, but {} now leads to {}, where the rest runs; to use the earlier directory, add --workdir {}",
+            "the list of job {} is from {}, but {} now leads to {}, where the remaining inputs run; to use the earlier \
+             directory, add --workdir {}",
             job.name,
             earlier.display(),
             path.display(),
@@ -172,7 +173,7 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
     let added = leftovers.tasks + leftovers.dead;
     if added > 0 && !job.record.queues.has_stale_tasks {
         report.warn_always(&format!(
-            "its queue has {} added later, which --resume does not run; see: {}",
+            "the job's queue has {} added later, which --resume does not run; see: {}",
             counted(added, "task"),
             broker.job_hint("status", name)
         ));

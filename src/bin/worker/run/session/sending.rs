@@ -108,7 +108,8 @@ impl Sending {
             if self.is_pipe || has_result {
                 let _ = self.stop.send(()).and_then(|()| self.stop.send(()));
             } else {
-                report.note("sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops that");
+                report.note("sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops the \
+                    sending");
             }
             self.result.recv()
         });

@@ -173,7 +173,7 @@ fn note_unfinished(
         if tasks + dead > 0 {
             let (inputs, hint) = (counted(tasks + dead, "input"), broker.resume_hint(name));
             report.note(&format!(
-                "starting a new job; job {name} still has {inputs}: {hint}"
+                "starting a new job; job {name} still has {inputs}; to continue that job instead: {hint}"
             ));
         }
     }

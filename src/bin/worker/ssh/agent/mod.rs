@@ -61,10 +61,11 @@ pub fn serve_launcher() -> Result<()> {
     let line = io::stdin()
         .lines()
         .next()
-        .context("the launcher is gone")??;
+        .context("the connection to the `worker -S` that started this worker was closed")??;
     // Discard the JSON error, because its message might quote the broker's password.
     let assignment = serde_json::from_str::<Assignment>(&line).ok();
-    let assignment = assignment.context("the launcher has another version")?;
+    let assignment =
+        assignment.context("the `worker -S` that started this worker has another version")?;
     predecessor::end(&assignment, &mut launcher);
     let start::Started {
         mut worker,

@@ -113,7 +113,7 @@ impl Supervisor {
             trouble.requeued_at = requeued_at;
         }
         if host.absence.is_suspended() {
-            let text = "its suspended commands keep their locks until its link returns, for an hour at most";
+            let text = "its suspended commands keep their locks until the host is reachable again, for an hour at most";
             self.act(index, Action::Warn(text.to_owned()));
         } else if self.link.is_tunnelled {
             let text = format!(

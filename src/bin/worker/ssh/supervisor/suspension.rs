@@ -144,7 +144,7 @@ impl Supervisor {
         for index in 0..self.hosts.len() {
             if let failures @ 1.. = mem::take(&mut self.hosts[index].absence.failures) {
                 let text = format!(
-                    "{} failed while its commands were suspended and may have held locks",
+                    "{} failed while its commands were suspended; those commands may have held locks",
                     counted(failures, "attempt")
                 );
                 self.act(index, Action::Warn(text));

@@ -15,7 +15,7 @@ impl Supervisor {
             GivenUp::No => exit,
             GivenUp::Unknown => error(
                 ExitCode::NOT_ACCEPTED,
-                "tasks may have failed unseen on a lost host (--fail)",
+                "tasks may have failed on a lost host, which could not report them (--fail)",
             ),
             GivenUp::Yes => error(ExitCode::FAILURE, "some tasks failed permanently (--fail)"),
         }

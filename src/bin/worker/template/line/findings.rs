@@ -182,8 +182,8 @@ impl Evaluator {
                  in: flock FILE sh -c 'wc \"$1\"' sh {} (or allow it with --body-as-code)"
             }
             Self::Name => {
-                "a placeholder as the name of a variable could run the input as code; allow it with \
-                 --body-as-code"
+                "a placeholder as the name of a variable could run the input as code; if you trust the inputs, allow \
+                 it with --body-as-code"
             }
         }
     }

@@ -285,7 +285,7 @@ fn quoting_that_cannot_be_followed_is_refused() {
         ("echo $((cat {}) | wc)", "for a subshell"),
         (r"echo \{}", "follows a backslash"),
         ("echo ${}", "follows `$`"),
-        ("echo ${{}%.x}", "put it in one"),
+        ("echo ${{}%.x}", "put it in a variable"),
         ("echo {1..{}}", "seq"),
         (r#"echo "${x:-'{}'}""#, "shells disagree"),
         ("cat <<'E'\n{}\nE", "quoted delimiter"),

@@ -5,10 +5,12 @@ use super::findings::{Exposure, Word, is_name};
 use super::hole::{Hole, Place, Quoting};
 use super::scanner::{End, Scan, Scanner};
 
-const AFTER_BACKSLASH: &str = "a placeholder follows a backslash; remove it, or write two";
+const AFTER_BACKSLASH: &str =
+    "a placeholder follows a backslash; remove the backslash, or write two backslashes";
 const AFTER_DOLLAR: &str =
     "a placeholder follows `$`, as if it named a variable; for a dollar sign, write `\\$`";
-const AS_PARAMETER: &str = "a placeholder is no variable; to edit the input, put it in one, as in: f={}; echo \"${f%.txt}\"";
+const AS_PARAMETER: &str = "a placeholder is not a shell variable; to edit the input, put it in a variable, as in: \
+    f={}; echo \"${f%.txt}\"";
 const IN_RANGE: &str =
     "the shell expands a range such as {1..9} before it has the input; write $(seq 1 {})";
 const UNCLOSED_BRACE: &str = "a `${` is not closed";

@@ -111,7 +111,7 @@ fn a_deleted_or_empty_stream_does_not_hold_tasks() {
         !work()
             .says("cancelled tasks may run")
             .stderr
-            .contains("holding")
+            .contains("waiting up to a minute")
     );
     let queue_type = AmqpValue::LongString("stream".to_owned());
     admin.declare_with(

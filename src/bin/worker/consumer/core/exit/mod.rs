@@ -202,7 +202,7 @@ impl ExitWatch {
         if retry_due.is_some() && self.empty_check.is_some() {
             self.retries.on_outage(now + self.hold_time);
             let reason = describe_hold(self.hold_time);
-            let text = format!("{reason}, so --exit-when-empty stays at least that long");
+            let text = format!("{reason}, so --exit-when-empty waits at least that long");
             self.decisions.push_back(Decision::LongWait(text));
         }
     }

@@ -298,7 +298,7 @@ impl HostHealth {
         self.report(event);
         if self.breaker.is_stranded() && self.rules.ends_with_job {
             let text = format!(
-                "no task has succeeded on this host, and the workers on which tasks did have left; \
+                "no task has succeeded on this host, and the workers that ran tasks successfully have left; \
                  the remaining tasks stay in the queue; last error: {}",
                 self.last_error()
             );

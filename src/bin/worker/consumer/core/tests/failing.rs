@@ -49,7 +49,8 @@ fn a_task_that_cannot_be_moved_is_held_without_blocking_others() {
     script.deliver(&task("stuck"));
     script.finish(0, 1);
     script.refused(1, body_too_large());
-    let warning = "warning: a failed task cannot be moved and stays in the queue";
+    let warning = "warning: a failed task cannot be moved to a delay queue or the dead-letter queue \
+        and stays in the work queue";
     // The held task fills the prefetch window, so other tasks need a new consumer.
     let refused = script.refused(2, body_too_large());
     assert_eq!(refused, [warning, "cancel"]);

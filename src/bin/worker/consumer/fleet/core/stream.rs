@@ -144,7 +144,7 @@ impl Fleet {
     pub(super) fn warn_unreadable(&mut self, fault: &Fault) {
         self.stream.error = (!is_deleted(fault)).then(|| fault.to_string());
         let consequence = match self.stream.state.deadline() {
-            Some(_) => "holding tasks for up to a minute",
+            Some(_) => "waiting up to a minute before starting tasks",
             None => "cancelled tasks may run",
         };
         if !std::mem::replace(&mut self.stream.has_warned, true) {

@@ -44,15 +44,16 @@ impl Fleet {
         } else if is_uncounted && self.settings.declare == Declare::No {
             self.warn_invisible(
                 "with --no-declare, `worker wait` and `worker delete` do not see the tasks that \
-                 this worker runs while it takes no new ones"
+                 this worker is still running whenever it stops taking new tasks"
                     .to_owned(),
             );
         }
         let is_limited = [Limit::Queues, Limit::Channels].map(|it| self.scarcity.contains(it));
         if is_uncounted && is_limited.contains(&true) {
             self.warn_invisible(
-                "at the broker's limit, `worker wait` and `worker delete` do not see the tasks that \
-                 this worker runs while it takes no new ones"
+                "the broker's queue or channel limit is reached, so \
+                 `worker wait` and `worker delete` do not see the tasks that \
+                 this worker is still running whenever it stops taking new tasks"
                     .to_owned(),
             );
         }

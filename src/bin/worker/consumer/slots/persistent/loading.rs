@@ -19,8 +19,9 @@ const WARN_AFTER: Duration = Duration::from_secs(8);
 /// blocking is never seen to wait.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-const NOT_WAITING: &str = "COMMAND does not wait for a task after 8s. Unless it is still loading, check that \
-    it reads tasks from stdin; with --rate it gets one only once it does, or after 5m";
+const NOT_WAITING: &str = "COMMAND is not yet waiting for a task after 8s. Unless it is still loading, check that \
+    it reads tasks from stdin; with --rate, COMMAND gets a task only when it is waiting for input, \
+    or after 5 minutes";
 
 /// How the wait for a persistent command to become ready ended.
 #[derive(Clone, Copy, PartialEq, Eq)]

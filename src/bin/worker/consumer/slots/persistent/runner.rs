@@ -32,7 +32,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// The worker stops if this many processes in a row write an unexpected line to stdout after their first reply.
 const MAX_EARLY_SHIFTS: u8 = 3;
 
-const BROKEN_PROTOCOL: &str = "COMMAND writes more than one line for a task, or one before it has read any; \
+const BROKEN_PROTOCOL: &str = "COMMAND writes more than one line for a task, or writes a line \
+    before it has read its first task; \
     with --lines its stdout must hold one reply per task and nothing else (with -0, replies end with NUL); \
     log to stderr, or use --json-lines";
 
@@ -317,7 +318,8 @@ impl Runner<'_> {
         }
         self.accepted.suspect_all(self.slot);
         let text = format!(
-            "COMMAND writes more than one line for a task; earlier results of this process ({replies}) are \
+            "COMMAND writes more than one line for a task; the results \
+             that this process gave earlier ({replies}) are \
              suspect and may belong to other tasks; log to stderr, or use --json-lines"
         );
         Fault::new(Kind::Config, text)
@@ -331,7 +333,7 @@ impl Runner<'_> {
                 self.accepted.suspect_last(self.slot);
                 (
                     Kind::NotAccepted,
-                    "; its last result is suspect if it prints errors to stdout",
+                    "; if COMMAND prints errors to stdout, its last result is suspect",
                 )
             }
             Protocol::JsonLines => (Kind::Other, ""),

@@ -17,14 +17,14 @@ const WARN_AFTER: Duration = Duration::from_secs(8);
 const SLOWNESS_FACTOR: u32 = 100;
 
 const NOT_READING: &str = "COMMAND has not read its first task after 8s. Unless it is still loading, check \
-    that it reads tasks from stdin; --timeout starts only once it does";
+    that it reads tasks from stdin; --timeout starts only when COMMAND has read the task";
 
 const NOT_REPLYING: &str = "COMMAND has read its first task but has not replied. Unless it is still \
     working, it has skipped the reply or buffers it. Flush each reply: print(…, flush=True) or python3 -u, \
     fflush() in awk, jq -c --unbuffered, stdbuf -oL COMMAND; mawk, Debian's awk, also needs -W interactive. \
     With --json-lines, a reply needs a line of its own, `id`, and `output` or `error`";
 
-const UNUSUALLY_SLOW: &str = "COMMAND takes far longer for a task than for any before it; if it has \
+const UNUSUALLY_SLOW: &str = "COMMAND takes far longer for this task than for any earlier task; if it has \
     skipped the reply, only --timeout frees its slot";
 
 /// Detects a persistent command that does not read one request, or does not reply to it.

@@ -24,7 +24,7 @@ pub fn check(request: &Request) -> Result<(), Fault> {
         return Ok(());
     };
     let text = format!(
-        "`{name}` is a job, not a program; before a list, write: --resume {}",
+        "`{name}` is a job, not a program; to resume that job with a list, write: --resume {}",
         name.as_option("-q")
     );
     Err(Fault::new(Kind::Config, text))
@@ -61,7 +61,8 @@ pub fn warning(request: &Request) -> Option<String> {
         .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     let is_launcher = LAUNCHERS.split_whitespace().any(|it| it == stem);
     (!is_launcher).then(|| format!(
-        "running the program `{name}` with the argument {}; if that is meant, write `--resume --`; if `{name}` is the job's name, write: {line}",
+        "running the program `{name}` with the argument {}; if you meant that, write `--resume --` before the command; \
+         if `{name}` is the job's name, write: {line}",
         display(&[second.clone().into()])
     ))
 }

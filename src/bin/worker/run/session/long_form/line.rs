@@ -87,7 +87,7 @@ pub fn compare_lines(
     }
     if !old.runs_in(&line.directory()) {
         report.warn_always(&format!(
-            "job {name} has run in {}; a name that has succeeded there counts as done here too",
+            "job {name} has run in {}; an input that has succeeded there counts as done here too",
             old.directory().display()
         ));
     }

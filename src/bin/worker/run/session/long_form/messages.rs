@@ -21,7 +21,10 @@ pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
         Refusal::OtherGroups(index) => {
             let Job { name, record, .. } = &jobs[index];
             let size = group(record).map_or("no -n".to_owned(), |size| format!("-n {size}"));
-            format!("job {name} has {size}, and other groups would run its lines again")
+            format!(
+                "job {name} has {size}, and a different -n would form other groups, so finished lines would run \
+                again"
+            )
         }
         Refusal::MissingCommand(index) => {
             let name = &jobs[index].name;
@@ -48,7 +51,7 @@ fn no_digests(job: &Job, broker: &Broker) -> Fault {
     let mut advice = "to start anew, discard it";
     if job.record.end.is_none() {
         commands.insert(0, broker.resume_hint(name));
-        advice = "continue it without a command, or discard it";
+        advice = "resume the job without giving a command, or discard the job";
     }
     Fault::new(Kind::Config, format!("{reason}; {advice}:")).with_commands(commands)
 }
@@ -77,7 +80,7 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
             "the input has failed or was interrupted in a later run without --resume".to_owned(),
         ),
         Similarity::StartedOver => Some(format!(
-            "this line was started again without --resume after job {name}; {advice} {add_name}"
+            "this command line was started again without --resume after job {name}; {advice} {add_name}"
         )),
         Similarity::HeldOutput => Some(format!(
             "job {name} has not printed its output yet; {advice} {add_name}"
@@ -112,14 +115,16 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
 
 pub fn earlier_release(job: &Job) -> String {
     format!(
-        "job {} has run this line, but is from a release that did not remember its inputs; every input of the list runs, even if it has succeeded there",
+        "job {} has run this command line, but is from a release that did not remember its inputs; every input of the \
+         list runs, even if it has succeeded in that job",
         job.name
     )
 }
 
 pub fn damaged_record(path: &Path) -> Explanation {
     let text = format!(
-        "the record of that job in {} cannot be read, so it may have had this line; that directory can be deleted",
+        "the input succeeded in a job whose record in {} cannot be read, so that job's command is unknown; you can \
+         delete that directory",
         path.display()
     );
     Explanation {
@@ -130,7 +135,7 @@ pub fn damaged_record(path: &Path) -> Explanation {
 
 pub fn damaged_ledger(job: &Job, lost: u64) -> String {
     format!(
-        "the ledger of job {} in {} has lost {}; they run again if the list has them",
+        "the ledger of job {} in {} has lost {}; those inputs run again if they are in the list",
         job.name,
         job.path().display(),
         counted(lost, "finished input")
@@ -145,7 +150,8 @@ pub fn earlier_doubt(job: &Job) -> String {
 /// Returns the note that a new job starts, for a user who may have meant to correct the command of `job`.
 pub fn may_correct(job: &Job) -> String {
     format!(
-        "starting a new job; if this line corrects job {} ({}), give {} to skip what that has done",
+        "starting a new job; if this line corrects job {} ({}), give {} to skip the inputs that have succeeded in that \
+         job",
         job.name,
         display(&job.record.command),
         job.name.as_option("-q")

@@ -79,7 +79,8 @@ impl Repeats {
                 (format!(" as `{}`", line(spelling)), &source.explanation.other_spelling)
             };
             Some(format!(
-                "input `{}` has succeeded before{earlier}, and runs again; further inputs may follow; {explanation}",
+                "input `{}` has succeeded before{earlier}, and runs again; other inputs may run again too; \
+                 {explanation}",
                 line(body)
             ))
         })

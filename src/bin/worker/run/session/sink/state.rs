@@ -61,7 +61,7 @@ impl State {
             if failure.has_stderr {
                 self.held_errors.insert(position);
                 let text = format!(
-                    "the output of `{}` follows in its turn; {}",
+                    "the output of `{}` follows in its turn; the input has failed: {}",
                     failure.input, failure.error
                 );
                 self.report.note(&text);
