@@ -26,9 +26,9 @@ pub struct Common {
     /// URL of the broker; for a cluster, URLs of its nodes, separated by commas [default:
     /// `amqp://guest:guest@localhost:5672`]
     ///
-    /// amqp://USER:PASSWORD@HOST:PORT/VHOST, or amqps:// for TLS. The nodes of a cluster are tried
-    /// in turn. RabbitMQ's query parameters, such as ?heartbeat=30, are accepted; options override
-    /// them.
+    /// The broker is the RabbitMQ server. URL has the form amqp://USER:PASSWORD@HOST:PORT/VHOST, with amqps:// for
+    /// TLS. The nodes of a cluster are tried in turn. RabbitMQ's query parameters, such as ?heartbeat=30, are
+    /// accepted; an option such as --heartbeat overrides its parameter.
     #[arg(
         short,
         long,
@@ -40,8 +40,8 @@ pub struct Common {
 
     /// Read the password from FILE
     ///
-    /// This keeps it out of the arguments and the environment. A trailing newline is ignored. FILE
-    /// may be up to 64 KiB.
+    /// This keeps the password out of the arguments and the environment. A trailing newline is ignored. FILE may be
+    /// up to 64 KiB.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     password_file: Option<PathBuf>,
 
@@ -71,25 +71,26 @@ pub struct Common {
 
     /// Type of the queue
     ///
-    /// Without it, a new queue gets the broker's default type, and an existing one is used whatever
-    /// its type.
+    /// Without this option, a new queue gets the broker's default type, and an existing queue is used whatever its
+    /// type.
     #[arg(long, value_name = "TYPE", help_heading = "Queue")]
     queue_type: Option<QueueType>,
 
     /// Give a classic queue priorities from 0 to N; RabbitMQ advises at most 5
     ///
-    /// Quorum queues need no declaration: their priorities depend on the broker.
+    /// A quorum queue does not need this option: its priorities depend on the version of RabbitMQ.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), help_heading = "Queue")]
     max_priority: Option<u8>,
 
-    /// Use the existing queue without declaring it; needs no configure permission
+    /// Use the existing queue without declaring (creating or checking) it; needs no `configure` permission on the
+    /// broker
     #[arg(long, conflicts_with_all = ["queue_type", "max_priority"], help_heading = "Queue")]
     no_declare: bool,
 
     /// Record what is sent and run, for `worker history`
     ///
-    /// Give it to all senders and workers of the queue. The records go to the stream QUEUE.history,
-    /// which keeps the latest 64 MB, and contain the start of each body.
+    /// Give this option to every `new_task` and every worker of the queue. The records are stored on the broker, in
+    /// the stream QUEUE.history, which keeps the latest 64 MB. The records contain the start of each task's body.
     #[arg(long, help_heading = "Queue")]
     history: bool,
 

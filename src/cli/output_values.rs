@@ -25,7 +25,7 @@ impl ValueEnum for Color {
     fn to_possible_value(&self) -> Option<PossibleValue> {
         Some(match self {
             Self::Auto => {
-                PossibleValue::new("auto").help("If stderr is a terminal and `NO_COLOR` is not set")
+                PossibleValue::new("auto").help("On a terminal, unless `NO_COLOR` is set")
             }
             Self::Always => PossibleValue::new("always").help("Even in files and pipes"),
             Self::Never => PossibleValue::new("never").help("No colours"),

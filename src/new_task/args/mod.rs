@@ -25,13 +25,13 @@ const USAGE: &str = "new_task [OPTIONS] [MESSAGE]...
 
 /// Put a task on a durable queue
 ///
-/// Sends the words of MESSAGE, joined by spaces, as one task (`Hello World!` by default). Prints
-/// `[x] Sent MESSAGE` only after the broker has confirmed the task. With --file, sends any number of
-/// tasks and prints how many were confirmed.
+/// Sends the words of MESSAGE, joined by spaces, as one task (`Hello World!` by default). Prints `[x] Sent MESSAGE`
+/// only after the broker, which is the RabbitMQ server, has confirmed that it has stored the task. With --file,
+/// sends any number of tasks and prints how many were confirmed.
 #[derive(Debug, Parser)]
 #[command(name = "new_task", version, max_term_width = 100, override_usage = USAGE, group = ArgGroup::new("receives").args(["wait", "collect"]), group = ArgGroup::new("keeps").args(["wait", "results"]))]
 pub struct NewTaskArgs {
-    /// Words of the task's body
+    /// Words of the task's body, which is the data that the worker's command gets
     #[arg(value_name = "MESSAGE")]
     words: Vec<OsString>,
 
@@ -46,7 +46,7 @@ pub struct NewTaskArgs {
     #[arg(short, long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["words", "body_file", "id"], group = "list", help_heading = "Bulk")]
     file: Option<PathBuf>,
 
-    /// Send each WORD as a task, as in `--each *.jpg`; if names begin with a dash, `--each ./*`
+    /// Send each WORD as a task, as in `--each *.jpg`; if a name may begin with a dash, write `--each ./*`
     #[arg(long, value_name = "WORD", value_hint = ValueHint::FilePath, num_args = 1.., conflicts_with_all = ["words", "body_file", "id", "file"], group = "list", help_heading = "Bulk")]
     each: Vec<OsString>,
 
@@ -56,24 +56,25 @@ pub struct NewTaskArgs {
 
     /// Send up to N lines as one task, which succeeds or fails as a whole
     ///
-    /// Groups are for commands that read stdin. Only a group of one line can fill a placeholder, or
-    /// a line of `worker --lines`.
+    /// Groups are for commands that read stdin. A group of several lines cannot replace a placeholder, and cannot
+    /// be passed to the command of `worker --lines`.
     ///
-    /// Each line ends with a newline, or with NUL under --null. A group ends early at 8 MiB, and when a
-    /// pipe has been silent for a second. Counts, results and the job log refer to groups. Resend the
-    /// --unsent file with the same option.
+    /// Each line of a group ends with a newline, or with NUL under --null. A group is sent with fewer than N lines
+    /// if it reaches 8 MiB, or if no line has arrived from a pipe for a second. Counts, results and the job log
+    /// refer to groups, not to lines. When you resend the file of --unsent, give --group again.
     #[arg(value_parser = positive::<NonZeroU32>, short = 'n', long, value_name = "N", requires = "list", conflicts_with_all = ["words", "body_file", "csv", "collect", "skip_sent", "tag"], help_heading = "Bulk")]
     group: Option<NonZeroU32>,
 
-    /// Also send the empty lines, words or rows of a list, so that the others keep their positions
+    /// Also send the empty lines, words or rows of a list, so that each task's number matches its position in the
+    /// list
     #[arg(long, requires = "list", conflicts_with_all = ["words", "body_file", "collect"], help_heading = "Bulk")]
     keep_empty: bool,
 
     /// Send each row of a CSV file as a JSON object; `-` is stdin
     ///
-    /// The header supplies the keys, and all values are strings. The separator (comma, semicolon or
-    /// tab) and a title above the header are detected. A regular file is checked before anything is
-    /// sent. See `worker --fields`.
+    /// The header row supplies the keys, and all values are strings. The separator (comma, semicolon or tab) is
+    /// detected, and title lines above the header row are skipped. If FILE is a regular file, it is checked for
+    /// errors before anything is sent. See `worker --fields`.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["words", "body_file", "id", "null", "collect"], group = "list", help_heading = "Bulk")]
     csv: Option<PathBuf>,
 
@@ -95,9 +96,10 @@ pub struct NewTaskArgs {
     #[arg(long, requires = "csv", conflicts_with_all = ["words", "body_file", "file", "each", "collect"], help_heading = "Bulk")]
     csv_no_quotes: bool,
 
-    /// Record each confirmed body in FILE, and skip the bodies already there
+    /// Record each task's body in FILE once it is sent and confirmed, and skip the bodies that FILE already has
     ///
-    /// Runs that share FILE take turns. A crash may repeat a task but never skips one.
+    /// FILE is locked, so calls that use the same FILE run one after another. After a crash, a task may be sent
+    /// twice, but an unsent task is never skipped.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "list", conflicts_with_all = ["words", "body_file", "collect", "resume", "resume_failed"], help_heading = "Bulk")]
     skip_sent: Option<PathBuf>,
 
@@ -105,11 +107,11 @@ pub struct NewTaskArgs {
     #[arg(short = '0', long, requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Bulk")]
     null: bool,
 
-    /// Allow up to N unconfirmed tasks
+    /// Pause sending while N tasks await the broker's confirmation
     #[arg(value_parser = positive::<NonZeroU32>, long, value_name = "N", default_value = "1000", help_heading = "Bulk")]
     window: NonZeroU32,
 
-    /// Save unconfirmed tasks to FILE, ready for --file
+    /// Save the tasks that the broker has not confirmed to FILE, so that --file can resend them
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Bulk")]
     unsent: Option<PathBuf>,
 
@@ -130,11 +132,11 @@ pub struct NewTaskArgs {
 
     /// Wait for the results and print each task's stdout and stderr
     ///
-    /// For a single task, exit with its exit code.
+    /// If only one task is sent, `new_task` exits with the exit code of that task's command.
     #[arg(short, long, help_heading = "Results")]
     wait: bool,
 
-    /// Keep the results in the broker, for --collect NAME; more tasks may be added later
+    /// Keep the results in the broker, for --collect NAME; later calls may use the same NAME
     #[arg(
         long,
         value_name = "NAME",
@@ -145,12 +147,12 @@ pub struct NewTaskArgs {
 
     /// Print and remove the results stored as NAME; exit after the last one
     ///
-    /// Each result is printed only once, so `--collect NAME | grep 42` discards all others. To keep
-    /// them, redirect to a file or use --output-dir; --joblog keeps their exit codes.
+    /// Each result is printed only once, so `--collect NAME | grep 42` loses all the lines that do not match. To
+    /// keep all results, redirect to a file or use --output-dir; --joblog keeps their exit codes.
     ///
-    /// You can interrupt it and continue on any machine. After a crash or `kill -9`, up to 64
-    /// results may be printed again (more with --keep-order). Concurrent collectors share the
-    /// results; with --keep-order they wait for each other, so a single one is faster.
+    /// You can interrupt --collect and continue on any machine. After a crash or `kill -9`, up to 64 results may be
+    /// printed again (more with --keep-order). If several calls collect NAME at once, each result goes to only one
+    /// of the calls. With --keep-order, these calls wait for each other, so a single call is faster.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["wait", "results", "words", "file", "body_file"], help_heading = "Results")]
     collect: Option<ResultsName>,
 
@@ -195,18 +197,19 @@ pub struct NewTaskArgs {
     #[arg(long, requires = "joblog", requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Results")]
     resume_failed: bool,
 
-    /// When to stop early: `never`, or as in `soon,fail=1`
+    /// When to stop early: `never`, or a condition such as `soon,fail=1`
     ///
-    /// `soon` stops sending and waits for outstanding results; `now` does not wait. Add `,fail=N`,
-    /// `,success=N` or `,done=N` to stop once N tasks have failed, succeeded or finished. `N%` is a
-    /// share of the whole list, which is then read first. Tasks already sent still run unless you
-    /// cancel them.
+    /// WHEN is `soon` or `now`, followed by `,fail=N`, `,success=N` or `,done=N`: stop once N tasks have failed,
+    /// succeeded or finished. `soon` stops sending and waits for the results of the tasks already sent; `now` does
+    /// not wait. N may be a percentage of the list, in which case the whole list is read before anything is sent.
+    /// Tasks already sent still run unless you cancel them.
     #[arg(long, value_name = "WHEN", default_value = "never", requires = "wait", requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Results")]
     halt: Halt,
 
-    /// Allow up to N outstanding results [default: no limit; with --halt, 100]
+    /// Pause sending while N tasks have been sent but have no result yet [default: no limit; with --halt, 100]
     ///
-    /// With --keep-order, at most 10000 tasks, or N if that is more, are sent ahead of the output.
+    /// With --keep-order, sending also pauses while 10000 tasks, or N if that is more, have been sent whose results
+    /// are not printed yet.
     #[arg(value_parser = positive::<NonZeroU32>, long, value_name = "N", requires = "wait", help_heading = "Results")]
     ahead: Option<NonZeroU32>,
 
@@ -216,7 +219,7 @@ pub struct NewTaskArgs {
 
     /// Discard the task if no worker has taken it after DUR
     ///
-    /// A discarded task has no result, so use --wait-timeout with --wait or --collect.
+    /// A discarded task has no result, so --wait or --collect would wait for ever unless you give --wait-timeout.
     #[arg(value_parser = duration, long, value_name = "DUR")]
     ttl: Option<Duration>,
 

@@ -59,15 +59,18 @@ pub struct BrokerArgs {
 
     /// Also listen on ADDRESS, unencrypted, for workers that are not started by -S
     ///
-    /// ADDRESS is a name or an IP address of this machine, optionally with `:PORT`; `0.0.0.0` is all
-    /// addresses. Later calls keep it, until `--listen 127.0.0.1`.
+    /// ADDRESS is a name or an IP address of this machine, optionally with `:PORT`; `0.0.0.0` means all addresses.
+    /// The setting is remembered; `--listen 127.0.0.1` undoes it.
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<Listen>,
 
-    /// Only set when a broker that `worker run` has started stops itself [default: 1h]
+    /// Set the idle time after which a broker that `worker run` has started stops itself [default: 1h]
     ///
-    /// The broker stops after DUR without a connection, or `never`. The setting is remembered. This option
-    /// starts no broker and prints no URL: a broker whose URL `worker broker` has printed runs until it is stopped.
+    /// Such a broker stops once no client has been connected for DUR. DUR may be `never`. The setting is
+    /// remembered. With this option, `worker broker` only stores the setting: it starts no broker and prints no
+    /// URL.
+    ///
+    /// Once `worker broker` has printed the URL, DUR does not apply, and the broker runs until you stop it.
     #[arg(long, value_name = "DUR", conflicts_with = "listen")]
     idle_stop: Option<IdleStop>,
 }
@@ -85,7 +88,7 @@ enum Lifetime {
 enum BrokerCommand {
     /// Stop the private broker; it keeps its URL and tasks
     Stop,
-    /// Show whether it runs, and its version, directory and size; exit with 69 unless it runs
+    /// Show the private broker's state, version, directory and size; exit with 69 if it is not running
     Status,
 }
 

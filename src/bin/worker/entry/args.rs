@@ -16,13 +16,14 @@ const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
 
 /// Run a command for each task in a durable queue
 ///
-/// Any number of workers can share a queue. Tasks go to workers with a free slot, and only short
-/// tasks are prefetched. A task is acknowledged after its command has finished, so it is
-/// redelivered if its worker dies.
+/// Any number of workers can share a queue on the broker, which is the RabbitMQ server. A worker has one or more
+/// slots (-j), and each slot runs one task at a time. Tasks go to workers with a free slot; only short tasks are
+/// prefetched, that is, reserved in advance. A task stays in the broker until its command has finished, so the task
+/// is delivered again if its worker dies.
 ///
-/// COMMAND runs without a shell. The task's body replaces each `{}` in its arguments; if there is no
-/// placeholder, the body is on stdin. Without COMMAND, the worker simulates work, one second per
-/// dot in the body, and the tasks leave the queue.
+/// COMMAND runs without a shell. A task's body is the data that was sent, such as a file name. The body replaces
+/// each `{}` in COMMAND's arguments; if there is no placeholder, COMMAND gets the body on stdin. Without COMMAND,
+/// the worker only simulates work, one second per dot in the body, but still removes the tasks from the queue.
 #[derive(Debug, Parser)]
 #[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
 #[command(mut_group("what_to_run", |group| group.arg("job")))]
@@ -45,9 +46,9 @@ pub struct EntryArgs {
 
     /// Select or join a job of `worker run`; `last` is this directory's latest
     ///
-    /// Without a subcommand, this worker or the hosts of its -S run the job's command, with the job's directory
-    /// and options, until the job is done. A subcommand uses the job's queue and broker. Any broker but the
-    /// private one needs its URL.
+    /// Without a subcommand, this worker joins the job: it runs the job's command, with the job's directory and
+    /// options, until the job is done. With -S, the hosts join the job instead. A subcommand acts on the job's
+    /// queue and broker. If the job is not on the private broker (see `worker broker`), also give the broker's URL.
     #[arg(long, value_name = "NAME", help_heading = "Queue")]
     pub(super) job: Option<QueueName>,
 
@@ -60,14 +61,16 @@ pub struct EntryArgs {
 pub(super) enum WorkerCommand {
     /// Run a command for each input of a list, as a job that can be resumed
     ///
-    /// The input replaces `{}` or another placeholder, or else is the last argument. A quoted line
-    /// runs in a shell. Stdout has only the output of the commands. The exit code is 0 if every input
-    /// has succeeded, 1 if some have failed, and 75 if the job is unfinished.
+    /// The input replaces `{}` or another placeholder. If COMMAND has no placeholder, the input is appended as the
+    /// last argument. A command line that you quote as one word runs in a shell. Stdout has only the output of the
+    /// commands. The exit code is 0 if every input has succeeded, 1 if some inputs have failed, and 75 if the job
+    /// is unfinished.
     Run(RunArgs),
 
     /// List the jobs of `worker run`
     ///
-    /// Without a URL, these are the jobs of the private broker, and its other work queues.
+    /// Without a URL, lists the jobs on the private broker (see `worker broker`), and also that broker's work
+    /// queues that belong to no job.
     Jobs(JobsArgs),
 
     #[command(flatten)]
@@ -75,9 +78,10 @@ pub(super) enum WorkerCommand {
 
     /// Start a private RabbitMQ unless it is running, and print its URL
     ///
-    /// Use it as `export AMQP_URL=$(worker broker)`. The broker runs as you, listens on loopback, and
-    /// outlives the terminal. After a stop or a reboot, the next call brings it back with the same URL
-    /// and tasks. RabbitMQ 3.10 or newer must be installed, from apt, conda-forge or Homebrew.
+    /// Use it as `export AMQP_URL=$(worker broker)`. The broker runs under your account, listens on the loopback
+    /// address, and keeps running after you close the terminal. After a stop or a reboot, the next `worker broker`
+    /// starts the broker again with the same URL and tasks. RabbitMQ 3.10 or newer must be installed, from apt,
+    /// conda-forge or Homebrew.
     Broker(BrokerArgs),
 }
 

@@ -17,10 +17,11 @@ const MAX_FILE_KIB: u64 = 4096;
 pub struct RemoteArgs {
     /// Run this worker on each of HOSTS through ssh, as in `node1,8/node2`
     ///
-    /// HOSTS are separated by commas or spaces, and `node[01-03,07]` is a range. `8/node2` gives that host
-    /// eight slots, and `:` is this machine. The worker copies itself to each host, and runs there in the
-    /// same directory, with the same options and TASK_ variables. A broker on this machine's loopback
-    /// address is reached through ssh. A lost host is tried again while the job lasts.
+    /// HOSTS are separated by commas or spaces, and `node[01-03,07]` is a range. `8/node2` gives node2 eight slots,
+    /// and `:` is this machine. The worker copies itself to each host. There it runs in a directory with the same
+    /// path as the current directory, with the same options and TASK_ variables. If the broker is on this machine's
+    /// loopback address, the hosts reach it through ssh. If the connection to a host is lost, the worker tries to
+    /// reconnect for as long as the job lasts.
     #[arg(short = 'S', long, value_name = "HOSTS", group = "hosts", value_hint = ValueHint::Hostname)]
     sshlogin: Vec<HostList>,
 
@@ -30,7 +31,8 @@ pub struct RemoteArgs {
 
     /// With -S: work in DIR on the hosts, and create it if necessary
     ///
-    /// A relative DIR starts at each host's home. `.` is this directory's place below the home.
+    /// A relative DIR starts at each host's home directory. `.` stands for the current directory's path relative to
+    /// your home: if you are in `~/a/b`, each host works in its own `~/a/b`.
     #[arg(long, alias = "wd", value_name = "DIR", requires = "hosts", value_parser = workdir, value_hint = ValueHint::DirPath)]
     pub(super) workdir: Option<OsString>,
 

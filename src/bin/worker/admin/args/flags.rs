@@ -25,7 +25,8 @@ pub struct AdminFlags {
     #[arg(long, hide = true, value_name = "ID", num_args = 1.., value_parser = task_id, group = "administers")]
     cancel: Vec<String>,
 
-    /// Cancel a batch, using the ID that `new_task` printed; the same as `worker cancel --batch`
+    /// Cancel a batch (the tasks of one `new_task` call), using the ID that `new_task` printed; the same as `worker
+    /// cancel --batch`
     #[arg(long, help_heading = "Queue", value_name = "BATCH", value_parser = batch_id, group = "administers")]
     cancel_batch: Option<String>,
 

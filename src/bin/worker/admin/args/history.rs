@@ -9,11 +9,11 @@ use std::ffi::OsString;
 
 #[derive(Args, Clone, Debug)]
 pub struct PeriodArgs {
-    /// Only this batch, using the ID that `new_task` printed; may be repeated
+    /// Only the tasks of one `new_task` call, using the batch ID that it printed; may be repeated
     #[arg(long = "batch", value_name = "BATCH", value_parser = batch_id, global = true)]
     batches: Vec<String>,
 
-    /// Only what happened since WHEN: `2h` ago, or a time such as `2026-01-31 22:00` (UTC)
+    /// Only what happened since WHEN: a duration such as `2h`, or a time such as `2026-01-31 22:00` (UTC)
     ///
     /// A date, a time of day and the output of `date -Is` work too. A time without a zone is UTC.
     #[arg(long, value_name = "WHEN", value_parser = since, global = true)]
@@ -35,7 +35,7 @@ impl From<PeriodArgs> for Period {
 pub enum HistoryCommand {
     /// List each attempt on a line
     ///
-    /// With a single --id or --body, each error is followed by the last lines of its stderr.
+    /// If you give exactly one --id or --body, each failed attempt is followed by the last lines of its stderr.
     List {
         /// Only attempts on HOST; may be repeated
         #[arg(long = "host", value_name = "HOST")]

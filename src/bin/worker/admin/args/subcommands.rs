@@ -29,8 +29,10 @@ pub enum AdminCommand {
 
     /// Wait until no task is waiting, running or delayed
     ///
-    /// Exits with 0, or with 1 if there are dead letters. A consumer that does not reply may hold
-    /// tasks, so the wait lasts until it replies or disconnects.
+    /// Exits with 0, or with 1 if there are dead letters (tasks that have failed for good).
+    ///
+    /// `wait` asks each consumer of the queue, normally a worker, for its tasks. A consumer that does not reply may
+    /// still hold tasks, so `wait` continues until that consumer replies or disconnects.
     Wait {
         /// Do not wait for consumers that do not reply, or for queues that cannot be read
         #[arg(long)]
@@ -51,7 +53,8 @@ pub enum AdminCommand {
 
     /// Change the number of slots of running workers
     ///
-    /// Removing slots terminates no task. Workers that start later use their own --concurrency.
+    /// A slot runs one task at a time. If you lower the number, running tasks still finish. Workers that start
+    /// later use their own --concurrency.
     Concurrency {
         /// Number of tasks that each worker runs at once
         #[arg(value_name = "N", value_parser = positive::<NonZeroU16>)]
@@ -66,13 +69,17 @@ pub enum AdminCommand {
 
     /// Cancel tasks by ID, batch or body
     ///
-    /// Workers terminate matching tasks that are running, and skip those that are waiting or
-    /// delayed. Tasks that are sent afterwards are not affected.
+    /// A batch is the tasks that one `new_task` call has sent. A task's body is the data that was sent, such as a
+    /// file name.
+    ///
+    /// Workers terminate matching tasks that are running, and skip matching tasks that are waiting or delayed.
+    /// Tasks that are sent afterwards are not affected.
     Cancel(CancelArgs),
 
-    /// Group dead letters by cause; list, replay or drop them
+    /// Group failed tasks (dead letters) by cause; list, replay or drop them
     ///
-    /// If the workers use --dead-letter-queue, give the same option here.
+    /// A dead letter is a task that has failed for good, and that the broker keeps together with the reason. If the
+    /// workers use --dead-letter-queue, give the same option here.
     #[command(
         subcommand_value_name = "SUBCOMMAND",
         subcommand_help_heading = "Subcommands"
@@ -87,9 +94,9 @@ pub enum AdminCommand {
 
     /// Summarize a job that ran with --history, or list its attempts
     ///
-    /// Shows what was sent and what became of it, the times of tasks, and the work of each host. A
-    /// task is unaccounted for if it has no recorded outcome and is not in the queue. Reading
-    /// changes nothing.
+    /// Shows how many tasks were sent and how they ended, how long they took, and how many ran on each host. A task
+    /// is counted as `unaccounted for` if it has left the queue without a recorded outcome. This command does not
+    /// change the history.
     #[command(
         subcommand_value_name = "SUBCOMMAND",
         subcommand_help_heading = "Subcommands"
@@ -104,8 +111,9 @@ pub enum AdminCommand {
 
     /// Print the log file of a task's last attempt
     ///
-    /// The job needs --history. Without --log-dir, only the end of stderr is printed. If several tasks
-    /// match, they are listed. If the file cannot be read here, its host and path are named.
+    /// The workers must have run with --history, as those of `worker run` always do. If they ran without --log-dir,
+    /// there is no log file, and only the end of the attempt's stderr is printed. If several tasks match TEXT,
+    /// those tasks are listed instead. If the file cannot be read on this machine, its host and path are printed.
     Logs {
         /// The task's ID, its body, or a part of its body
         #[arg(value_name = "TEXT")]
@@ -119,8 +127,8 @@ pub enum AdminCommand {
 
     /// Delete the queue and everything that belongs to it
     ///
-    /// That includes delayed tasks, dead letters, named results, the history, cancellations and a
-    /// pause. Refuses while workers are connected.
+    /// That includes delayed tasks, dead letters, the results of `new_task --results`, the history, and any
+    /// cancellations or pause. Nothing is deleted while workers are connected.
     Delete(ConsentArgs),
 }
 
@@ -128,8 +136,8 @@ pub enum AdminCommand {
 pub struct ManagementArgs {
     /// Also count unacknowledged and delayed tasks with RabbitMQ's management API
     ///
-    /// URL is like `http://HOST:15672`. Without USER:PASSWORD@, the credentials of --url are used.
-    /// The user needs the tag `management`. These counts lag by a few seconds.
+    /// URL has the form `http://HOST:15672`. If URL has no USER:PASSWORD@, the credentials of --url are used. The
+    /// RabbitMQ user needs the tag `management`. The API's counts lag by a few seconds.
     #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
     management: Option<String>,
 }
@@ -138,13 +146,14 @@ pub struct ManagementArgs {
 pub enum DeadCommand {
     /// List each dead letter with its cause
     ///
-    /// A terminal shows the last lines of each letter's stderr, or all of it for a single letter.
+    /// On a terminal, each dead letter is shown with the last lines of its stderr. If only one dead letter is
+    /// listed, all of its stored stderr is shown.
     List {
-        /// Print only the bodies, one per line, as `new_task --file` reads them
+        /// Print only the tasks' bodies (the data that was sent), one per line, as `new_task --file` reads them
         #[arg(long)]
         bodies: bool,
 
-        /// With --bodies: end each with NUL, so that it may contain newlines
+        /// With --bodies: end each body with NUL, so that a body may contain newlines
         #[arg(short = '0', long, requires = "bodies")]
         null: bool,
     },
@@ -156,7 +165,7 @@ pub enum DeadCommand {
 
 #[derive(Args, Clone, Debug)]
 pub struct TargetArgs {
-    /// Only the workers on HOST, or the one with this PID; may be repeated
+    /// Only the workers on HOST, or only the worker with this PID; may be repeated
     #[arg(long = "worker", value_name = "HOST[:PID]")]
     workers: Vec<Target>,
 }

@@ -28,28 +28,28 @@ pub struct CommandArgs {
     #[arg(last = true, value_name = "COMMAND", value_hint = ValueHint::CommandWithArguments)]
     command: Vec<OsString>,
 
-    /// Allow placeholders in a shell's `-c` script, which runs the task's body as code
+    /// Allow placeholders in a shell's `-c` script, although the shell then runs the task's body as code
     #[arg(long, requires = "command")]
     body_as_code: bool,
 
-    /// Give COMMAND the body on stdin even if it is among its arguments
+    /// Give COMMAND the task's body on stdin even if a placeholder also puts the body in its arguments
     #[arg(long, requires = "command")]
     stdin: bool,
 
-    /// Keep COMMAND running; each task and each reply is a line
+    /// Keep COMMAND running; send it a line per task and read a line back
     ///
-    /// Each slot has one process. The reply is the task's output; a reply that starts with the character NAK
-    /// (octal 025) fails the task and gives the reason. If COMMAND crashes or writes a surplus line, the task
-    /// fails and COMMAND is restarted. A stray line on stdout can be mistaken for a reply, so prefer
-    /// --json-lines for programs that load libraries.
+    /// Each slot has one process of COMMAND, which reads tasks on stdin and replies on stdout. The reply is the
+    /// task's output. To fail the task, reply with the character NAK (octal 025) followed by the reason. If COMMAND
+    /// crashes or writes more than one line for a task, the task fails and COMMAND is restarted. A stray line on
+    /// stdout can be mistaken for a reply, so prefer --json-lines if a library might print to stdout.
     #[arg(long, group = "task_format", conflicts_with_all = ["body_as_code", "stdin"])]
     lines: bool,
 
     /// Keep COMMAND running; tasks and replies are JSON lines
     ///
-    /// A request has the fields `id`, `body`, `attempt` and `headers`. The reply repeats `id` and has `output`
-    /// or `error`. Any other line on stdout is log output. Bytes that are not UTF-8 travel in `body_base64` and
-    /// `output_base64`.
+    /// For each task, COMMAND reads a JSON object with the fields `id`, `body`, `attempt` and `headers`. COMMAND
+    /// replies with an object that has the same `id`, and either `output` or `error`. Any other line on stdout is
+    /// log output. Data that is not UTF-8 is in the fields `body_base64` and `output_base64` instead.
     #[arg(long, group = "task_format", conflicts_with_all = ["body_as_code", "stdin", "null"])]
     json_lines: bool,
 
@@ -57,7 +57,7 @@ pub struct CommandArgs {
     #[arg(short = '0', long, requires = "lines", conflicts_with_all = ["fields", "replace"])]
     null: bool,
 
-    /// Split the body at each STR into columns, `{1}`, `{2}` and so on
+    /// Split the task's body at STR into columns, `{1}`, `{2}` and so on
     ///
     /// `\t` is a tab, and quotes have no meaning.
     #[arg(long, value_name = "STR", value_parser = column_separator, group = "task_format")]
@@ -65,8 +65,9 @@ pub struct CommandArgs {
 
     /// Replace `{name}` in the arguments with that field of a JSON body
     ///
-    /// `{a.b}` is a nested field, and path modifiers apply, as in `{file/.}`. Names match exactly, or else
-    /// ignoring case. `{{` and `}}` are literal braces. A task that lacks a field becomes a dead letter.
+    /// `{a.b}` is a nested field. The modifiers of `{.}`, `{/}`, `{//}` and `{/.}` work too, as in `{file/.}`. If
+    /// no field has exactly the given name, case is ignored. `{{` and `}}` are literal braces. A task that lacks
+    /// the field becomes a dead letter (see `worker dead`).
     #[arg(long, group = "task_format")]
     fields: bool,
 
@@ -74,10 +75,13 @@ pub struct CommandArgs {
     #[arg(short = 'I', long, value_name = "STR", value_parser = NonEmptyStringValueParser::new(), group = "task_format")]
     replace: Option<String>,
 
-    /// Each task makes the file TEMPLATE, as in `{.}.mp4`; COMMAND writes to `{out}`
+    /// Name each task's output file, as in `{.}.mp4`; COMMAND writes to `{out}`
     ///
-    /// `{out}` becomes that file only after a success, so the file is complete or absent. A task is done without
-    /// running if its file exists, and is not older than a file that the body or one of its columns names.
+    /// COMMAND writes to the temporary path `{out}`, which is renamed to the output file only after COMMAND has
+    /// succeeded. So the output file is either complete or absent.
+    ///
+    /// A task counts as done without running if its output file exists and no input file is newer. An input file is
+    /// a file whose path is the task's body or one of the body's columns.
     #[arg(long, value_name = "TEMPLATE", requires = "command")]
     output: Option<OsString>,
 
@@ -107,8 +111,9 @@ pub struct CommandArgs {
 
     /// Also write each attempt's stdout and stderr to a file in DIR
     ///
-    /// The file is ID.ATTEMPT.log, and is written as the output is produced. `worker status`, `history list` and
-    /// `dead list` name it. COMMAND's stdout is then a pipe, never the terminal. Nothing removes old files.
+    /// The file is named ID.ATTEMPT.log, and is written as the output is produced. `worker status`, `worker history
+    /// list` and `worker dead list` show its path. With this option, COMMAND's stdout is a pipe, never the
+    /// terminal. Old files are not removed automatically.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, requires = "what_to_run")]
     pub log_dir: Option<PathBuf>,
 
@@ -124,7 +129,9 @@ pub struct CommandArgs {
     #[arg(value_parser = duration, long, value_name = "DUR", requires = "what_to_run", help_heading = "Failures")]
     timeout: Option<Duration>,
 
-    /// Send KILL if COMMAND still runs DUR after TERM, or a persistent one DUR after the end of its input
+    /// Send KILL if COMMAND still runs DUR after TERM
+    ///
+    /// With --lines or --json-lines, DUR is also the time that COMMAND has to exit after its stdin is closed.
     #[arg(value_parser = duration, long, value_name = "DUR", default_value = "5s", help_heading = "Failures")]
     kill_after: Duration,
 }

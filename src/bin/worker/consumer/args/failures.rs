@@ -16,7 +16,7 @@ pub struct FailureArgs {
     #[arg(long, alias = "retry", value_name = "N", default_value = "3")]
     pub(super) retries: u32,
 
-    /// Wait DUR before the first retry; the delay doubles with each further one
+    /// Wait DUR before the first retry; the delay doubles with each further retry
     #[arg(long, value_name = "DUR", default_value = "1s", value_parser = retry_delay)]
     backoff: Duration,
 
@@ -24,28 +24,33 @@ pub struct FailureArgs {
     #[arg(long, value_name = "DUR", default_value = "5m", value_parser = retry_delay)]
     backoff_max: Duration,
 
-    /// Dead-letter a task at once after these exit codes, separated by commas
+    /// Do not retry after these exit codes, separated by commas; dead-letter the task at once
     #[arg(long, value_name = "CODE", value_delimiter = ',', value_parser = exit_code)]
     fatal_exit: Vec<u8>,
 
-    /// When all tasks fail, back off for up to DUR to wait out an outage; `off` never backs off
+    /// If all tasks fail, assume an outage and back off for up to DUR; `off` never backs off
     ///
-    /// After five new tasks have failed in a row, the worker tries only single tasks, with
-    /// exponential backoff up to 30s, until one succeeds. These attempts use up no retries. Without
-    /// this option, it does so only while another worker of the queue is healthy.
+    /// After five tasks in a row have failed on their first attempt, the worker backs off: it tries one task at a
+    /// time, with growing delays of up to 30s, until a task succeeds. These attempts do not count towards
+    /// --retries. Without this option, the worker backs off only while tasks succeed on another worker of the
+    /// queue.
     ///
-    /// DUR (default: 30s) also limits how long the last attempt of a task waits for a busy worker on
-    /// which it has not failed.
+    /// DUR has a second use. A task's last attempt is left to a worker on which the task has not failed yet. If
+    /// that worker is busy, the attempt waits for up to DUR, or for 30s without this option.
     #[arg(long, value_name = "DUR", value_parser = breaker_mode)]
     pub circuit_breaker: Option<BreakerMode>,
 
     /// Exit with 1 if a task was dead-lettered or dropped
     ///
-    /// Also exit with 1 if a persistent command had to be killed.
+    /// A task is dead-lettered when it has failed for good: the broker keeps it for `worker dead`. A task is
+    /// dropped when `--on-failure drop` discards it. With --lines or --json-lines, also exit with 1 if COMMAND had
+    /// to be killed.
     #[arg(long)]
     pub fail: bool,
 
-    /// Dead-letter a task after N redeliveries (its workers died or were interrupted); 0: never
+    /// Dead-letter a task after N redeliveries; 0 means no limit
+    ///
+    /// A task is redelivered if its worker dies, is interrupted or loses its connection.
     #[arg(long, value_name = "N", default_value = "20")]
     pub max_redeliveries: u32,
 }
@@ -73,9 +78,8 @@ impl ValueEnum for OnFailure {
                 .help("Retry with backoff, up to --retries times, then dead-letter it"),
             Self::Requeue => PossibleValue::new("requeue")
                 .help("Put it at the end of the queue at once, any number of times"),
-            Self::DeadLetter => {
-                PossibleValue::new("dead-letter").help("Put it in the dead-letter queue")
-            }
+            Self::DeadLetter => PossibleValue::new("dead-letter")
+                .help("Keep it for `worker dead`, without any retry"),
             Self::Drop => PossibleValue::new("drop").help("Discard it"),
         })
     }

@@ -30,29 +30,32 @@ pub struct WorkArgs {
 
     /// Limit task starts across all workers, as in `5/s` or `1000/h`
     ///
-    /// Starts are evenly spaced, and retries count. Give every worker the same RATE.
+    /// Starts are evenly spaced, and a retry counts as a start. Give every worker the same RATE.
     #[arg(long, value_name = "RATE", value_parser = start_interval)]
     rate: Option<Duration>,
 
-    /// Hold up to N unacknowledged tasks, or `auto`; 0 is unlimited [default: `auto` with COMMAND,
-    /// otherwise --concurrency]
+    /// Reserve up to N tasks, including the running tasks; N may be `auto`, and 0 is unlimited [default: `auto`
+    /// with COMMAND, otherwise the value of --concurrency]
     ///
-    /// `auto` prefetches only short tasks: about 40 ms of work (160 ms if results are sent) plus a
-    /// round trip. If a task then runs for more than a second, the prefetched tasks go to the end of
-    /// the queue for other workers, if there are any. N equal to --concurrency prefetches nothing.
-    /// With 0, the broker distributes tasks round robin, even to busy workers.
+    /// A prefetched task is reserved for this worker but has not started. `auto` prefetches only while tasks are
+    /// short: enough tasks for about 40 ms of work (160 ms if results are sent back), plus one round trip to the
+    /// broker. If a task then runs for more than a second and the queue has other workers, the prefetched tasks go
+    /// back to the end of the queue.
+    ///
+    /// If N equals --concurrency, nothing is prefetched. With 0, the broker hands tasks to the workers in turn,
+    /// even to busy workers.
     #[arg(short, long, value_name = "N", value_parser = prefetch)]
     prefetch: Option<PrefetchOption>,
 
-    /// When to acknowledge a task
+    /// When to acknowledge a task, which makes the broker delete it
     #[arg(long, value_name = "WHEN", default_value = "after")]
     ack: Ack,
 
-    /// Without COMMAND: simulate DUR of work per dot [default: 1s]
+    /// Without COMMAND: simulate DUR of work for each dot in the task's body [default: 1s]
     #[arg(value_parser = duration, long, value_name = "DUR")]
     dot: Option<Duration>,
 
-    /// Allow tasks to request their result in queue NAME; may be repeated
+    /// Allow results to be sent to queue NAME, if a task's `reply_to` property asks for it; may be repeated
     #[arg(long = "reply-to", value_name = "NAME")]
     reply_to: Vec<QueueName>,
 
@@ -62,30 +65,30 @@ pub struct WorkArgs {
 
     /// Exit when no task is waiting, delayed or running on any worker
     ///
-    /// Use this for a job on several machines, where any worker may have to take over the last
-    /// tasks. The rule is that of `worker wait`. A worker that stops earlier exits with 75. With
-    /// --fail, dead letters in the queue give 1.
+    /// Use this for a job on several machines, where any worker may have to take over the last tasks. The worker
+    /// exits when `worker wait` would return. If the worker stops before then, its exit code is 75. With --fail,
+    /// the exit code is 1 if the queue has dead letters.
     #[arg(long, conflicts_with_all = ["exit_when_empty", "no_declare"])]
     until_done: bool,
 
     /// Exit after DUR without a task
     ///
-    /// The time does not run during a pause, and starts again at the resume.
+    /// The worker does not time out during `worker pause`, and DUR starts anew after `worker resume`.
     #[arg(value_parser = duration, long, value_name = "DUR")]
     idle_timeout: Option<Duration>,
 
-    /// Exit after N tasks
+    /// Exit after N tasks; each retry counts as a task
     #[arg(long, value_name = "N", value_parser = positive::<NonZeroU64>)]
     max_tasks: Option<NonZeroU64>,
 
-    /// After the first signal, wait at most DUR for running tasks [default: no limit]
+    /// After Ctrl+C, TERM or HUP, wait at most DUR for running tasks [default: no limit]
     #[arg(value_parser = duration, long, value_name = "DUR")]
     grace: Option<Duration>,
 
     #[command(flatten, next_help_heading = "Failures")]
     pub(super) failures: FailureArgs,
 
-    /// Put dead letters in queue NAME [default: QUEUE.dead]
+    /// Put dead letters (tasks that have failed for good) in queue NAME [default: QUEUE.dead]
     #[arg(long, value_name = "NAME")]
     dead_letter_queue: Option<QueueName>,
 
@@ -98,14 +101,18 @@ pub struct WorkArgs {
 
     /// Start no task while the load average is above N, or `N%` of the CPUs
     ///
-    /// This is the one-minute load average. Prefetched tasks go to other workers.
+    /// The worker checks the one-minute load average. While the load is too high, the worker returns its prefetched
+    /// tasks to the queue.
     #[arg(long, value_name = "N", value_parser = max_load, help_heading = "Host")]
     max_load: Option<f64>,
 
     /// Start no task while less than SIZE of memory is available, such as `500M`, `2G` or `10%`
     ///
-    /// The memory limit of a container or systemd unit counts too. Prefetched tasks go to other
-    /// workers. Each second, as many further slots come into use as the available memory holds SIZE.
+    /// The memory limit of a container or systemd unit counts too. While memory is short, the worker returns its
+    /// prefetched tasks to the queue.
+    ///
+    /// Slots come into use in steps: each second, the worker allows one additional task for each SIZE of available
+    /// memory. So choose a SIZE that is at least the memory of one task.
     #[arg(long, value_name = "SIZE", value_parser = min_memory, help_heading = "Host")]
     min_memory: Option<MinMemory>,
 }
@@ -268,7 +275,7 @@ impl ValueEnum for Ack {
                 PossibleValue::new("auto").help("On delivery: a killed worker loses tasks")
             }
             Self::Never => PossibleValue::new("never")
-                .help("Never: the broker's memory grows, and it requeues all tasks at exit"),
+                .help("Never: the broker's memory grows, and all tasks are requeued when the worker exits"),
         })
     }
 }

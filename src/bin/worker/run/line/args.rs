@@ -24,7 +24,7 @@ const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
 #[derive(Args, Clone, Debug)]
 #[command(override_usage = USAGE, args = borrowed_options())]
 pub struct RunArgs {
-    /// Command or shell line to run for each input, then any lists, each after `:::`
+    /// Command or shell line to run for each input; each `:::` starts a list of inputs
     #[arg(value_name = "COMMAND", trailing_var_arg = true, value_hint = ValueHint::CommandWithArguments)]
     pub words: Vec<OsString>,
 
@@ -32,14 +32,17 @@ pub struct RunArgs {
     #[arg(short, long)]
     pub keep_order: bool,
 
-    /// Run what has not succeeded; with COMMAND, name the job with -q instead of NAME
+    /// Run only the inputs that have not succeeded yet; with COMMAND, give the job's name as `-q NAME`
     ///
-    /// With COMMAND and a list, this continues the job that -q names, or else this directory's job with the
-    /// same command, and starts that job if there is none. Inputs are matched by value: one that has succeeded counts as done, even if its file,
-    /// the script or a variable has changed since. Collect the output with `>>`.
+    /// With COMMAND and a list, this option continues the job that -q names. Without -q, it continues the job that
+    /// ran the same command in this directory. If there is no such job, a new job starts.
     ///
-    /// Without COMMAND, job NAME or this directory's latest unfinished job continues with its recorded command
-    /// and list. Options that are given here, such as -j and -S, replace the earlier ones.
+    /// Inputs are compared as text. An input that has succeeded counts as done, even if its file, the script or a
+    /// variable has changed since. The output of finished inputs is not printed again, so collect the output with
+    /// `>>`.
+    ///
+    /// Without COMMAND, job NAME continues with its recorded command and list. NAME defaults to this directory's
+    /// latest unfinished job. Options that you give, such as -j and -S, replace the recorded options.
     #[arg(long, value_name = "NAME")]
     #[allow(
         clippy::option_option,
@@ -54,11 +57,11 @@ pub struct RunArgs {
     #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(joblog_name), value_hint = ValueHint::FilePath)]
     pub joblog: Option<PathBuf>,
 
-    /// Read a list from FILE, as after `::::`
+    /// Read a list of inputs from FILE, one per line; the same as `:::: FILE`
     #[arg(short, long, alias = "argfile", value_name = "FILE")]
     pub arg_file: Vec<PathBuf>,
 
-    /// Pair the values of all lists, instead of combining them
+    /// Pair the lists (first value with first value, and so on) instead of running all combinations
     #[arg(long, alias = "xapply")]
     pub link: bool,
 
@@ -84,7 +87,7 @@ pub struct RunArgs {
 
 #[derive(Args, Debug)]
 pub struct JobsArgs {
-    /// Also list the other work queues, with RabbitMQ's management API at URL
+    /// Also list the work queues that belong to no job, using RabbitMQ's management API at URL
     #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
     pub management: Option<String>,
 

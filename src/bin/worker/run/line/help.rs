@@ -11,11 +11,12 @@ const TEMPLATE: &str = "{about-with-newline}\n{before-help}{usage-heading} {usag
 
 const EXAMPLES: &str = "  worker run gzip -kf ::: *.log
   find . -name '*.wav' | worker run -j 4 'flac -c {} > {.}.flac'
-  worker run --resume ./import {} ::: *.csv >> log   # start, or do what is left";
+  worker run --resume ./import {} ::: *.csv >> log   # start or continue a job";
 
 const PLACEHOLDERS: &str =
     "  {} the input    {.} without extension    {/} file name    {//} directory
-  {/.} both       {#} its number           {%} the slot     {1} {2} columns";
+  {/.} file name without extension         {#} the input's position in the list
+  {%} number of the slot, from 1 to -j     {1} {2} columns, or values of lists";
 
 /// Arranges the options of `run` under headings, and hides the options that [`OPTIONS`] does not list.
 pub fn describe(run: Command) -> Command {

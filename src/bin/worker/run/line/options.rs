@@ -11,7 +11,7 @@ pub struct RunOptions {
     #[arg(long)]
     tag: bool,
 
-    /// Like --tag, with STR, which may have placeholders
+    /// Like --tag, but start each line with STR, which may contain placeholders
     #[arg(
         long,
         alias = "tag-string",
@@ -20,18 +20,22 @@ pub struct RunOptions {
     )]
     tagstring: Option<String>,
 
-    /// Print lines as they come, also those of failed attempts
+    /// Print each line of output at once, even if its attempt fails later
     ///
-    /// A command that is interrupted prints again when it is resumed. With -k, only the oldest running command
-    /// is live. This is the default with one slot on a terminal.
+    /// If a command is interrupted, --resume runs it again, so its lines are printed twice. With -k, only the
+    /// oldest running command prints at once, and the output of the other commands waits. This option is the
+    /// default if only one command runs at a time and stdout is a terminal.
     #[arg(long, aliases = ["lb", "linebuffer", "line-buffered", "ungroup"])]
     line_buffer: bool,
 
     /// Stop early, as in `soon,fail=1`; `now` also ends running commands
     ///
-    /// WHEN is `soon` or `now`, followed by `,fail=N`, `,success=N` or `,done=N`. N may be a percentage. `1`
-    /// and `2` stand for `soon,fail=1` and `now,fail=1`. The other inputs stay for --resume. The default of
-    /// --retries becomes 0.
+    /// WHEN is `soon` or `now`, followed by `,fail=N`, `,success=N` or `,done=N`: stop once N inputs have failed,
+    /// succeeded or finished. N may be a percentage. `soon` lets running commands finish, and `now` terminates
+    /// them. `--halt 1` is short for `soon,fail=1`, and `--halt 2` for `now,fail=1`.
+    ///
+    /// The remaining inputs stay in the job for --resume, unless the run has stopped because of a success. With
+    /// --halt, the default of --retries is 0.
     #[arg(long, alias = "halt-on-error", value_name = "WHEN")]
     halt: Option<Halt>,
 }
