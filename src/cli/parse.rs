@@ -135,10 +135,14 @@ fn similar_subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a str> {
 /// Returns a note if a duration is given in months, as in `1M`, because other tools read that unit as minutes.
 fn month_note(matches: &ArgMatches, command: &Command) -> Option<String> {
     let is_duration = |arg: &&Arg| arg.get_value_names().is_some_and(|names| names == ["DUR"]);
-    command.get_arguments().filter(is_duration).find_map(|arg| {
+    let note = command.get_arguments().filter(is_duration).find_map(|arg| {
         let text = matches.get_raw(arg.get_id().as_str())?.next()?.to_str()?;
         text.strip_suffix('M')?.parse::<f64>().ok()?;
         let option = arg.get_long()?;
         Some(format!("--{option} {text} is a month; a minute is `1m`"))
+    });
+    note.or_else(|| {
+        let (name, matches) = matches.subcommand()?;
+        month_note(matches, command.find_subcommand(name)?)
     })
 }

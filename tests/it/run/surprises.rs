@@ -52,6 +52,23 @@ fn a_command_that_is_taken_for_a_program_gets_a_warning() {
 }
 
 #[test]
+fn a_duration_in_months_gets_a_note_with_and_without_a_subcommand() {
+    let user = User::new();
+    for (line, option) in [
+        ("run --timeout DUR true ::: a", "--timeout"),
+        ("jobs --delete-older-than DUR", "--delete-older-than"),
+        ("--job last --grace DUR", "--grace"),
+    ] {
+        let stderr = |duration| user.worker(&line.replace("DUR", duration)).expect(0).stderr;
+        assert!(
+            stderr("1M").contains(&format!("{option} 1M is a month")),
+            "{line}"
+        );
+        assert!(!stderr("1m").contains("is a month"), "{line}");
+    }
+}
+
+#[test]
 fn a_spelling_with_another_meaning_gets_a_warning() {
     check(&[
         ("-C , echo {2} ::: 'a, b'", "with a space"),
