@@ -250,8 +250,9 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     let Some(mut entries) = Index::Results.hold(&channel, connection, work)? else {
         return Ok(());
     };
-    // No entry can be lost here. The old entries are unacknowledged, so the queue counts as empty,
-    // but an entry that was appended meanwhile is ready and makes the deletion fail.
+    // The deletion loses no entry. The old entries are in `entries`, and are published again below. They do not
+    // block the deletion, because the broker ignores unacknowledged messages when it checks that a queue is empty.
+    // If another process has appended an entry meanwhile, the queue is not empty and the deletion fails.
     channel.delete_empty(&queue)?;
     channel.declare(&queue, &object.arguments(work))?;
     let last = entries.pop_last();

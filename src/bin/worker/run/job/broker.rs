@@ -30,7 +30,8 @@ pub struct Broker {
     /// The command-line options of this invocation that concern the connection and logging. `--url` is always among
     /// them.
     pub options: Vec<GivenOption>,
-    /// The URL and credential options to append to the commands that messages suggest, each preceded by a space.
+    /// The options for the URL and the credentials, with a space before each option. They are appended whenever a
+    /// hint on stderr suggests a command to the user.
     access_options: String,
     /// The `-S` and `--sshloginfile` options of this invocation.
     hosts: Vec<GivenOption>,
