@@ -31,9 +31,11 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 enum Escalation {
     #[default]
     None,
+    /// `--grace` expired while no command was running. Nothing is terminated, but the wait for the broker is limited.
+    Idle,
     Term,
     Kill,
-    /// The commands survived KILL and are no longer waited for.
+    /// The worker no longer waits for commands that have survived KILL, nor for the broker.
     Abandoned,
 }
 
@@ -50,8 +52,6 @@ pub(super) struct Stop {
     signals: u32,
     escalation: Escalation,
     escalates_at: Option<Instant>,
-    /// Whether the escalation began because `--grace` expired while no command was running.
-    was_idle_at_expiry: bool,
     /// Prefetched tasks may start until this time.
     starts_until: Option<Instant>,
     confirm_deadline: Option<Instant>,
@@ -85,15 +85,7 @@ impl Stop {
 
     /// Whether running commands are being terminated.
     pub fn is_forced(&self) -> bool {
-        self.escalation != Escalation::None
-    }
-
-    /// Whether the shutdown has cut work short. If `--grace` expires while no command is running, the escalation
-    /// only limits the wait for the broker, and it interrupts nothing unless that limit is reached.
-    fn is_interrupted(&self) -> bool {
-        let is_harmless =
-            self.was_idle_at_expiry && self.signals < 2 && self.escalation != Escalation::Abandoned;
-        self.is_forced() && !is_harmless
+        !matches!(self.escalation, Escalation::None | Escalation::Idle)
     }
 
     pub fn has_exited(&self) -> bool {
@@ -172,7 +164,7 @@ impl Worker {
     pub(super) fn on_signal(&mut self) {
         self.stop.signals += 1;
         match self.stop.escalation {
-            Escalation::None if self.stop.signals == 1 => {
+            Escalation::None | Escalation::Idle if self.stop.signals == 1 => {
                 let again = format!("Ctrl+C again {TERMINATES}");
                 self.report(Event::Note(match self.running() {
                     0 => "stopping".to_owned(),
@@ -185,7 +177,7 @@ impl Worker {
                 }));
                 self.stop(StopReason::Signal);
             }
-            Escalation::None | Escalation::Term => self.escalate(),
+            Escalation::None | Escalation::Idle | Escalation::Term => self.escalate(),
             Escalation::Kill | Escalation::Abandoned => {}
         }
     }
@@ -256,12 +248,7 @@ impl Worker {
             self.stop.forbid_starts();
         }
         if self.stop.escalates_at.is_some_and(|at| at <= self.now) {
-            match self.running() {
-                _ if self.stop.is_forced() => {}
-                0 => self.stop.was_idle_at_expiry = true,
-                _ => self.warn("the grace period has expired (--grace)".to_owned()),
-            }
-            self.escalate();
+            self.on_escalation_due();
         }
         self.expire();
         self.send_results();
@@ -283,12 +270,31 @@ impl Worker {
         }
     }
 
+    /// Handles the expiry of `--grace`, or of the time that the latest escalation has allowed.
+    fn on_escalation_due(&mut self) {
+        match self.stop.escalation {
+            Escalation::None if self.running() == 0 => {
+                // The broker gets as much time as it would get while commands are terminated and killed.
+                let kill_after = self.settings.exit.kill_after.unwrap_or_default();
+                self.stop.forbid_starts();
+                self.stop.escalation = Escalation::Idle;
+                self.stop.escalates_at = Some(self.now + kill_after + KILL_TIMEOUT);
+            }
+            Escalation::None => {
+                self.warn("the grace period has expired (--grace)".to_owned());
+                self.escalate();
+            }
+            Escalation::Idle => self.abandon(),
+            Escalation::Term | Escalation::Kill | Escalation::Abandoned => self.escalate(),
+        }
+    }
+
     /// Takes the next step against running commands. A task is requeued only after its command has
     /// exited, so that it does not run twice at once.
     fn escalate(&mut self) {
         self.stop.forbid_starts();
         match self.stop.escalation {
-            Escalation::None => {
+            Escalation::None | Escalation::Idle => {
                 if self.running() > 0 {
                     self.announce_interruption(self.settings.exit.kill_after);
                 }
@@ -299,14 +305,17 @@ impl Worker {
                 self.stop.escalates_at = Some(self.now + KILL_TIMEOUT);
                 self.act(Action::Signal(StopSignal::Kill));
             }
-            Escalation::Kill | Escalation::Abandoned => {
-                self.stop.escalation = Escalation::Abandoned;
-                self.stop.escalates_at = None;
-                if self.running() > 0 {
-                    self.announce_interruption(None);
-                    self.interrupt_all(IN_SLOT);
-                }
-            }
+            Escalation::Kill | Escalation::Abandoned => self.abandon(),
+        }
+    }
+
+    /// Stops waiting for running commands and for the broker.
+    fn abandon(&mut self) {
+        self.stop.escalation = Escalation::Abandoned;
+        self.stop.escalates_at = None;
+        if self.running() > 0 {
+            self.announce_interruption(None);
+            self.interrupt_all(IN_SLOT);
         }
     }
 
@@ -378,18 +387,18 @@ impl Worker {
     pub(super) fn retract_exit(&mut self) {
         let is_clean =
             matches!(self.actions.back(), Some(Action::Exit(exit)) if exit.fault.is_none());
-        if is_clean && !self.stop.is_interrupted() {
+        if is_clean && !self.stop.is_forced() {
             self.actions.pop_back();
             self.stop.has_exited = false;
         }
     }
 
     fn exit(&mut self) {
-        let is_interrupted = self.stop.is_interrupted();
+        let is_forced = self.stop.is_forced();
         if self.settings.ack == Ack::Auto {
             self.report_lost_tasks();
         }
-        if self.tasks.has(SETTLING) && self.is_connected() && !is_interrupted {
+        if self.tasks.has(SETTLING) && self.is_connected() && !is_forced {
             let text = "the broker does not accept retries and dead letters";
             self.warn(format!("{text}; the failed tasks are requeued"));
         }
@@ -403,7 +412,7 @@ impl Worker {
         self.requeue_waiting();
         self.stop.has_exited = true;
         let mut fault = self.stop.fault.take();
-        if self.tally.unacknowledged > 0 && !is_interrupted {
+        if self.tally.unacknowledged > 0 && !is_forced {
             let tasks = counted(self.tally.unacknowledged, "finished task");
             let text = format!("{tasks} could not be acknowledged and will run again");
             fault = Some(match fault.or(self.stop.connection_loss.take()) {
@@ -413,7 +422,7 @@ impl Worker {
         }
         let reason = match self.stop.reason {
             _ if fault.is_some() => StopReason::Failed,
-            Some(reason) if !is_interrupted => reason,
+            Some(reason) if !is_forced => reason,
             _ => StopReason::Interrupted,
         };
         self.act(Action::Exit(Exit {

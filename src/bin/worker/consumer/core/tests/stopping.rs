@@ -178,8 +178,9 @@ fn a_grace_period_that_terminates_no_command_is_no_interruption() {
 #[test]
 fn the_grace_period_limits_the_wait_for_a_silent_broker() {
     let mut script = idle_beyond_the_grace_period();
-    assert_eq!(script.wait_for_timer().1, ["kill"]);
-    assert_eq!(script.wait_for_timer().1, ["end interrupted"]);
+    let (waited, actions) = script.wait_for_timer();
+    assert_eq!(waited.as_secs(), 7);
+    assert_eq!(actions, ["end interrupted"], "idle commands get no KILL");
 }
 
 #[test]
