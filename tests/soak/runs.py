@@ -7,6 +7,7 @@ holds while `worker --job` works on the job.
 """
 
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -52,6 +53,7 @@ DISTURBED_CALLS = 3
 UNFINISHED = (69, 75, 130, -signal.SIGINT, -signal.SIGTERM, -signal.SIGKILL)
 NO_JOB = 73
 STUCK = 180
+GONE = "gone without a record"
 
 
 def is_stopped(process):
@@ -142,7 +144,7 @@ class Run:
         while not self.is_wrong:
             is_disturbed = self.figures["run_calls"] < DISTURBED_CALLS
             code, errors = self.call(words, stdin, self.random.choice(SIGNALS) if is_disturbed else ())
-            needs_list = code == NO_JOB or "not sent completely" in errors
+            needs_list = code == NO_JOB or "not sent completely" in errors or GONE in errors
             words, stdin = long_form if needs_list or self.random.random() < 0.5 else (["--resume"], "")
             if code == 0:
                 self.check_success()
@@ -249,7 +251,15 @@ class JoinedRun(RunWithFiles):
 
     def check_success(self):
         super().check_success()
-        self.figures.update(joined_runs=int(any("this worker: " in line for line in self.lines("joined"))))
+        has_worked = any(re.search(r"this worker: [1-9]", line) for line in self.lines("joined"))
+        self.figures.update(joined_runs=int(has_worked))
+
+    def check_failure(self, errors):
+        # A worker that is stopped while the broker is down cannot record its last outcomes. The run must then not
+        # report a success, and only the line with the list finds the files.
+        if GONE not in errors:
+            super().check_failure(errors)
+        self.figures.update(runs_without_records=int(GONE in errors))
 
 
 def run_until_ended(soak, numbers):
