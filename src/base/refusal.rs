@@ -160,9 +160,8 @@ pub fn explain(reply: Reply) -> Fault {
         406 if is_unexplained_mismatch(&reply) => (
             Kind::Queue,
             format!(
-                "the broker refused: {reason}; detecting an existing queue's settings \
-                 is unsupported on \
-                 brokers other than RabbitMQ: give the --queue-type and --max-priority that the queue \
+                "the broker refused: {reason}; adapting to an existing queue is unsupported on \
+                 brokers other than RabbitMQ: repeat the --queue-type and --max-priority that it \
                  was created with, or use another name with --queue"
             ),
         ),
@@ -180,8 +179,8 @@ pub fn explain(reply: Reply) -> Fault {
 
 fn describe_access_refused(reason: &str) -> String {
     let hint = if reason.contains("access to queue") {
-        "; if the user may use the queue but not declare it, add --no-declare; otherwise an \
-         administrator can grant access with `rabbitmqctl set_permissions`"
+        "; if the user may use the queue but not declare it, add --no-declare, otherwise an \
+         administrator grants it with `rabbitmqctl set_permissions`"
     } else {
         "; an administrator can grant it with `rabbitmqctl set_permissions`"
     };
@@ -237,15 +236,13 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
              the broker's own machine; create another user with `rabbitmqctl add_user` ({reason})"
         ),
         403 if endpoint.auth_mechanism == AuthMechanism::Certificate => format!(
-            "the broker at {address} refused the login by certificate: --cert must name a \
-             certificate, and \
+            "the broker at {address} refused the login by certificate: --cert must name one, and \
              the user name that the broker reads from it (`ssl_cert_login_from`) must exist \
              ({reason})"
         ),
         403 => {
             let oddity = endpoint.password.oddity();
-            let hint = oddity
-                .map(|oddity| format!("the password {oddity}, and is sent exactly like that; "));
+            let hint = oddity.map(|oddity| format!("the password {oddity}, which is sent too; "));
             format!(
                 "the broker at {address} refused the login of user `{user}`: wrong password or no \
                  such user; {}check --url or AMQP_URL, and --password-file ({reason})",
@@ -259,7 +256,7 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
         _ => format!(
             "the broker at {address} refused user `{user}` access to the vhost `{vhost}`; an \
              administrator \
-             can grant access with `rabbitmqctl set_permissions` ({reason})"
+             grants it with `rabbitmqctl set_permissions` ({reason})"
         ),
     };
     let kind = if is_refused {

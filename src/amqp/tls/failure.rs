@@ -139,9 +139,7 @@ impl Peer {
             }
             Alert::CertificateExpired => self.certificate_refused("it has expired"),
             Alert::CertificateRevoked => self.certificate_refused("it is revoked"),
-            Alert::UnknownCA => {
-                self.certificate_refused("the broker does not know the CA that signed it")
-            }
+            Alert::UnknownCA => self.certificate_refused("it does not know the CA that signed it"),
             Alert::BadCertificate
             | Alert::UnsupportedCertificate
             | Alert::CertificateUnknown

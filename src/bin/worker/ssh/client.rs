@@ -70,7 +70,7 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
 /// Returns a permanent failure if the stderr `lines` of ssh say that the host key has changed.
 pub(super) fn changed_key(lines: &[String]) -> Option<Failure> {
     let text =
-        "its host key has changed; if you expect that, remove the old key with `ssh-keygen -R`";
+        "its host key has changed; if you expect that, remove the old one with `ssh-keygen -R`";
     let has_changed = lines.iter().any(|line| line.contains(CHANGED_KEY));
     has_changed.then(|| Failure::permanent(text.to_owned()))
 }

@@ -115,7 +115,7 @@ fn broker_requires_a_client_certificate() {
             ("client-expired.pem", "client-expired.pem: it has expired"),
             (
                 "client-stranger.pem",
-                "the broker does not know the CA that signed it",
+                "it does not know the CA that signed it",
             ),
         ] {
             attempt(&["--cert", &tls.path(name), "--key", &key])
@@ -147,9 +147,7 @@ fn log_in_by_certificate() {
     attempt(&["--cert", &nobody, "--key", &key])
         .expect(77)
         .says("refused the login by certificate");
-    attempt(&[])
-        .expect(77)
-        .says("--cert must name a certificate");
+    attempt(&[]).expect(77).says("--cert must name one");
     let plain = tls.0.plain();
     let (_, address) = plain.url.rsplit_once('@').unwrap();
     let url = format!("amqp://{address}?auth_mechanism=external");

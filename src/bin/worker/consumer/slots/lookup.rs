@@ -36,14 +36,13 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
             "it is an exported bash function, which only bash can run; write: bash -c '{shown} \"$1\"' bash {{}}"
         ),
         None if Path::new(name).is_file() => {
-            format!("not found in PATH; to run the file in this directory, write ./{shown}")
+            format!("not found in PATH; for the one in this folder, write ./{shown}")
         }
         // `worker -S` has started this worker over ssh. The user reads the message on the machine where `worker -S`
         // runs, so "this machine" means that machine.
         None if env::var_os(MARK_VARIABLE).is_some() => {
             format!(
-                "not found in PATH; to use this machine's PATH on the host, add --env PATH; \
-                 a function needs `export -f {shown}`"
+                "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"
             )
         }
         None => format!(

@@ -63,7 +63,7 @@ impl Launcher<'_> {
             }
             Frame::Abandoned => {
                 self.output.finish(transcript);
-                let text = "the host stopped its worker, because the host received nothing from this machine";
+                let text = "it stopped its worker, as it heard nothing from this machine";
                 Event::Terminated(Failure::transient(text.to_owned()))
             }
             Frame::Killed(signal) => {
