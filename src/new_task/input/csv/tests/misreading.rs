@@ -201,7 +201,10 @@ fn options_overrule_a_start_that_looks_like_json() {
 fn a_replaced_header_is_found_like_any_other() {
     let parsed = parse_with("\na,b\n1,2\n", Some(1), &["x", "y"]).unwrap();
     assert_eq!(parsed.bodies, [r#"{"x":"1","y":"2"}"#]);
-    assert!(parsed.warnings.contains("line 2 is replaced"), "{parsed:?}");
+    assert!(
+        parsed.warnings.contains("line 2 counts as the header"),
+        "{parsed:?}"
+    );
     let error = parse_with("a,b\n1,2\n", Some(9), &["x", "y"]).unwrap_err();
     assert!(error.contains("ends before its header"), "{error}");
 }
