@@ -146,7 +146,7 @@ fn the_next_line_has_the_file_before_any_output_and_the_list_if_it_is_needed() {
     let status = || user.worker("status --job last").expect(0);
     status().says(&format!("again:\n  worker run --resume {name} >> out\n"));
     let terminal = env::Terminal::run(&user.command("run --resume"), 200, 24);
-    terminal.shows("add `>> out`");
+    terminal.shows("repeat the command with `>> out`");
     assert_eq!(terminal.ended().0, 1);
     user.worker("dead drop --yes --job last").expect(0);
     status().says(&format!("  worker run --resume -q {name} "));

@@ -152,7 +152,7 @@ pub fn instead_of_log(job: &Job) -> String {
         ""
     };
     format!(
-        "the job's {latest}output went to {place}; to keep a log file for each input next time, add --log-dir DIR"
+        "the job's {latest}output went to {place}; next time, add --log-dir DIR to keep a log for each input"
     )
 }
 

@@ -108,7 +108,7 @@ fn the_command_printed_by_a_bulk_send_cancels_its_batch() {
     assert_eq!(hint[..3], ["-q", queue, "--cancel-batch"]);
     // Passing a batch ID to `--cancel` is an easy mistake, so it gets a hint.
     let wrong = worker(broker, queue, &["--cancel", hint[3]]).expect(0);
-    wrong.says("looks like a batch; --cancel-batch");
+    wrong.says("looks like a batch ID; --cancel-batch");
     worker(broker, queue, &hint[2..]).expect(0);
     for _ in 0..3000 {
         working.event("cancelled");
