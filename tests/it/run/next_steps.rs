@@ -100,7 +100,7 @@ fn later_commands_know_where_the_output_went() {
         .says("(--halt)")
         .says(&line);
     let logs = user.worker("logs --job last a").expect(1);
-    logs.says("/work/out; to keep").says("add --log-dir DIR");
+    logs.says("/work/out; next time").says("add --log-dir DIR");
 }
 
 #[test]
