@@ -4,6 +4,7 @@
 //! 0 although their work is cut short. The watchdog (the worker's helper process) has a Unix session of its own, like
 //! each command, so it receives a stop signal only if the signal was sent to all processes.
 
+use nix::sys::signal::{SIGHUP, SIGINT, SIGTERM, SigmaskHow};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal};
@@ -49,6 +50,7 @@ impl Witness {
     /// Whether a stop signal was sent to all processes, which shows in both the worker and its watchdog process having
     /// received it. If it has just reached only one of them, this waits a moment for it to reach the other.
     pub fn has_seen_signal_to_all(&self) -> bool {
+        deliver_pending_signals();
         loop {
             let is_worker_signalled = self.is_worker_signalled.load(Ordering::SeqCst);
             if is_worker_signalled == self.is_watchdog_signalled(Duration::ZERO) {
@@ -85,6 +87,15 @@ impl Witness {
                 polled => return polled == Ok(1),
             }
         }
+    }
+}
+
+/// Runs the handlers of pending stop signals on this thread. On a busy machine, the thread that the kernel has chosen
+/// for a signal may still be waiting for a CPU after the same signal has made a command exit. Unblocking a pending
+/// signal delivers it before the call returns.
+fn deliver_pending_signals() {
+    if let Ok(mask) = (SIGHUP | SIGINT | SIGTERM).thread_swap_mask(SigmaskHow::SIG_BLOCK) {
+        let _ = mask.thread_set_mask();
     }
 }
 
