@@ -12,8 +12,9 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// The shorter request timeout that applies while an earlier request has timed out and is still unanswered. A node of
-/// the cluster is then probably down, and `worker status` must not wait for the full timeout on each queue.
+/// The shorter request timeout that is used while an earlier request to the broker has timed out and is still
+/// unanswered. In that situation a cluster node is probably down, and `worker status` would be slow if it waited for
+/// the full timeout on each queue.
 const TIMEOUT_DURING_STALL: Duration = Duration::from_millis(250);
 
 /// The number of round trips to the broker that are added to a request's timeout: three to open, use and close a

@@ -16,8 +16,9 @@ use std::time::Duration;
 /// tag is never used on the wrong channel.
 static NEXT_EPOCH: AtomicU64 = AtomicU64::new(0);
 
-/// The number of published messages that are combined into one write to the socket. amiquip's I/O thread is paused
-/// while these messages are queued, so their frames, usually three per message, must fit into that thread's queue.
+/// The number of published messages that are combined into one write to the socket. The number is limited because the
+/// I/O thread of the AMQP library amiquip is paused while the messages are collected, so all their AMQP frames (usually
+/// three per message) must fit into that thread's input queue.
 const MESSAGES_PER_WRITE: usize = 32;
 
 /// An open channel. Dropping it closes it.
@@ -49,8 +50,8 @@ impl Channel {
         }
     }
 
-    /// Marks the channel as used for background work. Its requests then get a long timeout and ignore the user's
-    /// interrupt, so that a slow request does not abort the connection, which other channels share.
+    /// Marks the channel as used for background work, so that its requests get a long timeout and ignore the user's
+    /// interrupt. Otherwise a slow request would abort the whole connection, which other channels share.
     pub fn into_background(mut self) -> Self {
         self.is_background = true;
         self
@@ -152,8 +153,9 @@ impl Channel {
     /// Frees the memory of the deliveries between the first and the last of `tokens`, which must be in delivery order.
     /// The freed deliveries cannot be acknowledged afterwards, and only [`Self::requeue_up_to`] can requeue them.
     ///
-    /// The first delivery stays tracked, so that [`Self::ack_all`] cannot cover the freed deliveries
-    /// with a multiple acknowledgement. The caller must therefore requeue the first delivery too.
+    /// The first delivery stays recorded as unacknowledged. That keeps [`Self::ack_all`] from acknowledging "everything
+    /// up to" a later delivery, which would include the freed deliveries. The caller must requeue the first delivery
+    /// along with the others.
     pub fn forget_between(&self, tokens: &[AckToken]) {
         if let [_, between @ .., _] = tokens {
             let mut unsettled = self.unsettled.borrow_mut();
@@ -175,7 +177,7 @@ impl Channel {
         Ok(())
     }
 
-    /// Starts a series of publishes whose writes are coalesced. The connection is aborted if
+    /// Starts a series of publishes that are combined into few writes to the socket. The connection is aborted if
     /// writing stalls for `timeout`.
     pub fn burst(&self, timeout: Duration) -> Burst<'_> {
         Burst {

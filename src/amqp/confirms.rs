@@ -30,8 +30,8 @@ pub enum PublishEvent {
         /// Whether the broker accepted (ack) or refused (nack) the messages.
         confirm: Confirm,
     },
-    /// The broker returned a message that it could not route to any queue. This event precedes the message's confirm,
-    /// which is an ack nevertheless.
+    /// The broker returned a message that it could not route to any queue. The broker still confirms such a message
+    /// with an ack, which arrives after this event.
     Returned {
         /// The message's routing key.
         queue: String,
@@ -73,11 +73,11 @@ pub struct Confirms<'a> {
     receiver: Receiver<amiquip::Confirm>,
     returns: Receiver<Return>,
     blocked: Receiver<ConnectionBlockedNotification>,
-    /// A confirm that has been received but not yet reported. Any returned messages that arrived before it are reported
-    /// first.
+    /// A publisher confirm that has been received but not yet reported to the caller. It waits here so that any
+    /// messages that the broker returned as unroutable before the confirm are reported first.
     held_confirm: Option<amiquip::Confirm>,
-    /// The messages for the consumer that receives replies on this channel. Without such a consumer, nothing ever
-    /// arrives here.
+    /// The incoming messages of the consumer that receives replies to the published messages. If the channel has no
+    /// such consumer, nothing ever arrives here.
     replies: Receiver<ConsumerMessage>,
     /// Whether the broker has cancelled the consumer of replies, and the caller has not been told yet.
     is_cancelled: bool,
@@ -91,8 +91,8 @@ impl Channel {
         let client = self.client()?;
         let confirms = client.listen_for_publisher_confirms()?;
         let returns = client.listen_for_returns()?;
-        // Delay the write briefly, so that `confirm.select` shares a packet with any publish that follows immediately.
-        // A packet costs the broker as much as a message.
+        // Delay the next write briefly, so that the request to enable confirms shares a network packet with any publish
+        // that follows immediately. This saves work, because an extra packet costs the broker as much as a message.
         self.kill_switch.wire.gate.close();
         client.enable_publisher_confirms_nowait()?;
         Ok(Confirms {
@@ -230,8 +230,8 @@ impl Confirms<'_> {
         if let Ok(event) = self.blocked.try_recv() {
             return Some(blocking_event(event));
         }
-        // amiquip queues a returned message before that message's confirm, but on a separate receiver. Take the confirm
-        // first: if its message was returned, the check of `returns` below is then sure to see it.
+        // Fetch the next confirm before checking for returned (unroutable) messages. amiquip queues a returned message
+        // before its confirm, but on a separate receiver, so only this order ensures that the return is reported first.
         self.held_confirm = self
             .held_confirm
             .take()

@@ -10,8 +10,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Builds the fault for a failed handshake. A cause that is recorded in `wire` takes precedence over
-/// amiquip's `error`.
+/// Builds the error for a failed AMQP handshake. If the socket layer has recorded a cause in `wire` (a TLS failure, a
+/// protocol violation or the broker's reason for closing), that cause is reported instead of amiquip's `error`.
 pub(super) fn handshake_failed(
     endpoint: &Endpoint,
     timeout: Duration,
@@ -39,8 +39,9 @@ pub(super) fn handshake_failed(
         Error::UnsupportedAuthMechanism { available, .. } => {
             unsupported_mechanism(endpoint, &available)
         }
-        // The socket was closed without a reason after the credentials were sent. A broker that refuses the credentials
-        // gives a reason, so this broker is more likely starting or shutting down.
+        // The socket was closed without a reason, which amiquip reports as invalid credentials if they were already
+        // sent. But a broker that refuses credentials gives a reason, so this broker is more likely starting or
+        // stopping.
         Error::InvalidCredentials | Error::UnexpectedSocketClose => cannot_connect(
             endpoint,
             "the connection was closed during the handshake; the broker may be starting or stopping",

@@ -126,8 +126,8 @@ impl Connection {
         }
     }
 
-    /// Like [`Connection::channel`], but aborts the connection if the broker blocks it meanwhile. A blocked connection
-    /// would get no reply until the broker's memory or disk alarm clears.
+    /// Opens a channel like [`Connection::channel`], but aborts the connection and fails if the broker blocks the
+    /// connection meanwhile. Otherwise the call would wait until the broker's memory or disk alarm clears.
     pub fn channel_unless_blocked(&mut self) -> Result<Channel, Fault> {
         let (finished, when_finished) = bounded::<()>(0);
         let (report_alarm, alarm) = bounded(1);
@@ -153,9 +153,9 @@ impl Connection {
         Err(Fault::new(Kind::Lost, text))
     }
 
-    /// Returns the most specific known cause of `fault`, an error on this connection. amiquip reports a cause only to
-    /// the first caller, so this method looks for a recorded `connection.close` from the broker, and failing that,
-    /// closes a dead connection to obtain amiquip's error.
+    /// Returns the most specific known cause of `fault`, an error on this connection. `fault` itself may be vague,
+    /// because the AMQP library amiquip gives the real cause only to the first call that fails. This method uses the
+    /// broker's reason for closing, if one was recorded, and otherwise closes a dead connection to get amiquip's error.
     pub fn diagnose(&mut self, fault: Fault) -> Fault {
         if fault.kind != Kind::Lost || fault.reply().is_some() {
             return fault;
@@ -196,7 +196,8 @@ impl Connection {
         let was_alive = self.is_alive();
         match self.close_client() {
             None => Ok(()),
-            // The broker may answer a pending background request just after its `close-ok`. That frame is harmless.
+            // Ignore an unexpected frame at the end of a clean close. The broker may answer another thread's pending
+            // request just after confirming the close, which is harmless.
             Some(amiquip::Error::FrameUnexpected)
                 if was_alive && self.kill_switch.wire.close.get().is_none() =>
             {

@@ -54,9 +54,9 @@ pub struct Connector {
     pub password_file: Option<PathBuf>,
     /// Whether any login has succeeded yet.
     pub has_connected: Arc<AtomicBool>,
-    /// The address of the node that responded most recently. All clones of the connector try this node
-    /// first. Otherwise, each connection of the process would wait for a frozen node until
-    /// `--connect-timeout` expires.
+    /// The address of the cluster node that responded most recently, which all clones of the connector try first.
+    /// Without this preference, each new connection could first wait for a frozen node until `--connect-timeout`
+    /// expires.
     pub preferred_node: Arc<Mutex<Option<String>>>,
 }
 
@@ -71,8 +71,9 @@ pub enum Connecting {
     Failed(Fault),
 }
 
-/// How long to retry a refused login after an earlier login succeeded. Kubernetes updates a mounted
-/// secret within two minutes, and a directory service restarts in less time.
+/// How long to retry a refused login if an earlier login succeeded. The period outlasts the usual temporary causes:
+/// Kubernetes takes up to two minutes to update a rotated password file, and a directory service (such as LDAP)
+/// restarts in less time.
 const LOGIN_RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
 
 /// The shortest wait before a refused login is retried. More frequent attempts could lock the account.
@@ -110,7 +111,8 @@ impl Connector {
         let (sender, events) = unbounded();
         spawn("connector", move || {
             if !delay.is_zero() {
-                // The delay protects a broker that accepts connections and then drops them.
+                // Wait before connecting, so that a broker that accepts connections and then drops them is not flooded
+                // with attempts.
                 let _ = self.options.when_interrupted.recv_timeout(jittered(delay));
             }
             let connected = self.connect_with(avoid.as_deref(), Ok, |fault| {
@@ -247,8 +249,8 @@ impl Connector {
         }
         let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
         let fault = Fault::new(Kind::Unreachable, texts.join("; "));
-        // If a node refused the connection because a limit was reached, keep its reply in the fault. Callers react to
-        // such a reply by closing the connections that they can do without.
+        // If a node refused the connection because it has reached a limit on connections, attach that node's reply to
+        // the error. The reply tells callers to close the connections that they can do without.
         let limited = failures.iter().find(|failure| failure.is_limit());
         Err(match limited.and_then(Fault::reply) {
             Some(reply) => fault.with_reply(reply.clone()),

@@ -17,8 +17,9 @@ use std::time::{Duration, Instant};
 /// broker.
 const CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
 
-/// The error message for a broker that delivers more than the prefetch limit allows. The fault with this message is not
-/// [`Kind::Lost`], because the client itself aborted the connection and the cause needs no further diagnosis.
+/// The error message for a connection that this client aborted because the broker delivered far more messages than the
+/// prefetch limit allows. The error is not given the kind [`Kind::Lost`], because errors of that kind are diagnosed
+/// further, and here the cause is already known.
 const PREFETCH_EXCEEDED: &str =
     "the broker sent far more tasks than --prefetch allows; the connection was closed";
 
@@ -45,8 +46,9 @@ pub struct ConsumeOptions {
     pub prefetch: Prefetch,
     /// Manual or automatic acknowledgement.
     pub ack_mode: AckMode,
-    /// The acknowledgement timeout (`x-consumer-timeout`). From RabbitMQ 4.3, quorum queues honour
-    /// it and classic queues refuse it with 406. Older brokers ignore it.
+    /// How long the broker waits for a delivery to be acknowledged (the consumer argument `x-consumer-timeout`). From
+    /// RabbitMQ 4.3 on, quorum queues honour the argument and classic queues refuse it with the error code 406. Older
+    /// brokers ignore it.
     pub timeout: Option<Duration>,
 }
 
@@ -93,8 +95,8 @@ pub struct Consuming<'a> {
     /// The maximum number of unacknowledged deliveries to expect. More deliveries mean that the broker ignores the
     /// prefetch limit.
     max_unsettled: usize,
-    /// Whether the consumer has been cancelled. If it has not, it must be cancelled before it is dropped, because
-    /// amiquip's drop would cancel it without a timeout.
+    /// Whether the consumer has been cancelled. An active consumer must be cancelled explicitly before it is dropped,
+    /// because amiquip's `Drop` would cancel it without a timeout and could hang.
     is_cancelled: bool,
 }
 
@@ -113,8 +115,9 @@ impl Channel {
         self.start_consumer(connection, queue, options, arguments)
     }
 
-    /// Starts a consumer on a stream at `offset`: `first` for the oldest message, or `last` for the
-    /// latest chunk. Reading removes nothing; acknowledgements only free prefetch capacity.
+    /// Starts a consumer on a RabbitMQ stream at `offset`: `first` for the oldest message, or `last` for the most
+    /// recently written chunk of messages. Acknowledging a stream's message does not remove it, but only lets the
+    /// broker deliver more.
     pub fn consume_stream(
         &self,
         connection: &Connection,
@@ -185,8 +188,9 @@ impl Channel {
         let max_unsettled = match (count, ack_mode) {
             // RabbitMQ applies the prefetch only with manual acknowledgement.
             (0, _) | (_, AckMode::Automatic) => usize::MAX,
-            // Allow twice the prefetch limit, plus the deliveries to earlier consumers on this channel, which the limit
-            // does not cover. The `+ 1` is for amiquip's end-of-consumer message, which is not a delivery.
+            // Tolerate twice the prefetch limit `count`. Add the deliveries that earlier consumers on this channel left
+            // unacknowledged, because the limit does not cover them. Add 1 for amiquip's notice that the consumer has
+            // ended, which is buffered among the deliveries.
             _ => self.unsettled.borrow().len() + 2 * usize::from(count) + 1,
         };
         Ok(Consuming {
@@ -231,8 +235,8 @@ impl<'a> Consuming<'a> {
                 recv(self.messages) -> message => return self.next_event(message.ok()),
                 recv(inbox) -> item => return item.map_or(ConsumerEvent::Timeout, ConsumerEvent::Inbox),
                 recv(self.blocked) -> notification => {
-                    // The notification itself is irrelevant to a consumer. This receiver is watched because it
-                    // disconnects when the connection ends.
+                    // A consumer does not care whether the broker blocks publishing. It watches the `blocked` receiver
+                    // only because that receiver disconnects when the connection ends.
                     if notification.is_err() && self.messages.is_empty() {
                         return ConsumerEvent::Ended(EventLoopDropped.into());
                     }
@@ -256,12 +260,13 @@ impl<'a> Consuming<'a> {
         };
         self.is_cancelled = true;
         self.messages = never();
-        // Raise the limit on unacknowledged deliveries, because other consumers on the channel may have received
-        // deliveries since this consumer started.
+        // Raise `max_unsettled`, the number of unacknowledged deliveries above which the broker is deemed to ignore the
+        // prefetch limit. The channel's count may include deliveries that other consumers received since this consumer
+        // started.
         let unsettled = self.channel.unsettled.borrow().len();
         self.max_unsettled = self.max_unsettled.saturating_add(unsettled);
-        // amiquip sends `basic.cancel` and drops its sender after the broker's reply. Drain the receiver until it
-        // disconnects, because dropping the consumer any earlier would race with amiquip's I/O thread.
+        // Cancel the consumer, then read its remaining messages until amiquip disconnects the receiver, which it does
+        // after the broker's reply. Dropping the consumer any earlier would race with amiquip's I/O thread.
         let cancelled = self.channel.request(|_| consumer.cancel());
         let deadline = Instant::now() + RPC_TIMEOUT;
         let mut buffered = Vec::new();
@@ -275,8 +280,9 @@ impl<'a> Consuming<'a> {
         cancelled.map(|()| buffered)
     }
 
-    /// Cancels the consumer, after which the caller must do nothing with the channel but close it. On a connection that
-    /// pipelines its requests, this does not wait for the broker's reply.
+    /// Cancels the consumer of a channel that is about to be closed. The caller must not use the channel for anything
+    /// else afterwards. If the connection pipelines its requests (to save round trips to a distant broker), the call
+    /// does not wait for the broker's reply.
     pub fn abandon(mut self) {
         let tag = self.consumer.as_ref().map(Consumer::consumer_tag);
         let tag = tag.unwrap_or_default().to_owned();

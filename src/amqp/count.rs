@@ -13,12 +13,14 @@ use std::time::{Duration, Instant};
 /// reports zeros instead (`rabbit_quorum_queue:stat`).
 const LEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How much longer than the fastest round trip a distant broker may take to report an empty queue without consumers.
-/// After a slower reply, the zeros may only mean that the queue's leader did not answer.
+/// The allowance for network jitter when a queue is counted. If a distant broker reports 0 messages and 0 consumers,
+/// and takes this much longer than its fastest round trip, the zeros are not trusted: RabbitMQ also reports zeros when
+/// it gives up waiting for a quorum queue's leader.
 const MAX_JITTER: Duration = Duration::from_millis(100);
 
-/// The maximum number of times that a queue is counted while the broker replies slowly and with zeros, which may be
-/// wrong. A busy machine also delays correct zeros, but seldom on every attempt.
+/// The maximum number of attempts to count a queue's messages and consumers. A slow reply of zeros causes another
+/// attempt, because RabbitMQ also reports zeros when the queue's leader does not answer. A few attempts suffice,
+/// because a busy machine seldom delays a correct reply every time.
 const ATTEMPTS: usize = 3;
 
 /// How long a quorum queue may be without a leader after the leader's node has died. RabbitMQ 4.3
@@ -59,9 +61,9 @@ impl Channel {
         Err(Fault::new(Kind::Unavailable, text))
     }
 
-    /// Counts the ready messages of the quorum queue `queue` by fetching a message, a request that only a leader with a
-    /// majority of the replicas can answer. If the queue has no such leader, the broker stays silent or closes the
-    /// connection.
+    /// Counts the ready messages of the quorum queue `queue` by fetching one message, which comes with the number of
+    /// remaining messages. This count is reliable, because only a leader with a majority of the replicas can answer.
+    /// Without such a leader, the broker stays silent or closes the connection.
     ///
     /// The fetched message is requeued and may then count as redelivered, so this method is a last
     /// resort. It requires the *read* permission on the queue.

@@ -47,8 +47,8 @@ pub(super) struct Ack<T> {
 /// Removes `tags` from `unsettled`, the unacknowledged deliveries, and returns the fewest `basic.ack` frames that
 /// acknowledge those tags.
 ///
-/// A frame has `multiple` set only if no earlier delivery remains unacknowledged, because the broker must keep every
-/// unfinished task.
+/// A frame uses `multiple` (acknowledge everything up to this tag) only if all earlier deliveries are acknowledged too.
+/// Otherwise the broker would discard a task that has not finished.
 pub(super) fn coalesce_acks<T>(
     unsettled: &mut BTreeMap<u64, T>,
     tags: impl IntoIterator<Item = u64>,

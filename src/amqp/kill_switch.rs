@@ -13,23 +13,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-/// The number of bytes that the connection must write for a pending call's timeout to restart. Such progress suggests
-/// that the call is only queued behind earlier data. Heartbeats alone stay below this threshold: they take 8 bytes, at
-/// most once per second.
+/// The number of bytes that the connection must write to restart the timeout of a call that is waiting for the broker.
+/// While data is still going out, the call is probably just queued behind that data. The number is high enough that
+/// heartbeats alone (8 bytes, at most once per second) do not count as progress.
 const MIN_PROGRESS_BYTES: u64 = 1024;
 
 /// How long a call that expects no reply, such as an acknowledgement, may continue after the user's interrupt.
 const SEND_GRACE: Duration = Duration::from_secs(2);
 
-/// The timeout of a request on a connection that another program, such as an ssh tunnel, carries and closes on failure.
-/// The timeout is longer than any silence which that program tolerates.
+/// The timeout of a request when the connection runs through another program, such as an ssh tunnel, that detects
+/// network failures and closes the connection itself. The timeout is very long so that the other program always gives
+/// up first.
 const SUPERVISED_TIMEOUT: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Shuts down a connection's socket when a blocking call to amiquip misses its deadline. Each call registers its
 /// deadline by holding a guard, and a background thread watches the deadlines.
 ///
-/// Every acknowledgement takes a guard, so guards must be cheap. A new guard therefore wakes the thread only if the
-/// thread would otherwise sleep past the new deadline.
+/// Creating a guard must be cheap, because it happens for every message acknowledgement. A new guard therefore wakes
+/// the background thread only if the thread would otherwise sleep past the new deadline.
 #[derive(Debug)]
 pub(super) struct KillSwitch {
     pub(super) socket: TcpStream,
@@ -172,7 +173,8 @@ impl KillSwitch {
             self.abort();
             state.calls.clear();
         }
-        // Check again within the shortest timeout that calls use, so that a new call need not wake this thread.
+        // Schedule the next check at most `CLOSE_TIMEOUT` from now. That is the shortest timeout that calls use, so a
+        // call that starts in the meantime need not wake this thread.
         let next_check = now + CLOSE_TIMEOUT;
         let deadline = state.calls.iter().map(|call| call.deadline).min();
         state.wakes_at = deadline.map(|at| at.min(next_check));

@@ -66,8 +66,8 @@ use std::time::Duration;
 /// milliseconds, and one with a large backlog in seconds.
 const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The long request timeout of channels that do background work. A cluster with a frozen node may not reply until it
-/// has declared that node down.
+/// The request timeout of channels that do background work. It is long because a cluster with a frozen node may not
+/// reply until it has declared that node down.
 const BACKGROUND_RPC_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// The timeout for closing a channel or a connection. It can be short because no task depends on a clean close.

@@ -36,9 +36,9 @@ pub struct OpenOptions {
     pub tls: Tls,
     /// The name under which the broker lists the connection.
     pub connection_name: String,
-    /// A queue that the first channel declares passively as it opens, without an extra round trip.
-    /// If the queue is missing, the broker closes the channel with 404 and discards everything
-    /// published on it.
+    /// A queue whose existence is checked (with a passive declare) while the first channel opens, which saves a round
+    /// trip. If the queue is missing, the broker closes the channel with the error code 404 and discards everything
+    /// published on the channel.
     pub expected_queue: Option<String>,
     /// The requests that have timed out and are still unanswered, shared by all connections with these options.
     pub stalls: Stalls,
@@ -48,9 +48,9 @@ pub struct OpenOptions {
     pub when_interrupted: WhenInterrupted,
 }
 
-/// The number of frames that a channel may queue for the I/O thread before it blocks. amiquip's default
-/// of 16 costs a wake-up per frame, a limit of 0 deadlocks, and a limit of 128 costs small tasks a
-/// quarter of their throughput. The publisher limits the bytes in flight separately.
+/// The number of AMQP frames that a channel may queue for amiquip's I/O thread before sending blocks. Smaller values
+/// are worse: 128 costs small tasks a quarter of their throughput, amiquip's default of 16 costs a wake-up per frame,
+/// and 0 deadlocks. This value need not bound memory, because the publisher limits its unconfirmed bytes.
 const FRAMES_IN_FLIGHT: usize = 512;
 
 /// How long the calling thread tries to connect to each address of a loopback host, before the attempt is repeated on a
@@ -90,7 +90,8 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
     let local = is_loopback
         .then(|| dial(endpoint, LOOPBACK_TIMEOUT).ok())
         .flatten();
-    // Give each address twice the overall timeout, so that the overall deadline always expires first.
+    // Unless the socket is connected already, connect on a background thread. Each of the host's addresses gets twice
+    // the overall timeout, so that the overall deadline always expires first.
     let socket = match local {
         Some(socket) => socket,
         None => attempt.in_background(connect_errors::NO_RESPONSE, move |endpoint| {
@@ -157,8 +158,9 @@ impl Attempt<'_> {
             self.options.when_interrupted.clone(),
             self.options.is_supervised,
         )?;
-        // Enforce the deadline here. The TLS handshake has no timeout, and amiquip's handshake has only an idle
-        // timeout, which a server defeats by sending one byte per second.
+        // Abort the connection if the handshakes outlast the deadline. They need this guard because the TLS handshake
+        // has no timeout, and amiquip's handshake has only an idle timeout, which never expires if a server sends one
+        // byte per second.
         let guard = kill_switch.guard(self.remaining());
         let started = Instant::now();
         let opened = self.open(socket, tls, &kill_switch);

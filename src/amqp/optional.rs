@@ -35,8 +35,8 @@ impl OptionalConnection {
 
 impl Drop for OptionalConnection {
     fn drop(&mut self) {
-        // A clean close only keeps a warning out of the broker's log, so skip it if a stalled channel
-        // would delay it.
+        // Close the connection cleanly, unless a request is stuck unanswered and would delay the close. Skipping the
+        // close only causes a warning in the broker's log.
         if let Some(connection) = self.0.as_mut().filter(|open| !open.has_stalls()) {
             let _ = connection.close();
         }

@@ -1,12 +1,13 @@
 //! Sends independent requests to a distant broker concurrently, to save round trips.
 //!
-//! A request that the broker may refuse needs a channel of its own, and so takes three round trips. On
-//! a pipelined connection it takes one: the channel opens with the request (`wire::early_replies`), and
-//! closes in the background. Independent requests each get a thread, and share that round trip.
+//! A request that the broker may refuse needs a channel of its own, because a refusal closes the channel. Opening the
+//! channel, making the request and closing the channel take three round trips. A pipelined connection needs only one:
+//! it sends the request without waiting for the channel to open (`wire::early_replies`), and closes the channel in the
+//! background. Independent requests each get a thread, so their round trips overlap.
 //!
-//! Pipelining takes dozens of channels instead of a single channel. Requests are therefore sent one at a time if the
-//! broker is near, unless the route is [`super::Route::eager`]. New connections are not pipelined once the broker has
-//! refused a channel.
+//! Pipelining takes dozens of channels instead of a single channel, so it is used only if the broker is distant or the
+//! caller asks for it with [`super::Route::eager`]. Once the broker has refused a channel, new connections are not
+//! pipelined.
 
 use super::Connection;
 use crate::base::concurrently;
@@ -21,15 +22,16 @@ const MIN_ROUND_TRIP: Duration = Duration::from_millis(10);
 const MAX_BATCH: usize = 32;
 
 /// The minimum number of channels per connection (`channel_max`) that the broker must allow for requests to be sent
-/// concurrently. It leaves room for two batches of requests, and for the channels of earlier batches that are still
-/// closing.
+/// concurrently, each on its own channel. It leaves room for two sets of `MAX_BATCH` concurrent requests, and for the
+/// channels of earlier requests that are still closing.
 const MIN_CHANNELS: u16 = 128;
 
 impl Connection {
-    /// Starts to pipeline requests if the broker is distant. Returns whether requests are now sent concurrently.
+    /// Makes this connection send independent requests concurrently, each on its own channel, if the broker is distant
+    /// and allows enough channels. Returns whether requests are sent concurrently from here on.
     ///
-    /// If the pipelined requests exceed a limit on channels, the broker may close the connection.
-    /// [`super::Route::within_channel_limit`] then tells the caller to repeat the requests.
+    /// Concurrent requests may still exceed a limit on channels, and the broker may then close the connection. Run them
+    /// inside [`super::Route::within_channel_limit`] to learn whether they must be repeated.
     pub fn hide_latency(&self) -> bool {
         let wire = &self.kill_switch.wire;
         let is_limited = (1..MIN_CHANNELS).contains(&wire.channel_max.load(Ordering::Relaxed));
@@ -39,8 +41,8 @@ impl Connection {
         self.sends_together()
     }
 
-    /// Whether requests are sent concurrently. The round-trip time is checked again here, because a slow login makes a
-    /// nearby broker seem distant until the first reply to a request arrives.
+    /// Whether requests are sent concurrently: that mode was turned on, and it is still worthwhile. The second
+    /// condition is needed because a slow login makes a nearby broker seem distant until the first request is answered.
     pub(super) fn sends_together(&self) -> bool {
         self.is_pipelined() && self.is_worth_pipelining()
     }
@@ -63,8 +65,9 @@ impl Connection {
         let mut items = items.into_iter().peekable();
         let mut results = Vec::new();
         while items.peek().is_some() {
-            // Send one request at a time while an earlier request is stalled, which suggests that a node is down. Each
-            // request then has a short timeout, which could expire while the request waits behind the rest of a batch.
+            // Do not send requests concurrently while an earlier request has timed out unanswered, which suggests that
+            // a cluster node is down. In that state requests get a very short timeout, which could expire merely
+            // because a request is waiting behind the others.
             let is_batch = self.sends_together() && !self.has_stalls();
             let size = if is_batch { MAX_BATCH } else { 1 };
             let batch = items.by_ref().take(size).collect();

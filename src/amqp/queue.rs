@@ -99,9 +99,9 @@ impl Channel {
             .map(drop)?)
     }
 
-    /// Declares the durable exchange `name` and deletes it, in one round trip. The exchange is declared
-    /// as internal to protect a user's exchange of the same name: the declaration then conflicts, and
-    /// the broker never reaches the deletion.
+    /// Declares the durable exchange `name` and deletes it, in one round trip. If a user already has an exchange of
+    /// that name, it is not deleted: this declaration sets the `internal` flag, so it conflicts with an ordinary
+    /// exchange, and the broker closes the channel before it reaches the deletion.
     pub fn declare_and_delete_exchange(&self, name: &str) -> Result<(), Fault> {
         check_name(name)?;
         self.request(|channel| declare_internal_exchange(channel, name)?.delete(true))
@@ -170,10 +170,9 @@ impl Channel {
         self.request(|channel| channel.queue_bind(queue, exchange, "", FieldTable::new()))
     }
 
-    /// Tests permissions and cluster health by removing a binding that does not exist, between
-    /// exchanges that need not exist. The request changes nothing, but it requires the *write*
-    /// permission on the name `writable`, the *read* permission on the name `readable`, and a cluster
-    /// that has a majority.
+    /// Tests whether the user has the *write* permission on the name `writable` and the *read* permission on the name
+    /// `readable`, and whether a majority of the cluster's nodes is up. The test asks the broker to remove a
+    /// nonexistent binding between exchanges of these names. That changes nothing, and the exchanges need not exist.
     pub fn probe(&self, writable: &str, readable: &str) -> Result<(), Fault> {
         check_name(writable)?;
         check_name(readable)?;

@@ -23,8 +23,8 @@ struct Measured {
 }
 
 impl Route {
-    /// Creates a `Route` whose connections pipeline their requests (send them concurrently) even if the broker is near.
-    /// Pipelining takes many channels, so this suits only a broker without a limit on channels.
+    /// Creates a `Route` whose connections send independent requests concurrently even if the broker is near. Each such
+    /// request takes a channel of its own, so use this only for a broker without a limit on channels.
     pub fn eager() -> Self {
         Self(Arc::new(Measured {
             is_eager: true,
@@ -64,9 +64,9 @@ impl Route {
         self.0.lacks_channels.load(Ordering::Relaxed)
     }
 
-    /// Runs `requests` and returns their result, or `None` if they were the first to hit the broker's limit on
-    /// channels. The caller must then repeat the requests on a new connection, which sends them one at a time and so
-    /// needs fewer channels.
+    /// Runs `requests` and returns their result. Returns `None` if the broker's limit on channels was hit for the first
+    /// time while they ran. The caller must then repeat the requests on a new connection, which will send them one at a
+    /// time and so need fewer channels.
     pub fn within_channel_limit<T>(&self, requests: impl FnOnce() -> T) -> Option<T> {
         let was_known = self.lacks_channels();
         let result = requests();

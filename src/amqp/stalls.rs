@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// The requests that have timed out and are still unanswered, keyed by their subject, such as a queue's
-/// name. All connections of a connector share this map.
+/// The requests to the broker that have timed out and are still unanswered, keyed by what they are about, such as a
+/// queue's name. Clones share the map, so that all connections to the broker know of these requests.
 #[derive(Clone, Debug, Default)]
 pub struct Stalls(Arc<Mutex<BTreeMap<String, Weak<()>>>>);
 

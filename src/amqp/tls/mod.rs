@@ -1,8 +1,8 @@
 //! TLS with rustls, for both AMQP and the management API.
 //!
-//! `pem` loads certificates and keys, `stream` encrypts amiquip's traffic, and `failure` explains
-//! errors. None of it runs for `amqp://`. The handshake runs on the connecting thread with a
-//! blocking socket, which the kill switch shuts down on timeout. amiquip gets the stream afterwards.
+//! `pem` loads certificates and keys, `stream` encrypts amiquip's traffic, and `failure` explains errors. None of this
+//! code runs for `amqp://`. The TLS handshake runs on the connecting thread with a blocking socket, which `kill_switch`
+//! shuts down on timeout. amiquip gets the stream only after the handshake.
 
 mod failure;
 mod pem;
@@ -107,9 +107,9 @@ impl Peer {
 
     /// Creates a TLS connection, ready for its handshake.
     ///
-    /// The files are read for each connection, so a reconnecting worker picks up renewed
-    /// certificates. If they are invalid, for example while being replaced, their content at the
-    /// first connection is used.
+    /// The certificate and key files are reread for each connection, so that a reconnecting worker picks up renewed
+    /// certificates. If the files are invalid, for example while they are being replaced, the content that they had at
+    /// the first connection is used.
     pub fn session(&self) -> Result<ClientConnection, Fault> {
         let name = ServerName::try_from(self.host.clone()).map_err(|_| {
             let host = escape(self.host.as_bytes());
@@ -141,8 +141,8 @@ impl Peer {
     }
 }
 
-/// Supplies the client certificate, if any, and records that the server asked for a certificate. With that record, a
-/// missing certificate can be distinguished from other failures.
+/// Supplies the client certificate, if any, to rustls, and notes that the server asked for a certificate. If the
+/// handshake fails, that note lets the error message say that a client certificate is missing.
 #[derive(Debug)]
 struct ClientCertResolver {
     client_cert: Option<Arc<CertifiedKey>>,

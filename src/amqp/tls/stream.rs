@@ -27,8 +27,8 @@ impl TlsStream {
     /// Performs the TLS handshake on `socket`, which is still blocking. The caller enforces the timeout by shutting
     /// down the socket from another thread.
     ///
-    /// With TLS 1.3, the client finishes before the broker checks the client certificate. A
-    /// rejection arrives with the first read and is recorded in `wire`.
+    /// With TLS 1.3, the handshake can succeed here before the broker has checked the client certificate. If the broker
+    /// then rejects the certificate, the first read fails, and the reason is stored in `wire`.
     pub(in crate::amqp) fn handshake(
         (mut tls, peer): Session,
         mut socket: TcpStream,
@@ -65,8 +65,8 @@ impl TlsStream {
                 break;
             }
         }
-        // TLS sends some replies itself, for example to a key update. Whatever would block now is
-        // sent with the next write.
+        // Send any reply that the TLS protocol itself requires, for example to a key update. The result is ignored,
+        // because whatever cannot be sent without blocking goes out with the next write.
         let _ = self.send();
         Ok(count)
     }
@@ -125,8 +125,9 @@ fn complete_handshake(
 impl Read for TlsStream {
     /// Reads decrypted data into `buffer`. Reads from the socket only when no buffered data is left.
     ///
-    /// amiquip reads until `WouldBlock`, so buffered data is never left waiting for the socket to become readable. Each
-    /// call returns as much as it can, because amiquip zeroes its whole buffer before each read.
+    /// Data that is buffered here cannot get stuck although the socket does not signal it, because the caller, amiquip,
+    /// keeps reading until `WouldBlock`. Each call returns as much as it can, because every read is costly: amiquip
+    /// first zeroes its whole buffer.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut count = 0;
         while count < buffer.len() {
@@ -151,9 +152,9 @@ impl Read for TlsStream {
 }
 
 impl Write for TlsStream {
-    /// Encrypts and sends the start of `buffer`. Reports bytes as written only once they are sent, because amiquip
-    /// would not call again to flush them. After `WouldBlock`, amiquip offers the same bytes again, so the call then
-    /// only resumes sending.
+    /// Encrypts and sends the start of `buffer`. Bytes are reported as written only once they have reached the socket,
+    /// because the caller, amiquip, never flushes. If the socket would block, the encrypted bytes are kept. amiquip
+    /// then repeats the call with the same bytes, and that call sends the rest without encrypting them again.
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         if self.encrypted == 0 {
             let chunk = &buffer[..buffer.len().min(CHUNK_BYTES)];

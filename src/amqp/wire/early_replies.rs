@@ -23,9 +23,9 @@ const QUEUE_DECLARE: [u8; 4] = [0, 50, 0, 10];
 /// missing.
 const PASSIVE_NOWAIT: u8 = 0b1_0001;
 
-/// The maximum number of bytes from the broker that are buffered for the first channel until amiquip has opened that
-/// channel. It is enough for the longest `channel.close`. Further frames are passed on to amiquip, which then drops the
-/// connection.
+/// The maximum number of bytes from the broker that are buffered for the first channel, which this module opens early,
+/// before amiquip knows of it. The size fits the longest `channel.close`. Frames beyond the limit go straight to
+/// amiquip, which drops the connection because it does not know their channel.
 const HELD_MAX: usize = 1024;
 
 /// The requests that this module answers itself, so that amiquip need not wait for the broker: `channel.open` and
@@ -44,8 +44,8 @@ const CANCEL_OK: [u8; 4] = [0, 60, 0, 31];
 pub(in crate::amqp) struct Abandoned(Arc<Mutex<BTreeSet<Vec<u8>>>>);
 
 impl Abandoned {
-    /// Runs `cancel`. During that call, the consumer with `tag` is in this set, so that amiquip's `basic.cancel` for it
-    /// is answered locally instead of waiting for the broker.
+    /// Runs `cancel`, which must cancel the consumer with `tag`. The tag is in this set during the call, so that the
+    /// cancel request can be answered locally and need not wait for the broker.
     pub(in crate::amqp) fn during(&self, tag: &[u8], cancel: impl FnOnce()) {
         self.tags().insert(tag.to_vec());
         cancel();
@@ -67,12 +67,13 @@ pub(super) struct EarlyReplies {
     /// Whether the first `channel.open` has been sent on amiquip's behalf, and amiquip has not yet opened that channel
     /// itself.
     pub(super) is_pending: bool,
-    /// Whether some of amiquip's requests are answered locally, without waiting for the broker. Set this flag only
-    /// while `is_pending` is true, or between two incoming frames.
+    /// Whether some of amiquip's requests are answered locally, without waiting for the broker. Turning this on makes
+    /// incoming bytes be split into frames, which must start at a frame boundary. So set it only between two incoming
+    /// frames, or while `is_pending` is true and they are being split already.
     pub(super) is_pipelined: bool,
     pub(super) abandoned: Abandoned,
-    /// The channel and payload of each reply that was given to amiquip locally. The broker's identical reply has yet to
-    /// arrive, and will be dropped.
+    /// The channel and payload of each reply that was generated locally so that amiquip need not wait for the broker.
+    /// When the broker's real reply arrives, it is recognized by this list and dropped.
     answered: Vec<(u16, Vec<u8>)>,
     /// The channels whose consumer was cancelled without waiting for the broker. Their incoming frames are dropped,
     /// except those that close the channel.

@@ -8,9 +8,9 @@ use crate::base::Reply;
 pub(in crate::amqp) const FRAME_MAX: u32 = 131_072;
 
 /// The maximum size in bytes of an incoming content header (a message's properties and headers). The limit is generous
-/// because a rejected message would be redelivered forever and block the queue. A header can legitimately exceed the
-/// frame size: the broker checks the size only on publish, the publisher may have negotiated larger frames, and the
-/// broker may add `x-death` and its counters later.
+/// because a message that exceeded it would be redelivered forever and block the queue. The negotiated frame size would
+/// be too strict: the publisher may have negotiated larger frames, and the broker may add headers such as `x-death`
+/// after it has checked the size on publish.
 pub(super) const CONTENT_HEADER_MAX: u32 = 16 << 20;
 
 /// The maximum size in bytes of an incoming message body, which is the upper bound of RabbitMQ's `max_message_size`. A
@@ -32,8 +32,9 @@ const TLS_ALERT: u8 = 21;
 const CLOSE_MAX: usize = 2 + 2 + 2 + 1 + 255;
 /// The length of a content header's class, weight and body size fields.
 const CONTENT_SIZE_END: usize = 2 + 2 + 8;
-/// The heartbeat interval that is substituted if the broker proposes 0 in `connection.tune`. amiquip picks the smaller
-/// of the broker's and the client's proposals, and with 0 (no heartbeats) a vanished broker would never be detected.
+/// The heartbeat interval that replaces the broker's proposal in `connection.tune` if the broker proposes 0 (no
+/// heartbeats). amiquip picks the smaller of the broker's and the client's proposals, so a 0 would win, and a vanished
+/// broker would never be detected.
 const HEARTBEAT_SECONDS: u8 = 255;
 
 /// Validates the AMQP frames that the server sends, however they are split across reads.
@@ -50,11 +51,11 @@ pub(super) struct FrameScanner {
     pub(super) channel_max: u16,
     /// Whether the handshake is complete.
     pub(super) is_open: bool,
-    /// The number of returned messages and publisher confirms received. amiquip buffers them without a limit, so the
-    /// count is used to reject a broker that sends more than two per published message.
+    /// The number of publisher confirms and returned (unroutable) messages received so far. A broker that sends more
+    /// than two per published message is disconnected, because amiquip would buffer them without a limit.
     pub(super) replies: u64,
-    /// The number of `connection.blocked` frames since the last unblock. They are counted because
-    /// amiquip buffers them without a limit.
+    /// The number of `connection.blocked` frames since the last `connection.unblocked`. A broker that sends too many is
+    /// disconnected, because amiquip would buffer them without a limit.
     pub(super) consecutive_blocks: u64,
 }
 

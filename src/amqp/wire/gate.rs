@@ -7,8 +7,8 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The longest time that the I/O thread delays a write so that more frames can join it. The publishing thread queues
-/// dozens of messages in that time unless it is descheduled.
+/// The longest time that the I/O thread delays a write to the socket so that more AMQP frames can join the write. This
+/// is long enough for the publishing thread to queue dozens of messages, unless that thread is descheduled.
 const MAX_DELAY: Duration = Duration::from_millis(1);
 
 /// Lets the publishing thread briefly pause amiquip's I/O thread, so that several frames go out in one write.

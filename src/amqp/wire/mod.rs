@@ -50,8 +50,9 @@ pub(super) struct WireState {
     pub(super) frame_max: AtomicU32,
     /// The broker's limit on the channels of this connection, or 0 for none.
     pub(super) channel_max: AtomicU16,
-    /// Set once the connection starts to pipeline requests (send them concurrently). If the broker then reports a limit
-    /// on channels, the limit is recorded in this `Route`, which later connections share.
+    /// The facts about the broker that this connection shares with later connections. The field is set only when the
+    /// connection starts to send requests concurrently, each on its own channel. If that exceeds the broker's limit on
+    /// channels, this is noted in the `Route`, so that later connections send one request at a time.
     pub(super) pipelined: OnceLock<Route>,
     pub(super) abandoned: Abandoned,
     /// The total bytes written to the transport.
@@ -156,9 +157,9 @@ impl GuardedStream {
         Ok(())
     }
 
-    /// Writes `self.replacement`, the bytes that are sent instead of amiquip's, and returns how many of amiquip's bytes
-    /// they replace. amiquip offers the same bytes again after `WouldBlock`, so none of them may be reported as written
-    /// until the whole replacement is written.
+    /// Writes `self.replacement`, the rewritten frames that are sent instead of the bytes that amiquip asked to write.
+    /// Returns the length of amiquip's original bytes, but only once the whole replacement is written. Until then it
+    /// fails with `WouldBlock`, which makes amiquip repeat its write.
     fn write_replacement(&mut self) -> io::Result<usize> {
         let Some(Replacement {
             bytes,

@@ -24,8 +24,9 @@ const BODY_SIZE: std::ops::Range<usize> = 4..12;
 /// The maximum number of outgoing bytes that are searched for frames to rewrite in one write. It is far more than a
 /// socket accepts at once.
 const LOOK_AHEAD: usize = 1 << 20;
-/// The maximum number of filler bytes that are sent to complete a message whose channel was closed in mid-publish. A
-/// message that lacks more bytes is left incomplete, and the broker then closes the connection.
+/// The maximum number of filler bytes that are sent to complete a message if the broker closes its channel in
+/// mid-publish. An incomplete message makes the broker close the whole connection, which is accepted if more bytes than
+/// this are missing.
 const MAX_PADDING: u64 = 16 << 20;
 
 /// What to write to the socket when amiquip asks to write some bytes.
@@ -45,8 +46,8 @@ pub(super) struct Outbound {
     pub(super) early_replies: EarlyReplies,
     /// Bytes of the current frame that were not written yet.
     frame_remaining: usize,
-    /// The partly written message. There is at most one, because each connection publishes on a
-    /// single channel.
+    /// The published message whose frames have been written only in part, if any. There is at most one such message,
+    /// because each connection publishes on a single channel.
     incomplete: Option<IncompleteMessage>,
 }
 

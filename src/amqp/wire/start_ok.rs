@@ -7,8 +7,8 @@ use super::frames::{Frame, METHOD, frame};
 /// The class and method IDs of `connection.start-ok`.
 pub(super) const START_OK: [u8; 4] = [0, 10, 0, 11];
 
-/// The capabilities that the client announces. amiquip itself announces only the first two.
-/// `authentication_failure_close` makes RabbitMQ report bad credentials immediately, instead of closing
+/// The protocol extensions that this client announces to the broker. amiquip alone would announce only the first two.
+/// Of the others, `authentication_failure_close` makes RabbitMQ report bad credentials immediately, instead of closing
 /// the socket silently after three seconds.
 const CAPABILITIES: [&str; 5] = [
     "consumer_cancel_notify",
