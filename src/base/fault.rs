@@ -38,8 +38,8 @@ pub enum Kind {
     Relayed(ExitCode),
 }
 
-/// An error with a [`Kind`]. The message is one line that names the failure, its object and the
-/// remedy. It never contains a password.
+/// An error with a [`Kind`]. Its message is one line that says what failed, on which queue, file or host, and how to
+/// fix it. The message never contains a password.
 #[derive(Clone, Debug)]
 pub struct Fault {
     /// The error category.
@@ -83,8 +83,8 @@ impl Reply {
 
     /// Returns the limit that this reply reports as reached, if any.
     ///
-    /// Only the start and the end of the text are reliable, because the middle quotes names chosen
-    /// by users. RabbitMQ truncates the text to 255 bytes, so a long name can displace the end.
+    /// The limit is recognized mainly by the start and the end of the reply text, because the middle quotes names that
+    /// users chose. The end may be missing, because RabbitMQ truncates the text to 255 bytes if a name is long.
     pub fn limit(&self) -> Option<Limit> {
         let detail = self.detail();
         let is_reached = detail.ends_with(") is reached");

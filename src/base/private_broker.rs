@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 /// broker runs.
 pub const PID_FILE: &str = "broker.pid";
 
-/// Returns the state directories of the RabbitMQ servers that this user runs privately (see `worker broker`), including
-/// those that belong to other machines.
+/// Returns the state directories of this user's private brokers (the RabbitMQ servers that `worker broker` starts). If
+/// several machines share the home directory, the result includes the brokers of the other machines.
 pub fn directories() -> Vec<PathBuf> {
     let entries = state_home().map(|home| fs::read_dir(home.join("broker")));
     let entries = entries.into_iter().flatten().flatten().flatten();

@@ -74,9 +74,9 @@ pub fn is_failed_consumer(reply: &Reply) -> bool {
         .any(|rest| rest.starts_with(" consuming from quorum queue"))
 }
 
-/// Whether `reply` is a 404 for a queue that is only temporarily unavailable. RabbitMQ also uses that code for a queue
-/// that timed out, or whose node is down, starting or stopping. An unknown text counts as temporary, because treating
-/// such a queue as missing would count its tasks as zero.
+/// Whether `reply` is a 404 (not found) for a queue that exists but is temporarily unavailable: the queue timed out, or
+/// its node is down, starting or stopping. Every 404 without a known wording for "missing" counts as temporary, because
+/// wrongly treating a queue as missing would report that it has no tasks.
 fn is_temporarily_unavailable(reply: &Reply) -> bool {
     // How the reply for a missing queue or exchange starts: two wordings of RabbitMQ, then two of LavinMQ, another AMQP
     // broker.
@@ -225,8 +225,8 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
     let user = escape(endpoint.user.as_bytes());
     let vhost = escape(endpoint.vhost.as_bytes());
     let address = endpoint.address();
-    // Only a permanent error counts as a refusal. A connection limit (530) and a vhost that is down (541) are
-    // transient.
+    // Count only permanent errors as refusals: a failed login (403), or a 530 that is not about a connection limit.
+    // Other errors, such as that limit or a vhost that is down (541), may pass and are worth a retry.
     let is_refused = reply.code == 403 || reply.code == 530 && reply.limit().is_none();
     let message = match reply.code {
         _ if !is_refused => format!("cannot connect to {endpoint}: {reason}"),

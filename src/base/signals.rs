@@ -23,11 +23,12 @@ pub struct SignalEscalation {
 impl SignalEscalation {
     /// The first signal cancels all blocking calls, and the second exits the process.
     pub const FIRST: Self = Self { cancel: 1, exit: 2 };
-    /// For sending many tasks: the first signal stops publishing, the second stops saving the unsent tasks to a file,
-    /// and the third exits the process.
+    /// The reaction to stop signals while many tasks are being sent: the first signal stops publishing, the second
+    /// stops saving the unsent tasks to a file, and the third exits the process.
     pub const BULK: Self = Self { cancel: 1, exit: 3 };
-    /// For code that shares its process with a worker: the first signal cancels that code's blocking calls, but the
-    /// process is forced to exit only after as many signals as a worker allows.
+    /// The reaction to stop signals for code that runs in the same process as a worker. The first signal cancels that
+    /// code's blocking calls. A forced exit takes as many signals as in `WORKER`, so that the worker has time to stop
+    /// its tasks.
     pub const BESIDE_WORKER: Self = Self {
         cancel: 1,
         ..Self::WORKER
@@ -37,8 +38,9 @@ impl SignalEscalation {
     pub const WORKER: Self = Self { cancel: 2, exit: 4 };
 }
 
-/// Signals within this interval count as one, because some programs send duplicates: `timeout` signals its child and
-/// then the whole process group. Two presses of Ctrl+C are further apart than this.
+/// Stop signals that arrive within this interval count as one signal, because some programs send duplicates: `timeout`
+/// signals its child and then the whole process group. The interval is short enough that two presses of Ctrl+C still
+/// count as two.
 const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The only signal handler of the process, which serves all callers of [`on_signal`].
@@ -51,9 +53,9 @@ static HANDLER: Mutex<Handler> = Mutex::new(Handler {
 /// Subscribes to the signals of this process, including those that it has received already. The first
 /// call installs the handler.
 ///
-/// `notify` runs for each signal and should only send on a channel. The returned receiver disconnects
-/// at the signal that cancels blocking calls. SIGHUP remains ignored if it was ignored at startup, as
-/// under `nohup`.
+/// `notify` runs for each signal and should only send on a channel. The returned receiver disconnects when the number
+/// of signals reaches the point at which `escalation` cancels blocking calls. SIGHUP remains ignored if it was ignored
+/// at startup, as under `nohup`.
 pub fn on_signal(
     escalation: SignalEscalation,
     notify: impl Fn() + Send + 'static,
@@ -93,9 +95,9 @@ pub fn signal_flag() -> Arc<AtomicBool> {
     flag
 }
 
-/// Keeps SIGHUP without effect if it was ignored at startup. The `ctrlc` crate installs a handler for SIGHUP
-/// regardless, so this function blocks the signal in this thread and in the threads that it starts. If a thread must be
-/// started before [`on_signal`] is called, call this function first.
+/// Keeps ignoring SIGHUP if it was ignored at startup, as under `nohup`. The `ctrlc` crate would handle SIGHUP
+/// regardless, so this function blocks the signal in this thread and in the threads that it starts later. [`on_signal`]
+/// does this too, so call this function directly only before starting a thread earlier than that.
 pub fn keep_hangup_ignored() {
     if is_ignored(SIGHUP) {
         let _ = SigSet::from(nix::sys::signal::SIGHUP).thread_block();
@@ -157,7 +159,7 @@ impl Subscriber {
 
 /// Whether the process was started with `signal` ignored. Always `false` without Linux's `/proc`.
 pub fn is_ignored(signal: i32) -> bool {
-    // Read the file with a single call, because each read of it costs as much as the first.
+    // Read `/proc/self/status` with a single `read` call, because each further call would cost as much as the first.
     let mut status = [0; 8192];
     let read = File::open("/proc/self/status").and_then(|mut file| file.read(&mut status));
     let status = String::from_utf8_lossy(&status[..read.unwrap_or_default()]);

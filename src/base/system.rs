@@ -32,9 +32,9 @@ struct CgroupFiles {
     mount: &'static str,
     limit: &'static str,
     usage: &'static str,
-    /// The keys in a cgroup's `memory.stat` whose values count as reclaimable memory. These values include subgroups,
-    /// as the usage does. The active page cache is among them, because it becomes inactive only under memory pressure,
-    /// and a paused worker causes no pressure.
+    /// The keys in a cgroup's `memory.stat` whose values are caches, which count as available memory. Like the cgroup's
+    /// usage figure, the values include child cgroups. Even the active page cache counts: only memory pressure makes it
+    /// inactive, so a worker that has paused for lack of memory could otherwise wait forever.
     cache_keys: &'static [&'static str],
 }
 
@@ -69,8 +69,9 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
             (Some("memory"), Some(path)) => (&CGROUP_V1, path),
             _ => continue,
         };
-        // Apply the limits of the cgroup and all its ancestors. This also works in a container that sees the host's
-        // cgroup path while its own files are at the root of the mount, because the root is the last ancestor.
+        // Apply the memory limits of the cgroup and all its ancestors. The last ancestor is the root of the cgroup
+        // mount. That is where a container finds its own limits if `path` is the host's name for the cgroup and does
+        // not exist inside.
         for part in Path::new(path.trim_start_matches('/')).ancestors() {
             if let Some(group) = cgroup_memory(&root.join(files.mount).join(part), files) {
                 all.total = all.total.min(group.total);

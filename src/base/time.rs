@@ -8,8 +8,8 @@ use std::time::Duration;
 /// The error message for a malformed duration.
 const SYNTAX_HINT: &str = "write it as `90` (seconds), `1.5s`, `10m`, `1h 30m` or `500ms`";
 
-/// Parses a duration of at most a year: longer than any real wait, yet too short to overflow a
-/// clock.
+/// Parses a duration of at most a year. That limit is longer than any real wait, and small enough that adding it to the
+/// current time cannot overflow.
 pub fn duration(text: &str) -> Result<Duration, String> {
     const MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
     duration_in(text, Duration::ZERO..=MAX, "it must be at most a year")

@@ -118,8 +118,8 @@ impl Query {
             "auth_mechanism" => {
                 self.auth_mechanism = self.auth_mechanism.or(Some(mechanism(value)?));
             }
-            // A value of 0 keeps the default instead of disabling heartbeats, without which a dead broker would never
-            // be detected.
+            // `heartbeat=0` selects the default interval. It does not disable heartbeats, because without them a dead
+            // broker would never be detected.
             "heartbeat" => {
                 let seconds: u16 = number(name, value, "seconds, at most 65535")?;
                 self.options.heartbeat = non_zero(Duration::from_secs(seconds.into()));
