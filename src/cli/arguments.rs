@@ -39,16 +39,17 @@ pub fn take() -> Vec<OsString> {
     masked
 }
 
-/// Prevents other processes of the same user, especially a worker's commands, from reading
-/// passwords in this process's memory and environment. `exec` resets the flag for those commands.
+/// Prevents other processes of the same user, especially a worker's commands, from reading passwords in this process's
+/// memory and environment. It does so by marking the process as not dumpable. The commands themselves remain
+/// inspectable, because `exec` resets that mark.
 pub fn disable_process_inspection() {
     #[cfg(target_os = "linux")]
     // The call cannot fail with these arguments, and nothing depends on its result.
     let _ = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
 }
 
-/// Re-executes the process with masked arguments if any contains a password. On failure the process
-/// continues unmasked, because doing the work matters more.
+/// Re-executes the process with the passwords in its arguments masked, if there are any. If that fails, the process
+/// continues with the passwords visible in `ps`, which is better than not running at all.
 fn reexec_masked(arguments: &[OsString]) {
     let mut concealed = BTreeMap::new();
     let masked: Vec<OsString> = arguments
@@ -131,8 +132,8 @@ pub fn without_password(url: &str) -> String {
 }
 
 /// Returns a `(secret, replacement)` pair for each argument that has a URL with a password, for redacting error
-/// messages. The secret starts after the `://`, because a message may quote the URL with or without the option name
-/// before it.
+/// messages. Each secret is the part of the argument after `://`, so that it matches whether a message quotes the whole
+/// `--url=URL` or only the URL.
 pub(super) fn secrets(arguments: &[OsString]) -> Vec<(String, String)> {
     let texts = arguments.iter().filter_map(|argument| argument.to_str());
     let found = texts.filter_map(|text| {

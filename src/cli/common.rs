@@ -254,9 +254,9 @@ impl Common {
         }
     }
 
-    /// Builds the connector for the broker's URLs, and reads the password file. `management_scheme` says whether
-    /// RabbitMQ's management API, if it is used, is reached over TLS. If so, the TLS options are accepted even with an
-    /// `amqp://` URL.
+    /// Builds the connector for the broker's URLs, and reads the password file. TLS options such as `--cacert` are an
+    /// error if nothing uses TLS. For that check, `management_scheme` gives the scheme of RabbitMQ's management API, if
+    /// the command uses that API.
     pub fn connector(
         &self,
         connection_name: String,
@@ -329,8 +329,8 @@ impl Common {
         })
     }
 
-    /// Builds the `Report` that prints events and messages. It replaces each secret of the `(secret, replacement)`
-    /// pairs in its messages.
+    /// Builds the `Report` that prints events and messages. `secrets` holds `(secret, replacement)` pairs, by which
+    /// passwords are redacted in the messages.
     pub fn report(&self, secrets: Vec<(String, String)>) -> Report {
         let verbosity = match (self.quiet, self.verbose) {
             (true, _) => Verbosity::Quiet,

@@ -52,8 +52,8 @@ pub trait CommandLine: Parser {
         None
     }
 
-    /// Receives a closure that lists the options as the user gave them. An implementation can store them to pass them
-    /// on to another process.
+    /// Called after parsing, with a closure that lists the options that the user gave. An implementation can store the
+    /// options in order to pass them on to another process.
     fn keep_options(&mut self, _options: impl FnOnce() -> Vec<GivenOption>) {}
 
     /// Whether this invocation starts child processes, and so must reap orphans if it is PID 1.

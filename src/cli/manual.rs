@@ -16,8 +16,8 @@ pub(super) fn manual(command: Command, sections: &str) -> io::Result<String> {
     // The empty date must be quoted, or the later fields of the page's `.TH` title line shift left.
     let man = Man::new(command).date("\"\"").manual("User Commands");
     man.render_title(&mut head)?;
-    // Turn off hyphenation, so that options, URLs and examples can be copied. `HY` and `AD` are set too, because from
-    // groff 1.23 on each paragraph resets hyphenation and adjustment from them.
+    // Turn off hyphenation and justification, so that options, URLs and examples can be copied. The requests `.nh` and
+    // `.ad l` are not enough: from groff 1.23 on, each paragraph resets both settings from `HY` and `AD`.
     head.extend_from_slice(b".nr HY 0\n.ds AD l\n.nh\n.ad l\n");
     man.render_name_section(&mut head)?;
     man.render_synopsis_section(&mut head)?;

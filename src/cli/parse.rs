@@ -95,9 +95,9 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => None,
     };
     let own = word.and_then(|word| P::tip(word, subcommand, arguments));
-    // Decide whether clap's "similar option" is worth showing. If the unknown word is an option of another program, the
-    // suggestion is mostly unrelated. So the word counts as a typo only if it is a prefix of the suggestion, or one
-    // edit away from it.
+    // Decide whether the unknown option is a typo of the "similar option" that clap suggests: it must be a prefix of
+    // the suggestion, or one edit away from it. Otherwise it may be an option of another program, for which clap's
+    // suggestion is mostly unrelated.
     let is_typo = match (word, error.get(ContextKind::SuggestedArg)) {
         (Some(word), Some(ContextValue::String(similar))) => {
             similar.starts_with(word) || strsim::osa_distance(word, similar) == 1
@@ -115,7 +115,8 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         }
         _ => None,
     });
-    // Replace clap's own tip, which is to put `--` before the word. That would run a mistyped option as the command.
+    // Replace or remove clap's own tip, which is to put `--` before the unknown word. Following that tip would make the
+    // worker run a mistyped option as its command.
     let tip = tip.map_or(ContextValue::None, |text| {
         ContextValue::StyledStrs(vec![StyledStr::from(text)])
     });
