@@ -1,9 +1,9 @@
 //! Lets workers find out cheaply whether the stream `QUEUE.cancelled` exists.
 //!
-//! An exchange has the same name as the stream, and its type serves as a flag. Workers declare the
-//! exchange as `direct`, which takes under a millisecond and, unlike a failed passive declare, leaves
-//! nothing in the broker's log. The first writer to the stream replaces the exchange with a `fanout`
-//! exchange, so the workers' declaration fails from then on.
+//! The type of an exchange, also named `QUEUE.cancelled`, serves as a flag: `direct` means that there is no stream, and
+//! `fanout` that there is. A worker tests the flag by declaring the exchange as `direct`, which fails if it is
+//! `fanout`. Without a stream, the test takes under a millisecond and logs no error on the broker, unlike a passive
+//! declare of the missing stream. The first writer to the stream changes the type to `fanout`.
 
 use crate::amqp::{Channel, Connection, ExchangeKind};
 use crate::base::Fault;
@@ -19,15 +19,17 @@ pub fn exists(channel: &Channel, work: &QueueName) -> Result<bool, Fault> {
     )
 }
 
-/// Tells workers that the queue `work` has a stream of cancellations and pauses, so that [`exists`] returns `true`. It
-/// does so by changing the type of the exchange with the stream's name to `fanout`.
+/// Sets the flag by which workers learn that the queue `work` has a stream of cancellations and pauses, so that
+/// [`exists`] returns `true`. The flag is the type of the exchange `QUEUE.cancelled`, which this function recreates as
+/// `fanout`.
 pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
     let name = &Auxiliary::StreamExchange.name(work);
     if !has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
         return Ok(());
     }
-    // Lock, so that a concurrent writer does not delete the fanout exchange that this writer is using. If locking fails
-    // (a missing permission, a broker limit or a frozen lock holder), go on anyway, because the write matters more.
+    // Take a lock before replacing the exchange, so that two processes that both replace it do not delete each other's
+    // new exchange. If locking fails (a missing permission, a broker limit or a frozen lock holder), go on without the
+    // lock, because storing the cancellation or pause matters more.
     let lock_name = Auxiliary::StreamLock.name(work);
     let is_locked = lock(connection, &lock_name).is_ok();
     // Loop, because a worker may recreate the exchange as `direct` between this deletion and the next declaration.

@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 /// How long the broker may take to deliver a record that is known to exist.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A RabbitMQ stream counts as empty once the broker has reported a message count of 0 this many times without
-/// delivering a message. One check is not enough: the count can lag by seconds, and AMQP does not signal the end of a
-/// stream.
+/// The number of times that the broker must report 0 messages, without delivering any, before a RabbitMQ stream counts
+/// as empty. Polling is needed because AMQP does not signal the end of a stream, and one report is not enough because
+/// the count can lag by seconds.
 const EMPTY_CHECKS: u32 = 5;
 const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The number of messages that a backward search of a stream reads first. Each further read is `WINDOW_GROWTH` times
-/// larger.
+/// The number of messages that are read first when a RabbitMQ stream is searched backwards from its end. Each further
+/// step reads `WINDOW_GROWTH` times as many messages as the step before.
 const FIRST_WINDOW: u64 = 16;
 const WINDOW_GROWTH: u64 = 8;
 
@@ -142,8 +142,9 @@ pub fn read_recent(
     let channel = connection.channel()?;
     let start = format!("{}s", period.as_secs());
     let mut consumer = channel.consume_stream(connection, name, &start)?;
-    // Find the end of the stream with a second consumer. The channel serves its consumers in turn, so by the time the
-    // end is known, `consumer` has received its first message, unless the stream has no recent message.
+    // Find the stream's last offset, which takes a second, temporary consumer. The channel serves its consumers in
+    // turn, so when this call returns, the consumer that was started earlier has its first message, if there is any to
+    // read.
     let end = end_offset(connection, &channel, name)?;
     let mut next = receive(&mut consumer, &never::<()>(), Duration::ZERO)?;
     while let Some(delivery) = next {
@@ -177,8 +178,9 @@ fn end_offset(
             None => empty_checks += u32::from(channel.inspect(name)?.ready == 0),
         }
     }
-    // The offset `last` starts at the stream's last chunk, which may hold several messages. The broker delivers the
-    // whole chunk before it confirms the cancel, so the cancel returns the rest.
+    // The first delivery need not be the stream's last message, because the consumer started at the last chunk, which
+    // may hold several messages. The broker delivers the whole chunk before it confirms a cancel, so cancelling the
+    // consumer returns the remaining messages.
     let rest = consumer.cancel()?;
     Ok(rest.last().and_then(offset).or(end))
 }

@@ -4,8 +4,9 @@
 //! batch is stored in a header. All other records have a JSON body and the batch ID `-`, which older
 //! workers treat as a batch without tasks.
 //!
-//! Anyone who may send tasks can write to the stream through the default exchange. A JSON record
-//! therefore counts only if it came through the stream's own exchange.
+//! Anyone who may send tasks can write to the stream through the default exchange. To keep such users from pausing the
+//! queue, a JSON record is ignored unless it came through the exchange `QUEUE.cancelled`, which needs a permission of
+//! its own.
 
 use crate::amqp::{Delivery, Properties};
 use crate::control::envelope;
@@ -18,8 +19,8 @@ const BATCH_HEADER: &str = "task-batch";
 const JSON_MARKER: &str = "-";
 const IDS_PER_MESSAGE: usize = 1000;
 
-/// The size limit of a JSON record. It has room for the base64 form of any task body that fits into a
-/// command-line argument.
+/// The size limit in bytes of a JSON record in the stream of cancellations and pauses. A cancellation can name a task
+/// by its body, so the limit has room for the base64 form of any body that fits into a command-line argument.
 const MAX_JSON_BYTES: usize = 4 << 20;
 
 /// A stored cancellation, pause or resume, which applies to all workers of a queue.
@@ -61,8 +62,9 @@ enum Json {
 }
 
 impl Change {
-    /// Whether this change is valid only if it is published through the stream's own exchange. Other changes may use
-    /// the default exchange, to which anyone who may send tasks can publish.
+    /// Whether workers accept this change only if it was published through the exchange `QUEUE.cancelled`, which needs
+    /// a permission of its own. Cancellations by task ID or batch ID do not need it: they may use the default exchange,
+    /// like tasks.
     pub(super) fn is_privileged(&self) -> bool {
         !matches!(self, Self::Cancel(Cancelled::Ids(_) | Cancelled::Batch(_)))
     }

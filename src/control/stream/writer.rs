@@ -16,9 +16,9 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Appended {
     /// The record's ID.
     pub id: String,
-    /// The earliest time at which the caller may report success to the user. By then, the record would survive if the
-    /// broker were killed. For a cancellation, the clock has also reached the next whole second, so that tasks sent
-    /// afterwards have a later timestamp than the record.
+    /// The earliest time at which the caller may report success to the user. If the stream is new, the delay lets the
+    /// broker save it to disk, so that the record survives a crash. For a cancellation, the delay lasts at least until
+    /// the next whole second, so that tasks sent afterwards have a later timestamp and are not cancelled.
     pub final_at: Instant,
 }
 
@@ -30,8 +30,8 @@ pub fn append(
     change: Change,
 ) -> Result<Appended, Fault> {
     try_append(connection, work, change).map_err(|fault| match fault.reply() {
-        // A 404 means that a concurrent writer, which could not take the lock, has replaced the stream's exchange. Make
-        // the fault transient, so that the caller retries.
+        // A 404 (not found) means that another process, which was setting up the stream without the lock, has deleted
+        // the stream's exchange in order to recreate it. Report a transient error, so that the caller retries.
         Some(reply) if reply.code == 404 && !fault.is_transient() => Fault::new(
             Kind::Lost,
             format!("`{work}.cancelled` was deleted during the write"),
