@@ -3,8 +3,8 @@
 use super::record::{Attempt, Batch, Header, now_ms, push_line};
 use std::collections::VecDeque;
 
-/// The size at which a message of history records is full. It then holds about 1,500 records, which cost the broker
-/// under 1 µs each.
+/// The size in bytes at which a message of history records counts as full. A full message holds about 1,500 records, so
+/// each record costs the broker less than 1 µs.
 const MESSAGE_BYTES: usize = 256 << 10;
 
 /// The buffer's capacity in bytes. While the buffer is full, new records are dropped.
@@ -30,8 +30,8 @@ pub struct Buffer {
 }
 
 impl Buffer {
-    /// Creates a buffer that yields a first message even without records, so that readers of the history learn of this
-    /// process even if it is killed early.
+    /// Creates an empty buffer. Its first `take` returns a message with only `header` if there are no records yet, so
+    /// that readers of the history learn of this process even if it is killed early.
     pub fn new(header: Header) -> Self {
         Self {
             header,
@@ -86,8 +86,8 @@ impl Buffer {
         if !std::mem::take(&mut self.has_news) && !is_sending {
             return VecDeque::new();
         }
-        // If the latest records were dropped, this adds an empty chunk. The `first` number in its header tells readers
-        // how many records are missing.
+        // Make sure that there is a last chunk. If the latest records were dropped because the buffer was full, this
+        // adds an empty chunk, whose starting sequence number shows readers how many records are missing.
         self.open_chunk();
         self.bytes = 0;
         let chunks = std::mem::take(&mut self.chunks);
@@ -107,8 +107,8 @@ impl Buffer {
         messages.collect()
     }
 
-    /// Makes sure that the last chunk can take the next record. Starts a new chunk if there is none, if the last chunk
-    /// is full, or if records were dropped after it.
+    /// Makes sure that the last chunk (the records that will form one message) can take the next record. Starts a new
+    /// chunk if there is none, if the last chunk is full, or if records were dropped since its last record.
     fn open_chunk(&mut self) {
         let is_open = |chunk: &Chunk| chunk.end == self.count && chunk.lines.len() < MESSAGE_BYTES;
         if !self.chunks.last().is_some_and(is_open) {

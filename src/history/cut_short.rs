@@ -1,9 +1,10 @@
 //! The notice that a sender (a process that sends tasks) stopped before the end of its input, for example after a
 //! signal.
 //!
-//! The sender's last record in the history has the same information. But `worker wait` reads only the last seconds of
-//! the history, so the sender also leaves an entry in `QUEUE.index.delays`, the list of delay queues, which `wait`
-//! always reads. Earlier releases ignore an entry that is not a number.
+//! The sender stores the notice as an entry in `QUEUE.index.delays`, a queue that normally lists the delay queues,
+//! because `worker wait` always reads that list. The sender's last history record has the same information, but
+//! `worker wait` reads only the last seconds of the history. Earlier releases ignore the entry, because it is not a
+//! number.
 
 use crate::base::counted;
 use humantime::format_rfc3339_seconds;

@@ -1,8 +1,8 @@
-//! Identifies the pipe from which a `new_task` process (a sender) reads its tasks. `worker wait` uses this to tell
-//! whether it keeps that pipe open itself, so that the sender cannot finish before it does.
+//! Detects whether this process keeps open the pipe from which a `new_task` process reads its tasks. `worker wait`
+//! needs to know: such a `new_task` cannot finish until `worker wait` exits, so waiting for it would never end.
 //!
-//! A sender hides its descriptors from other processes, so it records the name of its pipe in the history. All other
-//! information comes from `/proc`. On a system without `/proc`, no process is found to feed a sender.
+//! `new_task` hides its file descriptors from other processes, so it records the name of its input pipe in the history.
+//! All other information comes from `/proc`. On a system without `/proc`, nothing is detected.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
@@ -39,16 +39,16 @@ pub fn feeds(name: &str) -> bool {
     parse().is_some_and(|pipe| fed_pipes().contains(&pipe))
 }
 
-/// Returns the pipes that this process or its ancestors write to. If another process reads such a pipe
-/// as its stdin, the pipes that it writes to are included too.
+/// Returns the pipes that this process or its ancestors write to, and the pipes further down the same pipelines: if
+/// another process reads one of the pipes as its stdin, the pipes that this other process writes to are included too.
 fn fed_pipes() -> BTreeSet<Pipe> {
     let own = Path::new("/proc").join(process::id().to_string());
     let ancestors = iter::successors(parent(&own), |process| parent(process));
     let mut pipes: BTreeSet<Pipe> = outputs(&own).collect();
     let mut visited = BTreeSet::new();
     for ancestor in ancestors.take_while(|it| visited.insert(it.clone())) {
-        // Count all pipes of an ancestor that is waiting for its child. Any other ancestor may still close its pipes,
-        // so count only its stdout.
+        // An ancestor process that is waiting for its child keeps all its pipes open until then, so include them all.
+        // Any other ancestor may close its pipes at any time, so include only its stdout.
         if awaits_child(&ancestor) {
             pipes.extend(outputs(&ancestor));
         } else {
@@ -75,9 +75,9 @@ fn parent(process: &Path) -> Option<PathBuf> {
     Some(Path::new("/proc").join(id.trim()))
 }
 
-/// Whether `process` keeps all its pipes open until its child exits. That is assumed of a shell, which
-/// moves a redirected stdout to another descriptor. Any other process must be blocked in a wait for a
-/// child, and must have no second thread that could close a pipe.
+/// Whether `process` will keep all its pipes open until its child exits. This holds for a single-threaded process that
+/// is blocked in a wait for a child. It is also assumed of every shell, because a shell that redirects its stdout keeps
+/// the original open under another descriptor.
 fn awaits_child(process: &Path) -> bool {
     let program = fs::read_link(process.join("exe")).unwrap_or_default();
     let has_one_thread = fs::read_dir(process.join("task")).is_ok_and(|all| all.count() == 1);

@@ -1,7 +1,8 @@
 //! The format of the history, the log of task attempts that `--history` stores in a RabbitMQ stream. A message is JSON
 //! lines: a [`Header`], then one [`Attempt`] per line.
 //!
-//! Anyone who may send tasks can write to the stream, so decoding bounds every line and number.
+//! The stream's content is untrusted, because anyone who may send tasks can write to it. Decoding therefore limits the
+//! length of each line and the size of the numbers.
 
 use crate::base::milliseconds;
 use crate::task::{Task, headers};
@@ -17,8 +18,8 @@ pub const VERSION: u32 = 1;
 /// The maximum number of bytes of a task's body that a history record holds.
 const BODY_BYTES: usize = 256;
 
-/// The maximum length in bytes of one JSON line in the history. The longest texts of a record fit, even if JSON escapes
-/// each of their bytes.
+/// The maximum length in bytes of one JSON line in the history. It is large enough for any record that this program
+/// writes, even if JSON has to escape every byte of the record's text fields.
 const MAX_LINE_BYTES: usize = 64 << 10;
 const MAX_NAME_BYTES: usize = 255;
 
@@ -41,18 +42,19 @@ pub struct Header {
     pub host: String,
     pub pid: u32,
     pub time_ms: u64,
-    /// How many task attempts the writing process recorded before this message, whether or not they reached the broker.
-    /// A reader uses this number to detect both missing records and repeated messages.
+    /// How many task attempts the process had recorded before it wrote the attempts in this message, including records
+    /// that never reached the broker. By comparing this with the records seen so far, a reader detects both missing
+    /// records and repeated messages.
     pub first: u64,
     /// Whether this is the final message of the writing process.
     #[serde(default, skip_serializing_if = "is_default")]
     pub last: bool,
-    /// Whether the writing process is a worker that `worker run` started. The job's own record of outcomes (its
-    /// ledger), not the history, then decides which tasks are done.
+    /// Whether the process that wrote this message is a worker that `worker run` started. If so, readers must not use
+    /// the history to decide which tasks are done, because `worker run` keeps its own, authoritative record of that.
     #[serde(default, skip_serializing_if = "is_default")]
     pub run: bool,
-    /// Whether the writing process is a worker that passes each task on stdin only because its command has no
-    /// placeholder such as `{}`.
+    /// Whether the process that wrote this message is a worker that passes each task's body on stdin by default: the
+    /// user did not ask for stdin, but the command has no placeholder such as `{}`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stdin: bool,
     /// If the writing process sends tasks, what it has sent so far.
@@ -117,8 +119,8 @@ impl Outcome {
 pub struct Attempt<'a> {
     #[serde(borrow)]
     pub id: Cow<'a, str>,
-    /// A value that identifies the task in place of `id`. It is set if `new_task` did not generate the ID, which may
-    /// then not be unique.
+    /// A value that identifies the task in place of `id`. It is set only if `new_task` did not generate the task's ID,
+    /// because an ID from elsewhere may be shared by several tasks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub key: Option<String>,
     #[serde(borrow)]
@@ -231,8 +233,9 @@ impl<'a> Attempt<'a> {
         (batch != 0 && sent_ms <= MAX_NUMBER).then_some((batch, sent_ms))
     }
 
-    /// Returns a key that orders the attempts of one task. The workers' clocks decide the order only if
-    /// the replay counts and the attempt numbers are equal.
+    /// Returns a key for sorting the attempts of one task: first by how often the task was sent again from the
+    /// dead-letter queue, then by attempt number, then by start time. The time comes last because the workers' clocks
+    /// may differ.
     pub fn sequence(&self) -> (u64, u64, u64) {
         (self.replays, self.attempt, self.start_ms)
     }
@@ -289,8 +292,9 @@ impl<'a> RecordedBody<'a> {
         }
     }
 
-    /// Returns the task bodies that a user may mean by `text`: the text itself, and the text with a final newline or
-    /// NUL, which is how `new_task -n` sends a group of one item.
+    /// Returns the task bodies that a user may mean by `text`: the text itself, and the text followed by a newline or
+    /// NUL. The latter forms occur because `new_task -n`, which packs several items into one body, terminates even a
+    /// single item.
     pub fn named_by(text: &[u8]) -> Vec<Self> {
         let terminators = [b'\n', b'\0'].into_iter().filter(|end| !text.contains(end));
         let groups = terminators.map(|end| [text, &[end]].concat());

@@ -15,20 +15,21 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longer interval between writes of history records. It applies if each write has to open a connection, or if the
-/// broker refused the last write.
+/// The longer of the two intervals between writes of history records to the broker. It is used if the writer keeps no
+/// connection open and must connect for each write, or if the broker refused the last write.
 const SLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long to wait for the broker to confirm a message before sending it again. The time is long because, while a
-/// resource alarm blocks the broker, each copy waits in its socket and is stored afterwards.
+/// How long to wait for the broker to confirm a message before sending it again. The time is long in order to avoid
+/// duplicates: a broker that is blocked by a memory or disk alarm confirms nothing, but stores every copy once the
+/// alarm clears.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How many times the final history records are sent before giving up, with `FINAL_RETRY_DELAY` between the tries.
 const FINAL_TRIES: u32 = 3;
 const FINAL_RETRY_DELAY: Duration = Duration::from_millis(150);
 
-/// The number of round trips to the broker that a caller allows for when it waits for the final history message. It
-/// also covers an earlier write that may still be in progress.
+/// The number of round trips to the broker that are added to the timeout when a process waits for its history records
+/// to be written. The number also allows for an earlier write that may still be in progress.
 const FINAL_ROUND_TRIPS: u32 = 24;
 
 /// Identifies the process that writes the records.
@@ -38,8 +39,8 @@ pub struct Origin {
     pub host: String,
     /// Whether the process is a worker that `worker run` started. Stored as [`Header::run`].
     pub is_run: bool,
-    /// Whether the process is a worker that passes each task on stdin only because its command has no placeholder.
-    /// Stored as [`Header::stdin`].
+    /// Whether the process is a worker that passes each task's body on stdin by default: the user did not ask for
+    /// stdin, but the command has no placeholder such as `{}`. Stored as [`Header::stdin`].
     pub defaults_to_stdin: bool,
 }
 
@@ -61,8 +62,8 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread that sends history records to the broker. It is suspended at first, and sends nothing until it
-    /// is resumed or finished. `on_refusal` is called the first time that the broker refuses a write.
+    /// Starts the thread that sends history records to the broker. The thread sends nothing until `resume` or `finish`
+    /// is called. `on_refusal` is called the first time that the broker refuses a write.
     pub fn start(
         origin: Origin,
         queue: &WorkQueue,
@@ -129,8 +130,8 @@ impl Writer {
         lock(&self.shared).buffer.set_batch(batch);
     }
 
-    /// Stops writing and closes the writer's connection until [`Self::resume`] is called. If the broker limits
-    /// connections, this leaves room for the connection that carries tasks.
+    /// Stops sending history records, and closes the connection used for them, until [`Self::resume`] is called. If the
+    /// broker limits the number of connections, this frees one for sending or receiving tasks.
     pub fn suspend(&self) {
         lock(&self.shared).is_suspended = true;
         self.wake();
@@ -151,8 +152,8 @@ impl Writer {
         drop(shared);
         self.wake();
         let is_late = |timeout| written.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout);
-        // Wait for `timeout`, and then for some round trips more. The second period is computed only after the first
-        // wait, because the latency is known only after connecting.
+        // Wait up to `timeout` for the write, and if it is still not done, for some round trips to the broker more. The
+        // extra time is computed only after the first wait, because the round-trip time is unknown before connecting.
         let _ = is_late(timeout) && is_late(self.route.time_for(FINAL_ROUND_TRIPS));
     }
 
