@@ -11,8 +11,8 @@ use strum::{AsRefStr, EnumString};
 /// its own messages with the mark, to distinguish them from the output of its commands.
 pub const MARK_VARIABLE: &str = "WORK_QUEUE_MARK";
 
-/// The environment variable that names the file descriptor from which a remote worker reads the notices of its
-/// `worker run`, such as that no further task may start.
+/// The environment variable that gives a remote worker the number of a file descriptor. On that descriptor the worker
+/// reads instructions from the `worker run` that started it, such as that no further task may start.
 pub const NOTICES_VARIABLE: &str = "WORK_QUEUE_NOTICES";
 
 /// The kind of a message that a remote worker prints for the `worker -S` process that started it.
@@ -32,8 +32,8 @@ pub enum Tag {
     GaveUp,
     /// An attempt to run a task has failed.
     Failed,
-    /// The text is a warning that one of the queue's consumers does not reply. That consumer may be on a host that has
-    /// stopped responding.
+    /// The message is a warning that one of the queue's consumers does not reply to requests, perhaps because its host
+    /// has stopped responding.
     SilentConsumer,
     /// The number of tasks that the worker runs in parallel has changed. The text is the new number.
     Slots,
@@ -41,8 +41,8 @@ pub enum Tag {
     Stopped,
     /// The output from here to [`Self::End`] must be printed in one piece, without lines of other hosts in between.
     Begin,
-    /// Stdout from here to [`Self::End`] is the output of one task. The text of this message describes the task as
-    /// JSON.
+    /// The worker's stdout from this message to the next [`Self::End`] is the output of one task. The text of this
+    /// message describes the task as JSON.
     Task,
     /// The rest of the task's output, up to the `End` tag, is what the task wrote to stderr.
     Stderr,

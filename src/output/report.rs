@@ -84,8 +84,8 @@ impl Report {
         }
     }
 
-    /// Creates a `Report` for another thread, which prints text rather than JSON. It is no more verbose than
-    /// `verbosity` or than `self`.
+    /// Creates a `Report` for use on another thread. The new report always prints text rather than JSON, and its
+    /// verbosity is the lower of `verbosity` and this report's.
     pub fn for_thread(&self, verbosity: Verbosity) -> Self {
         let verbosity = self.verbosity.min(verbosity);
         Self {
@@ -148,8 +148,9 @@ impl Report {
         self.event(name, || None, fields);
     }
 
-    /// Records that another process has written to stdout. The next event then starts with a line break if that output
-    /// lacked its final newline (`is_line_open`), or if stdout is a terminal, where it may have.
+    /// Records that another process, such as a task's command, has written to stdout. `is_line_open` says that its
+    /// output lacked a final newline, so the next event must first start a new line. On a terminal, that is always
+    /// assumed.
     pub fn record_foreign_output(&mut self, is_line_open: bool) {
         self.is_line_open = is_line_open || self.is_terminal;
     }
@@ -268,9 +269,9 @@ impl Report {
         self.failure.as_ref()
     }
 
-    /// Returns the error from writing to stdout, if there was one and the output of tasks is therefore being lost. An
-    /// error on a terminal does not count, because no program relies on that output, and SIGHUP decides what happens
-    /// when a terminal closes.
+    /// Returns the error from writing to stdout, which means that the output of tasks is being lost. Returns `None` if
+    /// there was no error, or if stdout is a terminal: no program relies on a terminal's output, and a closed terminal
+    /// is handled through SIGHUP instead.
     pub fn output_loss(&self) -> Option<&Fault> {
         self.failure().filter(|_| !self.is_terminal)
     }
@@ -320,8 +321,8 @@ impl Report {
             return;
         }
         let style = style_of(self.color, color, io::stderr().is_terminal());
-        // Callers escape the untrusted text that they quote. Escaping twice does no harm, so the whole text is escaped
-        // again here, which covers file names and any text that a caller has missed.
+        // Redact passwords, and escape control characters in the whole text. Callers already escape the untrusted text
+        // that they quote, but this also covers file names and anything that they missed. Escaping twice does no harm.
         let text = escape(redact(text.to_owned(), &self.secrets).as_bytes());
         let line = match self.mark {
             Some(_) => self.tagged(tag, &text),

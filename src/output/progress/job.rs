@@ -7,8 +7,8 @@ use console::Term;
 use std::io::{self, Write as _};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-/// Whether stdout is piped while stderr is a terminal. The next program of the pipeline may then be showing its own
-/// progress display on the terminal's current line.
+/// Whether another program may be drawing its own progress display on the terminal's current line. That is assumed if
+/// stderr is a terminal and stdout is piped to another program.
 static SHARES_TERMINAL: LazyLock<bool> = LazyLock::new(|| is_stdout_piped() && is_drawn(false));
 
 /// A shared handle to the progress display of a whole job. The display is hidden until it is enabled.
@@ -56,9 +56,9 @@ impl JobBar {
         })
     }
 
-    /// Hides the progress display while `print` writes a command's output to `to`. `is_meter` means that the output is
-    /// the command's own progress meter, a line that ends with a carriage return. The display then stays hidden until
-    /// other text is printed.
+    /// Hides the job's progress display while `print` writes a command's output to `to`. `is_meter` says that the
+    /// output is the command's own progress meter (a line that ends with a carriage return). After a meter, the job's
+    /// display stays hidden until other text is printed, so that it does not overwrite the meter.
     pub fn print_output<W, T>(
         &self,
         to: W,

@@ -165,8 +165,9 @@ fn park_cursor() {
     let _ = io::stderr().write_all(b"\r");
 }
 
-/// Returns bytes that start a new line on `terminal` only if its cursor is not in the first column. The bytes begin
-/// with a full row of spaces, which wraps only if the cursor has left the first column.
+/// Returns bytes that move the cursor of `terminal` to the start of an empty line, without leaving a blank line if it
+/// is there already. The bytes are a full row of spaces, which wraps to the next line only if the cursor was past the
+/// first column, followed by a carriage return and an erase of the line.
 pub(super) fn fresh_line(terminal: &Term) -> Vec<u8> {
     let size = terminal.size_checked();
     let mut blanks = vec![b' '; size.map_or(0, |(_, columns)| columns.into())];
