@@ -7,8 +7,9 @@ use crate::amqp::Properties;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-/// The maximum number of bytes of a task's body that are copied into the headers of its result. All headers must fit
-/// into one frame of 128 KiB, and bodies, which usually go on a command line, are rarely longer.
+/// The maximum number of bytes of a task's body that are copied into the headers of its result message. A limit is
+/// needed because all headers must fit into one AMQP frame of 128 KiB. Few bodies exceed it, because a body usually
+/// goes on a command line.
 const MAX_COPIED_BYTES: usize = 16 * 1024;
 
 /// The header of a result that holds a copy of the task's body, if the body is UTF-8.

@@ -9,11 +9,11 @@ pub const ATTEMPTS: &str = "task-attempts";
 pub const REDELIVERIES: &str = "task-redeliveries";
 /// The header that lists the workers and hosts on which the task has failed, separated by spaces.
 pub const FAILED_ON: &str = "task-failed-on";
-/// The header that counts how often a worker has deferred the task, which means that it left the task's last attempt
-/// for another worker to run.
+/// The header that counts how often a worker has passed up the task's final retry, so that a worker on which the task
+/// has not failed yet can run it.
 pub const DEFERRALS: &str = "task-deferrals";
-/// The header with the time at which a worker first left the task's last attempt to another worker, in milliseconds
-/// since 1970.
+/// The header with the time, in milliseconds since 1970, at which a worker first passed up the task's final retry so
+/// that a worker on which the task has not failed yet could run it.
 pub const DEFERRED_AT: &str = "task-deferred-at";
 /// The header that counts how often the task was sent again from the dead-letter queue.
 pub const REPLAYS: &str = "task-replays";
@@ -27,15 +27,15 @@ pub const STDERR: &str = "task-stderr";
 pub const HOST: &str = "task-host";
 /// The header with the time at which the task was dead-lettered.
 pub const FAILED_AT: &str = "task-failed-at";
-/// The header with a unique ID for each failure. The ID distinguishes the dead letters of identical tasks from copies
-/// of one dead letter.
+/// The header of a dead letter that holds a unique ID for the failure. The ID shows whether two dead letters that look
+/// alike are duplicates of one message (same ID) or come from two identical tasks (different IDs).
 pub const FAILURE_ID: &str = "task-failure-id";
 /// The header with the start time of the task's last attempt, in milliseconds since 1970. Only result messages have it.
 pub const STARTED_AT: &str = "task-started-at";
 /// The header with the path of the last attempt's log file (see `--log-dir`) on the host where the attempt ran.
 pub const LOG: &str = "task-log";
-/// The header with a generated ID that identifies the task in the `--history` records. It is set if the user chose the
-/// task's ID, which may then not be unique.
+/// The header with a generated ID that identifies the task in the `--history` records. It is set only if the user chose
+/// the task's own ID, because several tasks may share such an ID.
 pub const KEY: &str = "task-key";
 /// The header that marks a body as a group of items, each ending with a newline or NUL. Its value is the maximum number
 /// of items, the N of `new_task -n N`.
@@ -53,8 +53,8 @@ pub const QUEUE: &str = "task-queue";
 
 /// The header in which a quorum queue itself counts a message's redeliveries.
 pub const DELIVERY_COUNT: &str = "x-delivery-count";
-/// The header in which a quorum queue counts all deliveries of a message, since RabbitMQ 4.3. From that version on,
-/// [`DELIVERY_COUNT`] omits requeues.
+/// The header in which a quorum queue counts all deliveries of a message. It exists since RabbitMQ 4.3, where the other
+/// counter, [`DELIVERY_COUNT`], leaves out deliveries that the consumer requeued.
 pub const ACQUIRED_COUNT: &str = "x-acquired-count";
 
 /// The maximum number of workers and hosts that the header [`FAILED_ON`] lists as places where a task has failed. The
@@ -72,9 +72,9 @@ pub fn count(task: &Task, header: &str) -> u64 {
     text.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// Returns when the task was sent or last replayed, in seconds since 1970, for deciding whether a cancellation is
-/// recent enough to apply to it. For a task with a generated ID, which is unique, only a replay counts, and the result
-/// is 0 if there was none.
+/// Returns the time, in seconds since 1970, before which cancellations do not apply to `task`: when it was sent, or
+/// last replayed from the dead-letter queue. If the task has a generated ID, the send time is left out, because no
+/// older cancellation can name that unique ID. The result is then 0 unless the task was replayed.
 pub fn sent_since(task: &Task) -> u64 {
     let sent = task
         .properties
@@ -102,8 +102,9 @@ pub fn redeliveries(task: &Task, redelivered: bool) -> u64 {
 /// Returns how many redeliveries of `task` its header [`REDELIVERIES`] does not include yet. `redelivered` is the
 /// broker's flag on this delivery.
 pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
-    // A quorum queue counts redeliveries in a header. Otherwise the `redelivered` flag counts as one redelivery, unless
-    // the broker (RabbitMQ 4.3 or later) counts exactly and the flag may stem from a mere requeue.
+    // Use the larger of a quorum queue's own count (`DELIVERY_COUNT`) and the `redelivered` flag, taken as 1. Ignore
+    // the flag if `ACQUIRED_COUNT` is present (RabbitMQ 4.3 or later): the queue's count is then exact, whereas the
+    // flag is also set after a worker has merely requeued the task.
     let is_counted = task.properties.header(ACQUIRED_COUNT).is_some();
     count(task, DELIVERY_COUNT).max(u64::from(redelivered && !is_counted))
 }
@@ -146,8 +147,8 @@ pub fn with_failure_on(mut task: Task, place: Place) -> Task {
     task
 }
 
-/// Removes the headers that record how often, and since when, workers have left the task's last attempt to another
-/// worker.
+/// Removes the headers that record how often, and since when, workers have passed up the task's final retry so that
+/// another worker could run it.
 pub fn without_deferrals(mut task: Task) -> Task {
     for name in [DEFERRALS, DEFERRED_AT] {
         task.properties = task.properties.without_header(name);
@@ -166,8 +167,9 @@ pub fn without_placement(mut task: Task) -> Task {
 /// The headers that describe a dead letter's failure, in display order.
 pub const FAILURE_HEADERS: [&str; 7] = [ERROR, ATTEMPTS, HOST, FAILED_AT, QUEUE, STDERR, LOG];
 
-/// Builds the task to publish when the dead letter `task` is replayed. The higher replay count keeps
-/// workers from mistaking the new task for a redelivery of an attempt that they have finished.
+/// Builds the task to publish when the dead letter `task` is replayed (sent to the work queue again). Removes the
+/// failure headers and increments the replay count. The new count keeps a worker from mistaking the task for a
+/// redelivery of an attempt that it has already finished.
 pub fn replayed(task: &Task, now: SystemTime) -> Task {
     let replays = count(task, REPLAYS).saturating_add(1);
     let mut properties = task.properties.for_republish();

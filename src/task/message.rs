@@ -52,8 +52,9 @@ impl Task {
         id.is_ok_and(|id| id.get_version_num() == 7) && self.id_time().is_some()
     }
 
-    /// Returns the time since 1970 that is embedded in the task's ID, if `new_task` generated the ID. An ID whose time
-    /// is more than two seconds from the task's timestamp was given by the user, and yields `None`.
+    /// Returns the time since 1970 that is embedded in the task's ID (a UUID), if `new_task` generated the ID. If that
+    /// time is more than two seconds from the task's timestamp, the ID must have come from the user, and the result is
+    /// `None`.
     fn id_time(&self) -> Option<Duration> {
         let timestamp = Duration::from_secs(self.properties.timestamp()?);
         let id = Uuid::try_parse(self.id()).ok()?;

@@ -24,8 +24,8 @@ pub struct TaskOptions {
     pub headers: Vec<Header>,
     /// The ID to give to every task, or `None` to generate a unique ID for each task.
     pub id: Option<ShortString>,
-    /// Whether each task also gets a generated ID in a header if the user sets `id`. The `--history` records need it to
-    /// tell the tasks apart.
+    /// Whether, if the user gives all tasks the same `id`, each task also gets a unique generated ID in a header. The
+    /// `--history` records need the unique ID to tell the tasks apart.
     pub has_key: bool,
     /// The maximum number of input items that are packed into one task's body (`new_task -n`), or `None` if items are
     /// not packed.
