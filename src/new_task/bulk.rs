@@ -61,7 +61,8 @@ fn send_list(
     drop(group_guard);
     let outcome = save_unsent(outcome, &mut parts, &signals);
     parts.warn_about_input();
-    // Skipped empty lines are normally reported at the end of the list, which an early stop does not reach.
+    // Report the skipped empty lines here too. They are normally reported when the whole list has been read, which does
+    // not happen if sending stops early.
     parts.reporter.skipped_empty(parts.pending.take_empty());
     *counts = parts.recorder.counts();
     counts.failed += parts.pending.too_large();
@@ -105,7 +106,8 @@ fn open<'a>(
         .map(open_sent_log)
         .transpose()?
         .unzip();
-    // The job log and the `--unsent` file are opened last, because opening empties them and an earlier step may fail.
+    // Open the job log and the `--unsent` file last, because opening empties them. If an earlier step fails, they thus
+    // keep their old content.
     let mut printer = Printer::open(&config.printer, report)?;
     let unsent = files.unsent.as_deref().map(Unsent::create).transpose()?;
     let mut reporter = Reporter::new(&config.reporter, report);
@@ -159,7 +161,8 @@ fn save_unsent(
     };
     if let Err(fault) = &outcome {
         if fault.kind == Kind::Interrupted {
-            // The signal that stopped the sending must not stop the copying too.
+            // Discard the signal that stopped the sending, so that it does not also stop the copying of the remaining
+            // input to the `--unsent` file.
             let _ = signals.try_recv();
         }
         copy_remaining(parts, &file, &fault.to_string(), signals);

@@ -57,8 +57,8 @@ pub struct SendConfig {
     pub queue: WorkQueue,
     pub destination: Destination,
     pub is_list: bool,
-    /// Whether to print a note if the queue already has tasks and no worker. Those tasks may be left
-    /// from an earlier attempt to send this list.
+    /// Whether to print a note if the queue already has tasks but no worker. The note is useful because an earlier
+    /// attempt to send the same list may have left those tasks.
     pub notes_leftovers: bool,
     pub has_priority: bool,
     pub window: NonZeroU32,

@@ -9,7 +9,8 @@ pub struct SendCounts {
     pub confirmed: u64,
     /// The number of tasks that the broker refused or never confirmed, or that were too large to send.
     pub failed: u64,
-    /// The number of tasks that were never tried because sending stopped early. They are counted for `--unsent`.
+    /// The number of tasks that were written to the `--unsent` file without an attempt to send them, because sending
+    /// stopped early.
     pub not_sent: u64,
     /// The number of tasks that `--resume` or `--skip-sent` skipped.
     pub skipped: u64,

@@ -85,7 +85,8 @@ impl List {
         self.config.reporter.positions = Positions::Used;
     }
 
-    /// Marks the tasks with a header that tells any additional worker that the run passes each input as an argument.
+    /// Sets a header on the tasks which says that `worker run` passes each input to the command as an argument rather
+    /// than on stdin. Workers that are added to the job later read this header.
     pub fn pass_as_arguments(&mut self) {
         self.config.task.run = Some(headers::AS_ARGUMENT);
     }
@@ -99,11 +100,12 @@ impl List {
         self.source.terminal_prompt().is_some()
     }
 
-    /// Sends the rest of the list to `queue`, with the batch ID `batch`. `filter` is called at least
-    /// once, and the numbers that it gives to the records become the positions in the task IDs.
+    /// Sends the rest of the list to `queue`, with the batch ID `batch`. `filter` may add, remove or renumber the
+    /// list's entries before they are sent, and is called at least once. Each entry's number becomes part of its task
+    /// ID.
     ///
-    /// Returns the number of published tasks, and an error if the list was not sent completely. If the list was sent
-    /// completely, `on_complete` is called at once, while the history is still being written.
+    /// Returns the number of published tasks, and an error if the list was not sent completely. After a complete list,
+    /// `on_complete` is called at once, without waiting for the records of `--history` to be written.
     pub fn send(
         mut self,
         (queue, batch): (WorkQueue, u64),

@@ -26,8 +26,8 @@ pub struct BatchHistory {
     name: String,
     /// Whether the final history record, which states that the whole list was sent, has been passed to the writer.
     is_finished: bool,
-    /// A flag that is set when a signal arrives; `None` unless the input is a pipe. The flag tells an interrupted
-    /// pipeline from a complete list, because the sender may see the pipe close before it handles the signal.
+    /// A flag that is set when a signal arrives; `None` unless the input is a pipe. Ctrl+C also ends the program that
+    /// writes to the pipe, so without this flag the closed pipe could be mistaken for the end of a complete list.
     was_signalled: Option<Arc<AtomicBool>>,
 }
 
@@ -46,8 +46,8 @@ impl BatchHistory {
         };
         // The callback ignores the broker's refusals to store history, because `close` reports a refusal that persists.
         let writer = Writer::start(origin, queue, connector, |_| {})?;
-        // The history writer holds a connection only while it writes. It has little to record, and the
-        // publisher of the tasks may need that connection.
+        // Make the history writer disconnect whenever it has nothing to write. It writes rarely, and a broker that
+        // limits connections may otherwise refuse the connection that publishes the tasks.
         writer.release_connection();
         let batch = Batch {
             id: input.recorded_batch(),
@@ -65,15 +65,15 @@ impl BatchHistory {
         })
     }
 
-    /// Writes this sender's first history record at once. For input from a pipe, the record must exist before
-    /// the first task has run. Otherwise `worker wait` could return while more tasks are still to come.
+    /// Writes a record to the queue's history stream which says that this `new_task` call is sending tasks. With input
+    /// from a pipe, the record must exist before the first task has run, or `worker wait` could return too early.
     pub fn announce(&self) {
         self.writer.resume_and_wait(OPEN_TIMEOUT);
     }
 
-    /// Passes the latest `counts` to the history writer. Does nothing before the first confirm, so that
-    /// the publisher gets its connection first. Once the input has ended and every task is confirmed or
-    /// has failed, the final record is written, even if `--wait` is still waiting for results.
+    /// Records the latest `counts` in the queue's history stream. Does nothing until the broker has confirmed a task,
+    /// so that the connection for the tasks is opened first. Once the input has ended and every task is confirmed or
+    /// has failed, writes the final history record, even if `--wait` is still waiting for results.
     pub fn update(&mut self, counts: SendCounts, input: &Pending) {
         if counts.confirmed == 0 {
             return;
@@ -114,8 +114,8 @@ impl BatchHistory {
             return Ok(());
         }
         if !self.is_finished && (fault.is_some() || self.is_broken(input)) {
-            // Store the notice that the list was cut short before the final history record, because
-            // `worker wait` may return as soon as it sees that record.
+            // Sending stopped before the end of the list, so store a notice about that for `worker wait`. Do so before
+            // writing the final history record, because `worker wait` may return as soon as it sees that record.
             let list = CutShort::new(now_ms(), counts.confirmed, self.name.clone());
             self.index.record_notice(list.entry());
             self.batch.cut_short = true;

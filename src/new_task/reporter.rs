@@ -26,15 +26,15 @@ pub struct ReporterConfig {
     pub joblog: Option<PathBuf>,
 }
 
-/// Whether the tasks' positions in the list matter, as with `--group` or `--keep-order`. If they
-/// do, a skipped empty line gets a warning, because it shifts the later positions.
+/// Whether the output depends on the tasks' positions in the list, as it does with `--group` or `--keep-order`. This
+/// decides whether to warn about skipped empty lines, which shift the positions of all later tasks.
 #[derive(Clone, Copy, Debug)]
 pub enum Positions {
     Unused,
-    /// The tasks' positions in the list matter only if a later `--collect` uses them, as with `--keep-order`.
+    /// The results are stored for a later `--collect`, which may or may not rely on the tasks' positions in the list.
     MayBeUsed,
-    /// The tasks' positions in the list do not matter. Skipped empty lines still get a note,
-    /// because the user may expect a task for each line, as with GNU parallel.
+    /// Nothing depends on the tasks' positions in the list, but a note is still printed if empty lines are skipped. The
+    /// user may expect a task for each line, as with GNU parallel.
     Announced,
     Used,
 }
@@ -109,7 +109,8 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Reports that `count` empty records were skipped. `Positions` decides whether and how this is printed.
+    /// Tells the user that `count` empty lines were skipped. The setting `positions` decides whether this is a warning,
+    /// a note or not printed at all.
     pub fn skipped_empty(&self, count: u64) {
         let warn = match self.config.positions {
             _ if count == 0 => return,

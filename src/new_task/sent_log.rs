@@ -17,8 +17,9 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
-/// The text that is appended to a line of the `--skip-sent` file that a crash left incomplete. The partial line
-/// could otherwise match a shorter body. With this text it matches none, because entries never contain a raw tab.
+/// The text that is appended to the last line of the `--skip-sent` file if a crash cut that line short. The partial
+/// line could otherwise equal another task's body, and that task would be skipped. The tab prevents this, because tabs
+/// in bodies are written escaped.
 const INCOMPLETE: &[u8] = b"\t(incomplete)\n";
 
 /// The bodies to skip, as 128-bit fingerprints so that memory use does not depend on their length.

@@ -169,7 +169,8 @@ impl NewTaskArgs {
             batch: None,
             run: None,
             priority: self.priority,
-            // Without `--ttl`, a task that goes to a delay queue may need its delay as its own expiration time.
+            // Without `--ttl`, a delayed task gets its delay as its expiration time (except with `--no-declare`),
+            // because the broker may fail to apply the delay queue's own TTL.
             ttl: self.ttl.or(send.destination.expiration(send.queue.declare)),
             headers,
             id: self.id.clone(),

@@ -287,8 +287,8 @@ fn delay(text: &str) -> Result<Duration, String> {
     duration(text).map(rounded_up)
 }
 
-/// Rounds a delay up to whole milliseconds and three significant digits, which adds at most 1 %. Without rounding,
-/// computed delays would create thousands of queues, because each distinct delay gets a permanent queue.
+/// Rounds a delay up to whole milliseconds and three significant digits, which adds at most 1 %. Each distinct delay
+/// needs a permanent queue on the broker, so unrounded delays from a script could create thousands of queues.
 fn rounded_up(time: Duration) -> Duration {
     let milliseconds = time.as_nanos().div_ceil(1_000_000);
     let mut unit = 1;

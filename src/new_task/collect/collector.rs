@@ -19,15 +19,16 @@ use std::collections::HashSet;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
-/// The initial limit on unacknowledged results, which keeps results in the broker when stdout is
-/// slow. The limit doubles whenever it is used up by results that `--keep-order` holds back.
+/// The initial number of results that the broker may deliver without an acknowledgement. The limit keeps results in the
+/// broker when stdout is slow. It doubles whenever the results that `--keep-order` holds back fill it.
 const PREFETCH: NonZeroU16 = NonZeroU16::new(64).unwrap();
 
 /// How often an idle collector rereads the journal (the shared record of sent tasks and collected
 /// results), which other processes may update.
 const JOURNAL_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A connection that is lost sooner than this counts as a failed attempt for `--retry-for`.
+/// The minimum time that a connection without deliveries must last to count as having worked. If it is lost sooner, it
+/// counts as a failed attempt to connect, and such attempts are repeated only for the time of `--retry-for`.
 const MIN_UPTIME: Duration = Duration::from_secs(1);
 
 /// The settings of a [`Collector`].
@@ -132,14 +133,15 @@ impl<'a, 'r> Collector<'a, 'r> {
 
     fn collect(&mut self, connection: &mut Connection, connector: &Connector) -> Result<(), Fault> {
         let channel = connection.channel()?;
-        // The previous connection's ack tokens are useless. The broker will redeliver those results.
+        // Discard the acknowledgements that are still pending from the previous connection, because they are not valid
+        // on this connection. The broker will redeliver those results.
         drop(self.printer.take_acks());
         let mut prefetch = PREFETCH;
         let mut consuming = self.consume(connection, &channel, prefetch)?;
         let mut delivered = 0;
         let mut last_read = Instant::now();
-        // Whether the journal, when last read, showed all results as collected. The loop then
-        // checks once more for deliveries before it exits, because some may still be in transit.
+        // Whether all results had been collected when the journal (the broker's record of collected results) was last
+        // read. If so, the loop exits after one more check for deliveries that were still in transit.
         let mut is_finished = false;
         loop {
             let is_complete = self.state.is_complete();
@@ -150,7 +152,8 @@ impl<'a, 'r> Collector<'a, 'r> {
                     is_finished = false;
                     delivered += 1;
                     self.receive(delivery)?;
-                    // Keep receiving, so that a single journal update records all results that are available.
+                    // Keep receiving until `PREFETCH` results await acknowledgement, so that many results can be
+                    // recorded as collected with one message to the broker.
                     if self.printer.pending_acks() < usize::from(PREFETCH.get()) {
                         continue;
                     }
@@ -188,8 +191,8 @@ impl<'a, 'r> Collector<'a, 'r> {
             }
             let capacity = usize::from(prefetch.get());
             if delivered >= capacity && self.printer.held() >= capacity {
-                // Results that `--keep-order` holds back have used up the prefetch limit. Start a
-                // new consumer, because they do not count against a new consumer's limit.
+                // No further result can arrive, because the unacknowledged results that `--keep-order` holds back fill
+                // the prefetch limit. Replace the consumer, since a new consumer's limit does not count them.
                 for delivery in consuming.cancel()? {
                     self.receive(delivery)?;
                 }
@@ -296,8 +299,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         self.print_due()
     }
 
-    /// Discards the results that `--keep-order` holds back here, but that another collector has
-    /// already printed. Another collector can receive them when a lost connection has requeued them.
+    /// Discards the results that this process holds back for `--keep-order` but that another `--collect` process has
+    /// already printed. This can happen after a lost connection, when the broker redelivers the held results.
     fn drop_collected(&mut self) {
         for key in self.printer.discard_collected(&self.state) {
             if !self.failed.remove(&key) {
@@ -312,8 +315,8 @@ impl<'a, 'r> Collector<'a, 'r> {
             self.state.merge(self.printer.printed());
             let due = match self.state.next() {
                 Some(next) => next,
-                // Every task has a collected result, so any result still held back is a success
-                // after an earlier failure. Print them all.
+                // Every task already has a collected result. A result that is still held back for `--keep-order` can
+                // only be a success after an earlier failure, so all held results are due.
                 None if self.state.is_complete() => ResultKey::LAST,
                 None => return Ok(()),
             };

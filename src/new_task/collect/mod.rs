@@ -24,8 +24,8 @@ pub fn run(
     let queue = config.results.queue(&config.send.queue, name)?;
     let index = IndexWriter::new(&connector, &config.send.queue);
     let (_, state) = read_journal(&connector, &queue, report).inspect_err(|fault| {
-        // The results queue is missing, perhaps because it has expired. Delete the index (the queue
-        // that lists the names of results) too, unless other results remain.
+        // If the results queue is missing, perhaps because it has expired, also clean up the index (the queue that
+        // lists the names of stored results). The index is deleted if no other results remain.
         if fault.kind == Kind::Queue {
             index.prune_results();
         }

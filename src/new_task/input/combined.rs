@@ -9,8 +9,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{io, iter};
 
-/// The maximum number of lines in a file whose lines are combined with another list; `MAX_BYTES`
-/// limits its size. The limits exist because the file is held in memory, and might be an endless pipe.
+/// The maximum number of lines in a file whose lines are combined with those of another list. The limit exists because
+/// the whole file is held in memory, and might be an endless pipe. `MAX_BYTES` likewise limits the file's size.
 const MAX_LINES: usize = 10_000_000;
 const MAX_BYTES: u64 = 256 << 20;
 
@@ -30,8 +30,8 @@ pub enum ValueSource {
     File(PathBuf),
 }
 
-/// Loads `lists`. Returns a reader of their combinations, and the number of combinations. That number
-/// stands in for the input's size in bytes, so the reader counts each combination as one byte.
+/// Loads `lists`, and returns a reader of all combinations of their values, and the number of combinations. Progress is
+/// normally measured in bytes of input, so the reader reports each combination as one byte.
 pub(super) fn open(
     lists: &[CombinedList],
     separator: u8,

@@ -7,15 +7,15 @@ use std::io;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// The maximum size of a task that joins several lines (`--group`): half of RabbitMQ 4's default
-/// message limit, so that a result can be larger than its task. A longer line is sent alone.
+/// The maximum size in bytes of a task that joins several lines (`--group`). It is half of RabbitMQ 4's default message
+/// limit, to leave room for a result that is larger than its task. A line above this size is sent alone.
 const MAX_GROUP_BYTES: usize = 8 << 20;
 
 /// How long to wait for more lines from a pipe before sending a task with fewer lines than `--group` asks for.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 
-/// A guard that is held while tasks are being sent. Once all its clones are dropped, an incomplete
-/// group from a pipe is yielded at once instead of waiting for more lines.
+/// A guard that is held while tasks are being sent. `--group N` normally waits for a pipe to supply N lines for a task.
+/// Once all clones of this guard are dropped, it stops waiting and yields the lines that it has.
 #[derive(Clone)]
 pub struct GroupGuard {
     _sender: Sender<()>,
@@ -33,8 +33,8 @@ impl GroupGuard {
 pub struct Groups {
     input: Receiver<io::Result<Chunk>>,
     size: NonZeroU32,
-    /// A channel that disconnects when sending has stopped, which ends the current group early.
-    /// `None` if the input is a file, because a file must yield the same groups in every run.
+    /// A channel that disconnects when sending has stopped. The lines read so far then form a group, even if they are
+    /// fewer than `size`. `None` if the input is a file, which must be split into the same groups in every run.
     stop: Option<Receiver<()>>,
     /// The joined lines of the group that is still being filled. `records` counts them.
     body: Vec<u8>,

@@ -105,8 +105,8 @@ pub struct TaskList {
     size: u64,
     /// The number of records read so far, including those that are not sent.
     records_read: u64,
-    /// While this guard exists, an incomplete `--group` from a pipe keeps waiting for more lines.
-    /// The guard is dropped once the list has been compared with the job log.
+    /// A guard that lets `--group` keep waiting for more lines from a pipe while a group is incomplete. It is held
+    /// until the list has been compared with the job log (`--resume`), because that comparison needs complete groups.
     group_guard: Option<GroupGuard>,
 }
 
@@ -137,8 +137,8 @@ impl TaskList {
         (self.size > 0).then_some(self.size)
     }
 
-    /// Returns a guard that the caller holds while it sends tasks. Dropping the guard makes an
-    /// incomplete `--group` from a pipe stop waiting for more lines.
+    /// Returns a guard for the caller to hold while it sends tasks. Once the guard is dropped, `--group` stops waiting
+    /// for a pipe to supply enough lines for the current task, and yields the lines that it has.
     pub fn group_guard(&self) -> Option<GroupGuard> {
         self.group_guard.clone()
     }

@@ -35,8 +35,8 @@ pub struct Pending {
     pipe: Option<String>,
     template: Template,
     generates_ids: bool,
-    /// Whether each task's ID must contain the number of its input record. `worker run` needs this,
-    /// because it numbers the records itself and later reads those numbers from the IDs.
+    /// Whether each task's ID must contain the task's position in the list. `worker run` needs this, because it tells
+    /// from a task's ID which input the task belongs to.
     keeps_numbers: bool,
     is_halted: bool,
     read_error: Option<Fault>,

@@ -23,8 +23,8 @@ pub enum LogMode {
     Overwrite,
     /// Keep the lines of earlier `--collect` runs.
     Append,
-    /// Keep the lines that earlier calls of `worker run` wrote for this job. They do not decide
-    /// which inputs are done, because `worker run` keeps its own record of that.
+    /// Keep the lines that earlier calls of `worker run` wrote for this job, and append to them. Unlike with `Resume`,
+    /// no input is skipped because of these lines, since `worker run` keeps its own record of finished inputs.
     Continue,
     Resume(Resend),
 }
@@ -36,7 +36,7 @@ pub enum Resend {
     Nothing,
     /// The tasks that the job log lists as failed are sent again (`--resume-failed`).
     Failed,
-    /// The log does not decide which tasks are sent again, so its tasks are neither compared nor remembered.
+    /// The job log has no say in which tasks are sent again. Its lines are only checked for their format.
     Undecided,
 }
 
@@ -87,8 +87,8 @@ impl LoggedTasks {
         })
     }
 
-    /// Hashes a job log's `Command` column without its leading byte order marks. They are ignored
-    /// because releases up to 0.3.0 kept, and logged, the mark of a line in the middle of a list.
+    /// Hashes the `Command` column of a job log line, ignoring leading byte order marks. Releases up to 0.3.0 did not
+    /// strip such a mark from a line in the middle of a list, and their logs must still match the list.
     fn hash(&self, command: &[u8]) -> u64 {
         self.hasher.hash_one(without_boms(command))
     }

@@ -36,8 +36,9 @@ pub enum Found {
     Leftovers,
 }
 
-/// Returns the number of messages in the results queue, and the state merged from all updates in its journal queue.
-/// The journal is locked while it is read. Its messages are consumed together, to avoid a round trip for each.
+/// Reads the journal of the results `queue`, a second queue that records which tasks were sent and which results were
+/// collected. Returns the number of messages in the results queue, and the journal's merged content. The journal is
+/// locked meanwhile, and its messages are consumed together to avoid a round trip for each.
 ///
 /// Fails with [`Kind::Queue`] if the result set does not exist.
 pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, State), Fault> {
@@ -55,7 +56,8 @@ pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, S
     let channel = lock(connection, &lock_name)?;
     let (state, tokens) = messages(&channel, connection, &name)?;
     if tokens.len() > COMPACTION_THRESHOLD && append(connection, queue, &state).is_ok() {
-        // The merged state replaces the old messages. A lost ack is harmless, since merging them again changes nothing.
+        // Remove the old journal messages, because their merged content has just been appended as one message. A lost
+        // ack is harmless, since merging the old messages again changes nothing.
         let _ = channel.ack_all(tokens);
     }
     // Closing the channel requeues the messages before the lock is released.
@@ -90,7 +92,7 @@ fn messages(
         }
         tokens.push(delivery.token);
     }
-    // Cancelling requeues any updates that arrived after the count, so the next read gets them.
+    // Cancel the consumer. Any journal messages beyond the `ready` that were counted are requeued for the next read.
     let _ = consuming.cancel();
     Ok((state, tokens))
 }
@@ -181,7 +183,8 @@ pub fn record(
     Ok(found)
 }
 
-/// Returns a copy of `connector` for the final journal update. The copy ignores Ctrl+C, and retries only briefly.
+/// Returns a copy of `connector` for recording, just before exit, which tasks were sent or collected. The copy ignores
+/// Ctrl+C, and retries only briefly.
 pub fn for_cleanup(connector: &Connector) -> Connector {
     let mut connector = connector.clone();
     let is_interrupted = is_interrupted(&connector.options.when_interrupted);
@@ -194,9 +197,10 @@ pub fn for_cleanup(connector: &Connector) -> Connector {
     connector
 }
 
-/// Records in the result set's journal which tasks this `--results` call has sent, and that it will send no more.
+/// Records on the broker which tasks this `new_task --results` call has sent, and that it will send no more.
+/// `--collect` needs this record to know when it has all results.
 ///
-/// Fails with [`Kind::NotAccepted`] if results were lost or `--collect` will not terminate.
+/// Fails with [`Kind::NotAccepted`] if the record cannot be written, or if the results were deleted meanwhile.
 pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> Result<(), Fault> {
     let name = &queue.results;
     let text = match record(connector, queue, sent, None, |_| {}) {

@@ -104,8 +104,8 @@ impl ReorderBuffer {
         Ok(Some(result))
     }
 
-    /// Replaces the ack token of the buffered result `key` with `token`, which came with a duplicate of that
-    /// result. Returns the old token for the caller to acknowledge, or `None` if the result is not buffered.
+    /// Handles a duplicate of the buffered result `key`: stores the duplicate's ack `token` in place of the old token.
+    /// Returns the old token for the caller to acknowledge, or `None` if that result is not buffered.
     pub fn replace_token(&mut self, key: ResultKey, token: AckToken) -> Option<AckToken> {
         let held = self.held.get_mut(&key)?;
         held.result.token.replace(token)

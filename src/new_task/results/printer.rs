@@ -133,8 +133,8 @@ impl Printer {
         self.acks.push(token);
     }
 
-    /// Handles a second message with the result `key`. If the first is still held back for `--keep-order`,
-    /// marks the first for acknowledgement, keeps `token` in its place, and returns `true`.
+    /// Handles a duplicate message for the result `key`. If that result is still held back for `--keep-order`, marks
+    /// the older message for acknowledgement, keeps the duplicate's `token` instead, and returns `true`.
     pub fn merge_duplicate(&mut self, key: ResultKey, token: AckToken) -> bool {
         let older = self.buffer.replace_token(key, token);
         self.acks.extend(older);
@@ -156,7 +156,7 @@ impl Printer {
         dropped.into_iter().map(|(key, _)| key).collect()
     }
 
-    /// Returns the results printed since [`Printer::clear_printed`], as a journal update.
+    /// Returns the results printed since [`Printer::clear_printed`], for the caller to record as collected.
     pub fn printed(&self) -> &State {
         &self.printed
     }

@@ -41,8 +41,8 @@ impl ResultKey {
 /// Which tasks one `new_task` call has sent, and which of their results were collected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Run {
-    /// Whether a sender has recorded this run (one `new_task` call) in the journal. If not, the run
-    /// is known only from a result message, which anyone may have published.
+    /// Whether the `new_task` call has itself recorded on the broker that it started. If not, the call is known only
+    /// from the ID in a result message, which anyone may have published.
     is_registered: bool,
     /// Whether the sender has finished, so that no tasks will be added.
     is_closed: bool,
@@ -80,8 +80,8 @@ impl Run {
         self.collected.merge(&other.collected);
     }
 
-    /// Returns the number of the first task whose result has not been collected. Until the sender
-    /// has finished, its tasks are not known, so every number is assumed to be a task.
+    /// Returns the number of the first task whose result has not been collected, or `None` if all are collected. While
+    /// `new_task` is still sending, the set of sent tasks is unknown, so the lowest uncollected number is returned.
     fn next(&self) -> Option<u64> {
         if self.is_closed {
             self.sent.first_without(&self.collected)
@@ -149,14 +149,16 @@ impl State {
         })
     }
 
-    /// Returns the task's sequence number for the job log, counted across all `new_task` calls of the result
-    /// set. If an earlier call is still sending, its size is unknown, so an arbitrary unique number is returned.
+    /// Returns the sequence number that the task `key` gets in the job log. The numbering continues across all
+    /// `new_task` calls with the same `--results` name. If an earlier call is still sending, its number of tasks is
+    /// unknown, so an arbitrary unique number is returned.
     pub fn number(&self, key: ResultKey) -> u64 {
         let before = self.runs.range(..key.run).map(|(_, run)| run);
         let sent = before
             .filter(|run| run.is_registered)
             .map(|run| run.is_closed.then(|| run.sent.last()));
-        // The fallback offset: random bits of the run's ID, shifted above every task number to avoid collisions.
+        // The offset for this call's task numbers if the earlier calls' tasks cannot be counted: random bits of the
+        // call's ID, shifted above the 40 bits of a task number so that numbers do not collide.
         let other = || key.run.as_u64_pair().1 << 40;
         let before = sent.sum::<Option<u64>>().unwrap_or_else(other);
         before.saturating_add(key.number)

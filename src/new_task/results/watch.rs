@@ -16,8 +16,8 @@ const FIRST_POLL_DELAY: Duration = Duration::from_secs(2);
 /// The interval between polls of the work queue while no result arrives. Each poll costs two round trips.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long results must be absent before the user is told that the queue is empty although it has
-/// workers. The time is long because the workers may just be busy, which AMQP does not show.
+/// How long no result must arrive before the user is told that the queue is empty although it has workers. The time is
+/// long because the workers may simply be running the last tasks, which AMQP's counts do not show.
 const LONG_SILENCE: Duration = Duration::from_secs(60);
 
 /// The timeout for checking whether the queue is paused. It is short because no results are handled during the check.
@@ -115,8 +115,8 @@ impl StallWatch {
             // A deleted queue has lost its tasks, like a purged one.
             Err(fault) if fault.kind == Kind::Queue => Declared::default(),
             Err(fault) => {
-                // Polling is optional, so it stops once the broker refuses a poll. If the refusal
-                // is due to a channel limit, each further poll would close the connection.
+                // Stop polling the queue's counts if the broker refused this poll, since they only serve a hint for the
+                // user. If the refusal is due to a limit on channels, each further poll would close the connection.
                 self.is_disabled = fault.reply().is_some_and(|reply| reply.code != 404);
                 return None;
             }

@@ -32,8 +32,8 @@ impl Id {
     }
 }
 
-/// A result message that matches no awaited task. It is a duplicate or, if `key` is the default, it
-/// does not belong to this sender.
+/// A result message that matches no task whose result is awaited. Either the message is a duplicate of the result
+/// `key`, or it is not meant for this `new_task` call, in which case `key` has its default value.
 pub struct Unexpected {
     pub key: ResultKey,
     pub token: AckToken,
@@ -55,7 +55,8 @@ struct AwaitedTask {
 #[derive(Debug, Default)]
 pub struct AwaitedResults {
     awaited: BTreeMap<u64, AwaitedTask>,
-    /// The results queue. Without a results queue, a result can only reach the channel that published its task.
+    /// The queue to which workers send the results. With `None`, they use RabbitMQ's direct reply-to, so a result can
+    /// only reach the channel that published its task.
     queue: Option<ResultsQueue>,
     /// The ID of this `new_task` call, which distinguishes its results from those of other senders in the same queue.
     run: Uuid,
@@ -94,13 +95,12 @@ impl AwaitedResults {
         self.awaited.remove(&number);
     }
 
-    /// Returns the update for the result set's journal which records that this sender has started.
+    /// Returns the record that tells `--collect` that this `new_task` call has started sending tasks.
     pub fn opening_update(&self) -> State {
         State::of(self.run, None)
     }
 
-    /// Returns the update for the result set's journal which records that this sender has finished,
-    /// and which tasks it sent.
+    /// Returns the record that tells `--collect` that this `new_task` call has finished, and which tasks it sent.
     pub fn closing_update(&self) -> State {
         State::of(self.run, Some(self.sent()))
     }
@@ -193,8 +193,8 @@ impl AwaitedResults {
         Ok(result)
     }
 
-    /// Stops waiting for the results of all confirmed tasks, and returns those tasks' IDs in order.
-    /// Unconfirmed tasks stay awaited, because they will be published again.
+    /// Gives up on the results of all confirmed tasks, because the channel or queue for the results was lost. Returns
+    /// those tasks' IDs in order. Unconfirmed tasks stay awaited, because they will be published again.
     pub fn abandon(&mut self) -> Vec<String> {
         let mut gone = Vec::new();
         for (number, mut awaited) in std::mem::take(&mut self.awaited) {

@@ -150,8 +150,8 @@ fn prepare_results(
     }
 }
 
-/// Leaves the results that `--wait` has not printed for a later `--collect`: records them in the journal,
-/// and prints the command that collects them. `connector` is `None` if the broker is unreachable.
+/// Lets a later `--collect` fetch the results that `--wait` has not printed: records on the broker which results are
+/// outstanding, and prints the command that collects them. `connector` is `None` if the broker is unreachable.
 fn leave_for_collect(
     config: &SendConfig,
     awaited: &AwaitedResults,
@@ -211,8 +211,8 @@ fn explain_unfinished(
 fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connector) -> Config {
     let keep_channel = match (results.waits(), connector.endpoints.len()) {
         (false, _) => Duration::ZERO,
-        // With a single broker, the channel is never replaced. A new channel only helps after a
-        // queue's leader has died, which requires a cluster.
+        // With a single broker, never replace the publishing channel because of nacks. A new channel helps only after a
+        // queue's leader has died, which can happen only in a cluster.
         (true, 0..=1) => Duration::MAX,
         (true, _) => STALL_TIMEOUT,
     };

@@ -5,8 +5,8 @@ use crate::amqp::connector::RetryFor;
 use crate::base::Fault;
 use std::time::{Duration, Instant};
 
-/// The minimum time for which an outage is tolerated after the sender was last idle. It lets an idle
-/// sender survive an outage even with `--retry-for 0s`.
+/// The minimum time for which connection errors are tolerated, counted from when `new_task` last had nothing to send.
+/// Without this minimum, `--retry-for 0s` would make an outage fatal even while no task is waiting.
 const MIN_GRACE: Duration = Duration::from_millis(100);
 
 /// Decides which connection errors are reported and which are fatal.

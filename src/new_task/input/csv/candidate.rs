@@ -4,8 +4,8 @@ use super::rows::malformed;
 use super::sample::{Cell, SampleRow};
 use std::io;
 
-/// The maximum number of rows below a supposed header that are searched for the real header, in
-/// case the file starts with a title as wide as the table.
+/// The maximum number of rows below the presumed header of a CSV file that are searched for the real header. The search
+/// is needed because a title with as many fields as the table looks like a header.
 const MAX_WIDE_TITLE_ROWS: usize = 5;
 
 /// The first rows of a CSV file, as parsed with one of the possible separators.
@@ -164,8 +164,9 @@ impl Candidate {
         (0..self.width()).map(has_numbers).collect()
     }
 
-    /// Whether the rows above the chosen header are clearly a title. If not, they may be the start of a single-column
-    /// table, in which the supposed header is just a value that contains the separator or has a remark beside it.
+    /// Whether the rows above the presumed CSV header are clearly a title that can be skipped. The alternative is that
+    /// they are data in a one-column table, and that the presumed header is a data row that happens to have more
+    /// fields.
     fn has_evident_title(&self) -> bool {
         let (Some(title), Some(above), [header, below @ ..]) =
             (self.title.first(), self.title.last(), &self.table[..])
@@ -232,8 +233,9 @@ fn later_header<'a>(header: &SampleRow, below: &'a [SampleRow]) -> Option<&'a Sa
     (has_names && !next.follows_blank && (next.has_number() || is_below_title)).then_some(row)
 }
 
-/// Whether `header` seems to be a data row, because one of its names is a number or resembles the values below it.
-/// Several years, or path-like names such as `km/h` or `user.id`, count as names if their columns hold other values.
+/// Whether the presumed CSV `header` seems to be a data row, because one of its fields is a number or resembles the
+/// values below it. A path-like field such as `km/h` counts as data only if its column typically holds paths. A year
+/// counts as data only if its column typically holds years, or if it is the only year in `header`.
 fn looks_like_data(header: &SampleRow, below: &[SampleRow]) -> bool {
     let years = header.values().filter(|cell| *cell == Cell::Year).count();
     header.cells.iter().enumerate().any(|(column, name)| {

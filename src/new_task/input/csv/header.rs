@@ -46,8 +46,9 @@ impl Header {
             );
             return Err(malformed(row.line, cause));
         }
-        // An unnamed first column gets a generated key, because pandas and R write such headers. Any
-        // other unnamed column suggests the wrong header line, so it gets a key only with `--csv-header`.
+        // Chooses the JSON key of a column. An unnamed first column gets a generated key, because pandas and R write
+        // such headers. Other unnamed columns suggest that the wrong line was taken as the header, so they get a key
+        // only if the user chose the line with `--csv-header`.
         let key = |(index, name): (usize, &str)| match name {
             "" if index > 0 && options.header_line.is_none() => None,
             "" => Some(generated_key(index, &seen)),
@@ -67,7 +68,8 @@ impl Header {
         Some(format!("using line {} as the header ({names})", self.line?))
     }
 
-    /// Returns a warning if the line of `--csv-header` is blank, so that `--csv-columns` replaces a later line.
+    /// Returns a warning if `--csv-header` names a blank line and `--csv-columns` is given. The next non-blank line
+    /// then counts as the header and is not sent, although it may be data.
     pub fn replacement_warning(&self, options: &CsvOptions) -> Option<String> {
         let (chosen, line) = options.header_line.zip(self.line)?;
         (options.columns.is_some() && line != chosen).then(|| {

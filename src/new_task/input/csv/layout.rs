@@ -32,8 +32,8 @@ pub struct Layout {
     /// Whether the first row looks like a header (words above a column of numbers), although
     /// `--csv-columns` implies that the file has none.
     pub starts_with_words: bool,
-    /// For each column, whether it holds numbers. This helps to recognise a row of units, such as
-    /// `kg`, below the header. Empty if unknown, or if the first data row may itself be a header.
+    /// For each column, whether it holds numbers. This is used to recognise a row of units, such as `kg`, below the
+    /// header. The vector is empty if the columns were not examined, or if the first data row may itself be a header.
     pub number_columns: Vec<bool>,
     pub warnings: Vec<String>,
 }
@@ -154,16 +154,17 @@ fn best_candidate(
         malformed(line, cause)
     };
     let splits_header = |other: &Candidate| other.score() > 0 && other.header_line() <= Some(line);
-    // Another separator makes the choice ambiguous if it has the same score. Against a comma, it
-    // need only split the header or a row above it, because commas also occur in text and numbers.
+    // Whether the separator `other` is as plausible as the best separator, which is so if their scores are equal. If
+    // the best is the comma, which also occurs in text and numbers, it is enough that `other` splits the header or a
+    // row above it.
     let is_rival = |other: &&Candidate| {
         other.score() == best.score() || best.separator == b',' && splits_header(other)
     };
     if let Some(rival) = others.iter().find(is_rival).filter(|_| best.score() > 0) {
         return Err(ambiguity(rival));
     }
-    // The character `|` is common within values, so it is never chosen as the separator. It causes an
-    // error only if the chosen separator does not split the header properly, and otherwise a warning.
+    // Check whether `|` could be the separator. It is never chosen automatically, because it is common within values.
+    // If it fits, warn, or fail if the chosen separator does not split the header properly.
     let pipe = parse(b'|');
     if splits_header(&pipe) && pipe.score() >= best.score() {
         let is_only_split = best.score() == 0 || pipe.header_line() < Some(line);

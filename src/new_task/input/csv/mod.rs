@@ -132,8 +132,8 @@ impl CsvReader {
         Ok(())
     }
 
-    /// Whether a stray quote may have merged several rows into the current one: a value spans lines and contains
-    /// the separator. Always false if the separator is a comma or semicolon, since those are ordinary in prose.
+    /// Whether a stray quote may have merged several CSV rows into the current row, judging by a value that spans lines
+    /// and contains the separator. Always false for a comma or semicolon, which are normal in multi-line text.
     fn may_have_merged_rows(&self) -> bool {
         let is_merged =
             |value: &str| value.contains('\n') && value.contains(char::from(self.separator));

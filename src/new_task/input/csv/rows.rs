@@ -114,8 +114,8 @@ impl<R: Read> Rows<R> {
     }
 }
 
-/// The reader between the input and the CSV parser, which checks each row and converts CRLF and CR to LF. It
-/// yields at most one row per read, so that `row_line` is always the line of the parser's current record.
+/// A reader that sits between the input and the CSV parser, checks each row's quoting and size, and converts CRLF and
+/// CR to LF. It yields at most one row per read, so that `row_line` is the line of the row that is being parsed.
 struct Filter<R> {
     input: BufReader<R>,
     row: RowScanner,

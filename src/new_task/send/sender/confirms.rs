@@ -55,8 +55,8 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                     Some(text) if self.config.destination == Destination::Work => {
                         reporter.warn(&text);
                     }
-                    // The warning is that delays may fail on this broker. These tasks have a delay,
-                    // so it is printed even with `--quiet`.
+                    // Print the warning about the broker's version even with `--quiet`, because it says that delays may
+                    // not work, and these tasks have a delay.
                     Some(text) => reporter.warn_always(&text),
                     None => {}
                 }

@@ -28,9 +28,9 @@ use std::time::Instant;
 /// to keep a few dozen worker slots busy.
 const HALT_AHEAD: usize = 100;
 
-/// With `--keep-order`, the maximum number of tasks that are sent but not yet printed. A limit is needed
-/// because the broker scans all unacknowledged results for each out-of-order ack. At a thousand short
-/// tasks a second, this value lets sending continue for ten seconds while a slow task holds up the output.
+/// With `--keep-order`, the maximum number of tasks that are sent but whose results are not yet printed. Unprinted
+/// results stay unacknowledged, and the broker scans them all for each out-of-order ack, so they must be limited. At a
+/// thousand tasks a second, this value lets sending continue for ten seconds while a slow task holds up the output.
 const ORDERED_AHEAD: usize = 10_000;
 
 /// Feeds tasks to the publisher and handles their confirms and results.
@@ -94,8 +94,9 @@ impl<'a, 'r> Sender<'a, 'r> {
         is_full && self.parts.pending.has_task()
     }
 
-    /// Whether too many results are outstanding to send another task. `--halt` sets a limit because tasks that
-    /// were sent still run after a halt. `--keep-order` sets one because unprinted results pile up in the broker.
+    /// Whether sending must pause because too many tasks have no result yet. The limit is `--ahead`. `--halt` implies a
+    /// limit, because tasks that were sent still run after a halt. `--keep-order` also limits the results that are not
+    /// yet printed, because they pile up in the broker.
     fn is_too_far_ahead(&self) -> bool {
         let may_halt = self.results.halt.mode != HaltMode::Never;
         let limit = self.results.ahead.map(|limit| limit.get() as usize);
@@ -226,7 +227,8 @@ impl MessageSource for Sender<'_, '_> {
         Ok(redraw.into_iter().chain(deadline).min())
     }
 
-    /// Whether the sender can exit. Even `--halt now` waits for outstanding confirms, because those tasks will run.
+    /// Whether `new_task` has finished and can exit. Even with `--halt now`, it first waits for the broker to confirm
+    /// the tasks already published, because those tasks will still run.
     fn is_done(&self, core: &mut Core<PendingTask>) -> bool {
         let pending = &self.parts.pending;
         let skips_results = pending.is_halted() && self.results.halt.mode == HaltMode::Now;

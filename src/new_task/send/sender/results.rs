@@ -43,8 +43,8 @@ impl ResultSink for Sender<'_, '_> {
                 self.abandon_results()?;
             }
             ResultEvent::QueueRefused(fault) => {
-                // Switching to direct replies is safe: the results queue is declared before the
-                // first publish, so no task names it yet.
+                // Receive the results by RabbitMQ's direct reply-to instead of the refused queue. No task has that
+                // queue as its `reply_to` yet, because the queue is declared before the first publish.
                 self.awaited.use_direct_reply();
                 self.parts.reporter.note(&format!(
                     "{fault}; without a results queue, results are lost if the connection breaks"
