@@ -88,12 +88,11 @@ pub enum ConnectionEvent<'a> {
     },
     /// A connection attempt failed and will be repeated.
     Retrying(&'a Fault),
-    /// The broker refused a connection, channel or queue because a limit was reached. This event comes in addition to
-    /// the usual report of the failure, so that the client can release resources that it can do without.
+    /// The broker refused a connection, channel or queue because it has reached its limit on their number. This event
+    /// lets the client close or delete those that it can do without. The failure is also reported in the usual way.
     LimitReached(&'a Fault),
-    /// An auxiliary queue that lists the delay queues or the workers could not be updated or was deleted, so the
-    /// subcommands of `worker` may overlook some of them. The text is a warning for the user. This event is emitted at
-    /// most once.
+    /// A warning for the user that subcommands such as `worker status` may overlook delayed tasks or workers, because
+    /// the auxiliary queue that lists them could not be updated or was deleted. This event is emitted at most once.
     Unindexed(&'a str),
     /// The named queue was declared, and the broker reported these numbers of messages and consumers. It may wrongly
     /// report both as zero.

@@ -14,12 +14,12 @@ const MIN_CHANNEL_BACKOFF: Duration = Duration::from_millis(10);
 /// publisher suspects that one of its messages causes them.
 const MAX_UNEXPLAINED_LOSSES: u32 = 3;
 
-/// If a connection lasts this long, the time limit for reconnecting (`--retry-for`) starts afresh when it is lost, even
-/// if nothing was confirmed on it. That option is meant for unreachable brokers.
+/// How long a connection must last to count as a successful reconnect, even if the broker confirmed nothing on it. The
+/// next loss then gets the full time of `--retry-for` again, because that limit is meant for unreachable brokers.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
-/// Once a connection has worked for this long, the timeout for a missing confirm, which doubles each time it expires,
-/// returns to its initial value.
+/// How long a connection must work before the timeout for a missing confirm is reset to its initial value. Until then,
+/// that timeout doubles each time it expires.
 const HEALTHY_AFTER: Duration = Duration::from_secs(10 * 60);
 
 /// The maximum number of published bytes that may be waiting to be written to the socket. A broker that is low on
@@ -41,8 +41,8 @@ pub(super) struct ConnectionState {
     pub(super) channel: ConnectionPhase,
     /// The broker's reason for blocking the connection, if it is blocked.
     pub(super) blocked: Option<String>,
-    /// When the wait for the confirm of the oldest unconfirmed message began, which is when that message could first be
-    /// confirmed. If the wait lasts too long, the publisher reconnects.
+    /// The time since which the oldest unconfirmed message has been waiting for its confirm, not counting periods in
+    /// which the broker could not confirm it. If this wait lasts too long, the publisher reconnects.
     pub(super) stall_timer_start: Instant,
     /// The value that `written` reaches when the oldest unconfirmed message has been completely written to the socket.
     oldest_end: u64,
@@ -96,8 +96,8 @@ impl ConnectionState {
         self.unexplained_losses > MAX_UNEXPLAINED_LOSSES
     }
 
-    /// Records that the connection was lost. Returns for how long connections have been failing, which is the time
-    /// since the first loss that no confirm or stable connection has followed.
+    /// Records that the connection was lost, and returns how long the current outage has lasted. An outage starts with
+    /// a lost connection, and ends only when a message is confirmed or a connection lasts for `STABLE_AFTER`.
     pub(super) fn on_lost(&mut self, now: Instant) -> Duration {
         let uptime = now.saturating_duration_since(self.opened_at);
         if self.phase == ConnectionPhase::Open && uptime >= STABLE_AFTER {
@@ -142,8 +142,8 @@ impl ConnectionState {
     }
 
     /// Whether another message may be published: the channel is open, the broker has not blocked the connection, and
-    /// not too many bytes are waiting to be written. The last condition is ignored if `in_flight` is 0, because bytes
-    /// that were queued on a closed channel may never be written.
+    /// not too many bytes are waiting to be written. If no message is unconfirmed (`in_flight` is 0), the waiting bytes
+    /// are ignored, because they may be left from a closed channel and never be written.
     pub(super) fn may_publish(&self, in_flight: usize) -> bool {
         let unwritten = self.queued.saturating_sub(self.written);
         self.channel == ConnectionPhase::Open
@@ -163,8 +163,8 @@ impl ConnectionState {
         self.queued = self.written;
     }
 
-    /// Restarts the timer that limits the wait for the oldest message's confirm. Call this when another message becomes
-    /// the oldest unconfirmed message, or after a period in which no confirm was possible, as on a blocked connection.
+    /// Restarts the timer that makes the publisher reconnect if the oldest message is not confirmed in time. Call this
+    /// when another message becomes the oldest, or when confirms become possible again, as after the broker unblocks.
     pub(super) fn restart_stall_timer(&mut self, now: Instant) {
         self.stall_timer_start = now;
         self.oldest_end = self.queued;

@@ -12,8 +12,8 @@ use std::ops::Range;
 use std::time::Instant;
 
 impl<P: Content> Core<P> {
-    /// Whether the work queue has yet to be declared for publishing, and a quick check that it exists is enough. The
-    /// check can then be sent while the connection opens.
+    /// Whether a passive declare of the work queue can be sent as part of opening the connection. This is so if the
+    /// queue is needed, has not been checked yet, and only has to be checked for existence.
     pub(super) fn expects_work_queue(&self) -> bool {
         let work = &self.routes[WORK_ROUTE];
         self.config.work.declare == Declare::Yes
@@ -23,9 +23,9 @@ impl<P: Content> Core<P> {
             && self.is_needed(WORK_ROUTE)
     }
 
-    /// Returns the indexes of the routes (destinations of messages) that need the queue of route `index` to exist,
-    /// including that route itself. Delay queues need the work queue, because their expired messages would be dropped
-    /// without it.
+    /// Returns the indexes of the destinations in `self.routes` that cannot be used until the queue of destination
+    /// `index` exists. This is normally just `index`. If the publisher declares the work queue, all destinations depend
+    /// on that queue, because a delay queue would drop its expired messages without it.
     fn dependents(&self, index: usize) -> Range<usize> {
         match self.config.declared_by {
             DeclaredBy::Publisher(_) if index == WORK_ROUTE => 0..self.routes.list.len(),
@@ -45,8 +45,8 @@ impl<P: Content> Core<P> {
     pub(super) fn next_to_declare(&self, now: Instant) -> Option<usize> {
         let routes = &self.routes.list;
         let is_sequential = self.config.declared_by != DeclaredBy::Consumer;
-        // Send no request while the broker blocks the connection, because it would get no reply. Without an open
-        // channel, go ahead anyway, because the unblock event arrives only through a channel.
+        // Declare no queue while the broker blocks the connection, because the request would get no reply. The block is
+        // heeded only while a channel is open, because the news that it has ended arrives only through a channel.
         let is_blocked = self.is_blocked() && self.connection.channel == ConnectionPhase::Open;
         if !self.connection.is_open()
             || is_blocked
@@ -65,9 +65,9 @@ impl<P: Content> Core<P> {
         })
     }
 
-    /// Continues to declare the queue of the destination `self.routes[index]`. Declaring can take several requests, so
-    /// this method reruns the procedure from the start with the replies received so far, and queues the first request
-    /// that has no reply.
+    /// Takes the next step in declaring the queue of the destination `self.routes[index]`, which can need several
+    /// requests to the broker. Each call reruns the whole declaring procedure against the stored replies. The first
+    /// request that has no reply yet is queued for sending.
     pub(super) fn ensure(&mut self, index: usize, now: Instant) {
         let care = self.care;
         let config = &self.config;
@@ -117,9 +117,10 @@ impl<P: Content> Core<P> {
                 route.throttle.on_confirm();
             }
             if known.is_newly_declared {
-                // Wait before publishing to a new queue. If the broker is killed within a second of declaring a quorum
-                // queue, the queue restarts empty and leaderless (RabbitMQ 3.10 writes its member directory late).
-                // Existing queues are assumed to be old enough, although another client may just have created one.
+                // Pause publishing until the new queue is on disk. If the broker is killed within a second of declaring
+                // a quorum queue, the queue restarts empty and leaderless (RabbitMQ 3.10 writes its member directory
+                // late). A queue that already existed gets no pause, although another client may only just have created
+                // it.
                 route.throttle.pause_until(now + NEW_QUEUE_SYNC_TIME);
             }
         }
@@ -144,8 +145,9 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Marks the queues that were only known to exist as unchecked again, after the broker closed the channel on which
-    /// they were being declared. Unless `fault` says that the work queue is missing, later checks are thorough.
+    /// Handles a queue declaration that the broker refused with `fault`, by closing the publishing channel. Every queue
+    /// that was being declared on that channel must be checked again. Unless the work queue was simply missing, later
+    /// checks also test the queue's arguments, not only its existence.
     pub(super) fn reset_found_queues(&mut self, fault: &Fault) {
         let is_missing = self.is_work_queue_missing(fault);
         if !is_missing {
@@ -174,8 +176,8 @@ impl<P: Content> Core<P> {
         let is_result = matches!(route.actual, Destination::Results(_));
         let is_mismatch = is_mismatch(fault, &route.queue);
         if self.is_work_queue_missing(fault) && config.work.declare == Declare::Yes {
-            // The missing queue is the work queue, whichever queue the request was for: the request ran on the
-            // connection's first channel, which also checks that the work queue exists.
+            // The error says that the work queue is missing, so declare it again. A request for any queue can get this
+            // error, because the connection's first channel also checks that the work queue exists.
             self.routes[WORK_ROUTE].state = QueueState::Unknown;
             self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
         } else if is_mismatch && self.routes.lengthen_delay(index, config) {
@@ -206,8 +208,8 @@ impl<P: Content> Core<P> {
             .take_if(|entry| dependents.contains(&entry.route));
         dependents.for_each(|dependent| self.routes[dependent].declare_wanted = false);
         if entries.is_empty() && self.config.declared_by != DeclaredBy::Consumer {
-            // Give up, because no waiting message can report the failure as its outcome, and no later message could be
-            // published.
+            // Report the failed declaration by giving up. No message is waiting that could be reported as refused
+            // instead, and no later message could be published without the queue.
             self.outbox.push_back(Action::GiveUp(fault.clone()));
         }
         for entry in entries {

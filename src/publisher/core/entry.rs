@@ -25,8 +25,8 @@ pub(super) enum EntryState {
     Pending,
     /// The broker returned the message as unroutable.
     Returned,
-    /// The caller has asked to withdraw the message after it was published. An ack will still count as confirmed, and a
-    /// nack as withdrawn.
+    /// The caller asked to withdraw the message (stop publishing it) when it had already been published. The broker's
+    /// reply decides the outcome: confirmed after an ack, withdrawn after a nack.
     Withdrawing,
     /// The caller has withdrawn the message, and has already been told that outcome. A later confirm is ignored.
     Withdrawn,

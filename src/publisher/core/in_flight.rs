@@ -101,12 +101,12 @@ impl<T> InFlight<T> {
 }
 
 impl<P: Content> InFlight<Entry<P>> {
-    /// Marks a message as returned by the broker (unroutable). The message is found by its `id` among the messages to
-    /// the destinations `routes`. If several messages match, all of them are marked, and if none matches, all messages
-    /// to `routes` are, because a duplicate is better than a loss.
+    /// Marks the unconfirmed message that the broker has returned as unroutable. It is looked up by `id` among the
+    /// messages to the destinations `routes`. Marked messages are published again, and a duplicate is better than a
+    /// loss, so every match is marked. If no ID matches, all messages to `routes` are marked.
     ///
-    /// A marked message that the caller had asked to withdraw counts as withdrawn instead. Returns the number and
-    /// [`Sent`] state of each such message.
+    /// If the caller had asked to withdraw (stop publishing) such a message, it becomes withdrawn instead. Returns the
+    /// number and [`Sent`] state of each message that is withdrawn in this way.
     pub(super) fn mark_returned(&mut self, routes: &[usize], id: Option<&str>) -> Vec<(u64, Sent)> {
         let mut candidates: Vec<_> = self
             .iter_mut()

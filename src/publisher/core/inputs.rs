@@ -24,8 +24,8 @@ impl<P: Content> Core<P> {
             Input::Connected { checks_queue } => self.on_connected(checks_queue, now),
             Input::ConnectFailed(fault) => {
                 self.connection.on_lost(now);
-                // Give up unless the failure is transient and retrying has no time limit. In that case, the next poll
-                // connects again.
+                // Give up if the failure is permanent, or if `retry_for` is set, since that time has then been used up.
+                // Otherwise the next call of `poll` connects again.
                 if !fault.is_transient() || self.config.retry_for.is_some() {
                     self.outbox.push_back(Action::GiveUp(fault));
                 }
@@ -106,9 +106,9 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Withdraws the published but unconfirmed message `number`, and returns whether it may have reached its queue.
-    /// Returns `None` if there is no withdrawal to report now, because the outcome is already decided or must wait for
-    /// the broker's confirm.
+    /// Stops retrying the message `number`, which is published but not yet confirmed. If the message can be reported as
+    /// withdrawn at once, returns whether it may have reached its queue. Returns `None` if its outcome is already
+    /// decided or depends on the broker's confirm.
     fn withdraw_in_flight(&mut self, number: u64) -> Option<Sent> {
         let is_blocked = self.connection.blocked.is_some();
         let entry = self.in_flight.find_mut(number)?;
@@ -188,8 +188,8 @@ impl<P: Content> Core<P> {
                 }
                 (_, EntryState::ResultReceived)
                 | (Confirm::Ack, EntryState::Pending | EntryState::Withdrawing) => true,
-                // The message was nacked or returned. If it is a task's result for a reply address, no client can
-                // receive it, so it counts as confirmed.
+                // The broker nacked or returned the message. That still counts as confirmed for a task's result that
+                // was sent to a `reply_to` address, because the client at that address can no longer receive it.
                 _ => matches!(entry.to, Destination::Reply(_)),
             };
             if is_accepted {

@@ -30,8 +30,8 @@ pub enum Input<P> {
     ConnectFailed(Fault),
     /// The publishing channel that [`Action::OpenChannel`] asked for is open.
     ChannelOpened,
-    /// The broker's reply to the queue declaration that [`Action::Request`] asked for. A refusal closes the request's
-    /// channel, so the request must not be sent on the publishing channel.
+    /// The broker's reply to the queue declaration that [`Action::Request`] asked for. That declaration must have been
+    /// sent on a channel other than the publishing channel, because the broker closes the channel if it refuses.
     Reply {
         /// The number that `Action::Request` gave to the request.
         number: u64,
@@ -238,9 +238,9 @@ pub struct Config {
     pub confirm_timeout: Option<Duration>,
     /// How long to keep reconnecting while no message gets confirmed, or `None` for no limit.
     pub retry_for: Option<Duration>,
-    /// How long to keep using a channel on which the broker nacks messages, before replacing it. A new channel can help
-    /// after a queue's leader has died, but it loses the results that are addressed to the old channel by direct
-    /// reply-to.
+    /// How long to keep using a channel on which the broker nacks messages, before replacing it. Replacing can end the
+    /// nacks if a queue's leader has died. Its cost is that results sent to the old channel by direct reply-to are
+    /// lost.
     pub keep_channel: Duration,
 }
 

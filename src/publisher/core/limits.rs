@@ -5,9 +5,9 @@ use crate::base::{Fault, Kind};
 use crate::queues::Destination;
 use std::collections::VecDeque;
 
-/// The maximum size of a frame's payload that is assumed until a connection has negotiated the limit: RabbitMQ's
-/// default `frame_max`. The broker accepts a payload of this size although the limit nominally includes 8 framing
-/// bytes.
+/// The limit on a frame's payload, in bytes, that is assumed until a connection has negotiated the real limit. It is
+/// RabbitMQ's default `frame_max`. The 8 bytes of framing are not subtracted, because RabbitMQ accepts a payload of the
+/// full size.
 const DEFAULT_FRAME_MAX: usize = 131_072;
 
 /// The maximum number of `reply_to` addresses that are remembered as making the broker close the connection.

@@ -62,21 +62,20 @@ pub struct Core<P: 'static> {
     in_flight: InFlight<Entry<P>>,
     limits: Limits,
     connection: ConnectionState,
-    /// The time from which the confirm timeout is measured: when a message was last confirmed, or a new message was
-    /// published while no other was unconfirmed. It is moved forward by the time spent disconnected, so that this time
-    /// does not count.
+    /// The time of the last progress, from which the confirm timeout is measured. Progress is a confirm, or the
+    /// publishing of a new message while no other is unconfirmed. After a reconnect, this time is moved forward by the
+    /// length of the outage, so that outages do not count towards the timeout.
     progress: Instant,
     /// The highest message number published so far.
     highest_published: u64,
     /// When the connection was lost, or `None` while connected.
     disconnected_since: Option<Instant>,
-    /// When a timeout has expired, the end of the short extra wait that lets confirms that have already arrived be
-    /// read.
+    /// The end of the grace period after an expired timeout, or `None` if no timeout has expired. The publisher acts on
+    /// the timeout only after this time, so that it can first read any confirms that have already arrived.
     grace_until: Option<Instant>,
     /// The time at which timeouts were last checked.
     checked_at: Option<Instant>,
-    /// Whether a queue is only checked to exist, or also checked to be declarable, before it is declared on the
-    /// publishing channel.
+    /// How a queue is checked before the first publish to it: only for its existence, or also for its arguments.
     care: Thoroughness,
     /// The number of the latest request to declare a queue. The numbers match replies to requests.
     last_request: u64,
@@ -113,8 +112,8 @@ impl<P: Content> Core<P> {
         self.routes[index].declare_wanted = true;
     }
 
-    /// Whether a message to `to` would be published immediately. Call this only when a message is available, because it
-    /// also schedules the declaration of the destination's queue if that is still needed.
+    /// Whether a new message to `to` would be published immediately. As a side effect, this schedules the declaration
+    /// of the destination's queue if necessary, so call it only when there is a message to publish.
     pub fn has_room(&mut self, to: &Destination, now: Instant) -> bool {
         let Some(index) = self.routes.position(to) else {
             return false;
@@ -125,12 +124,13 @@ impl<P: Content> Core<P> {
         let is_empty = self.unfinished() == 0;
         let route = &mut self.routes[index];
         if is_empty && route.is_undeclared() {
-            // Accept one message although the queue cannot be declared at present. With a message waiting, the failure
-            // is reported and eventually times out.
+            // The queue cannot be declared at present, but let the caller hand over one message anyway. The failure is
+            // reported, and eventually times out, only while a message is waiting.
             return true;
         }
-        // Ask for the queue to be declared, because after a refusal nothing else would trigger that. Do so even if
-        // `is_busy`, because there may be no other reason to open a channel.
+        // If the queue is not known to exist, schedule its declaration, since nothing else would after the broker has
+        // refused a message. Do so even if publishing is impossible now (`is_busy`), because the cause may be a closed
+        // channel that would otherwise never be reopened.
         route.declare_wanted |= !route.is_ready();
         !is_busy
             && route.is_ready()

@@ -46,9 +46,8 @@ impl<P: Content> Core<P> {
         // The cause may be a queue declaration that was sent on this channel without waiting for the reply.
         let is_unproven = |route: &Route<P>| route.state == QueueState::Found;
         let is_declaration = !is_size_error && self.routes.list.iter().any(is_unproven);
-        // Decide whether the unconfirmed messages are certain not to have reached their queues. The broker discards
-        // everything after a failed declaration, and a message that itself closes the channel. It may have accepted any
-        // other message.
+        // Whether the unconfirmed messages certainly did not reach their queues. That is known in two cases: they were
+        // published after a failed declaration, or there is only one message and it made the broker close the channel.
         let is_discarded = is_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
         let entries = self.take_in_flight(if is_discarded {
             Sent::No
@@ -97,8 +96,9 @@ impl<P: Content> Core<P> {
         let failing_for = self.connection.on_lost(now);
         self.limits.on_connection_lost();
         self.disconnected_since = Some(now);
-        // Connections close for many reasons. A `fault` that points to a message therefore counts against the only
-        // unconfirmed message only if that message was deliberately published alone, as a test.
+        // Whether the lost connection counts as evidence against one particular message, which must be the only
+        // unconfirmed message. Connections close for many reasons, so if `fault` could get that message refused, the
+        // message must also have been published alone on purpose, to test it.
         let is_isolated = self.in_flight.len() == 1
             && (self.is_suspect_in_flight() || blame(&fault) == Blame::Unrelated);
         let entries = self.take_in_flight(Sent::Perhaps);
@@ -122,9 +122,9 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Decides what happens to `entries`, the messages that were unconfirmed when `fault` closed the channel or
-    /// connection. They are published again, and one at a time if one of them may have caused the fault. A message that
-    /// is proven to be the cause is refused. `is_isolated` means that only one message was unconfirmed.
+    /// Requeues `entries`, the messages that were unconfirmed when `fault` closed the channel or connection. If one of
+    /// them may have caused the fault, they are published again one at a time to find it. A message that proves to be
+    /// the cause is refused instead. `is_isolated` is whether the close can be attributed to a single message.
     fn find_cause(
         &mut self,
         mut entries: Vec<Entry<P>>,
@@ -144,8 +144,8 @@ impl<P: Content> Core<P> {
         let Some(mut entry) = entries.pop() else {
             return;
         };
-        // A message to a `reply_to` address is blamed at once, because RabbitMQ closes the connection with 541
-        // (internal error) if it cannot decode the address or the address's node is gone.
+        // If the message went to a `reply_to` address, treat it as the certain cause of the close. RabbitMQ closes the
+        // connection with 541 (internal error) if it cannot decode such an address or the address's node is gone.
         let is_reply = matches!(entry.to, Destination::Reply(_));
         let blame = match blame {
             Blame::Possible if is_reply => Blame::Certain,

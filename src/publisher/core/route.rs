@@ -17,8 +17,8 @@ pub(super) enum QueueState {
     Unknown,
     /// The request with this number was sent to declare the queue, and the broker has not replied yet.
     Requested(u64),
-    /// The queue is known to exist, but its arguments are unchecked. Each new publishing channel therefore declares it
-    /// without waiting for the reply, which may still fail.
+    /// The queue exists, but may have other arguments than expected. To check them, each new publishing channel
+    /// declares the queue without waiting for the reply. The broker closes the channel if the arguments differ.
     Found,
     /// The queue needs no further declaration.
     Ready,
@@ -43,8 +43,8 @@ pub(super) struct Route<P> {
     /// The messages to publish, ordered by number.
     pub(super) waiting: VecDeque<Entry<P>>,
     pub(super) throttle: Throttle,
-    /// How many times the publisher has reconnected because a message to this destination was not confirmed in time.
-    /// Each time doubles that timeout, until a connection has worked for a long while.
+    /// The number of recent reconnects that were caused by a message to this destination not being confirmed in time.
+    /// The time allowed for a confirm doubles with each such reconnect.
     pub(super) stalls: u32,
 }
 
@@ -87,8 +87,9 @@ impl<P> Route<P> {
     pub(super) fn on_connection_lost(&mut self) {
         if self.state != QueueState::Ready {
             self.state = QueueState::Unknown;
-            // Keep the replies if one of them reported the queue as missing. This publisher may then just have created
-            // the queue, which a broker crash can lose, so it must create the queue again.
+            // Forget the replies to the unfinished declaration, unless one of them said that the queue was missing. In
+            // that case this publisher may just have created the queue, which a broker crash can lose. Keeping the
+            // reply makes the publisher create the queue again.
             if self.replies.iter().all(Result::is_ok) {
                 self.replies.clear();
             }
@@ -161,9 +162,9 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// Switches the destination `index` from its delay queue, which does not confirm or has conflicting arguments, to
-    /// the queue whose delay is 1 ms longer. Returns `false` if the destination is not a delay queue or queues may not
-    /// be declared.
+    /// Makes the destination `index` use the delay queue whose delay is 1 ms longer. This works around a delay queue
+    /// that does not confirm messages or has conflicting arguments. Returns `false`, and changes nothing, if the
+    /// destination is not a delay queue or `--no-declare` is given.
     pub(super) fn lengthen_delay(&mut self, index: usize, config: &Config) -> bool {
         let work = &config.work;
         let route = &mut self.list[index];
@@ -191,9 +192,9 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// Returns the index of the next message in `suspects` (messages that may have closed a channel or connection) that
-    /// is due to be republished. A message whose queue cannot be published to now is skipped, so that it does not block
-    /// other messages.
+    /// Returns the position in `suspects` of the next message that may be published again now. `suspects` holds the
+    /// messages that may have closed a channel or connection. Those whose queue is paused or not yet declared are
+    /// skipped, so that they do not hold up the others.
     pub(super) fn due_suspect(&self, now: Instant) -> Option<usize> {
         self.suspects.iter().position(|entry| {
             let is_due = entry
@@ -235,9 +236,9 @@ impl<P: Content> Routes<P> {
         self.requeue(entries);
     }
 
-    /// Moves the messages that were suspected of closing a channel or connection back to normal publishing, after the
-    /// real cause was found. A message stays suspected if a close has happened while it was the only unconfirmed
-    /// message.
+    /// Returns the messages that were suspected of making the broker close a channel or connection to normal
+    /// publishing, because the real cause has been found. The exception is a message that was the only unconfirmed
+    /// message during an earlier close: it is still published alone.
     pub(super) fn clear_suspects(&mut self) {
         let mut suspects = Vec::from(std::mem::take(&mut self.suspects));
         for entry in &mut suspects {
@@ -293,8 +294,8 @@ fn route<P>(to: Destination, config: &Config) -> Route<P> {
     }
 }
 
-/// Returns whether the queue of the destination `to` must be declared before the first publish (`Unknown`) or not
-/// (`Ready`). Skipping the declaration loses no message, because the broker returns unroutable messages.
+/// Returns the initial state of the queue of `to`: `Unknown` if the queue must be declared before the first publish,
+/// and otherwise `Ready`. No message is lost if an undeclared queue is missing, because the broker returns it.
 pub(super) fn initial_state(to: &Destination, config: &Config) -> QueueState {
     let needs_declare = match to {
         Destination::Reply(_) | Destination::Results(_) => false,

@@ -3,8 +3,8 @@
 use crate::base::{Fault, Kind};
 use std::time::{Duration, Instant};
 
-/// A message is refused once the connection has closed this many times with an error that may concern the message,
-/// while it was the only unconfirmed message.
+/// The number of times that the broker must close the connection with an internal error (541), while one message is the
+/// only unconfirmed message, before that message is taken to be the cause and is no longer retried.
 const MAX_AMBIGUOUS_FAILURES: u32 = 5;
 
 /// The shortest wait before a message that may have closed a channel or connection is published again. The wait doubles
@@ -17,7 +17,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 pub(super) struct Suspicion {
     /// How often a channel or connection closed while this message was the only unconfirmed message.
     failures: u32,
-    /// How many of the closes in `failures` had a reply code that may or may not be due to the message.
+    /// How many of the channel or connection closes counted in `failures` had reply code 541 (internal error), which
+    /// may or may not have been caused by this message.
     ambiguous_failures: u32,
     /// The earliest time at which the message may be published again.
     pub(super) not_before: Option<Instant>,
@@ -56,9 +57,9 @@ pub(super) enum Blame {
     Certain,
 }
 
-/// Judges from the reply code of `fault` whether a published message caused the channel or connection to close.
-/// RabbitMQ sends 320 when a node stops or an administrator closes the connection, 404 for a missing queue, 505 for
-/// frames out of order, and 541 when one of its processes crashes for any reason.
+/// Judges from the reply code of `fault` whether a published message caused the channel or connection to close. Three
+/// codes are not a message's fault: 320 (a node stopped, or an administrator closed the connection), 404 (missing
+/// queue) and 505 (frames out of order). With 541 (a RabbitMQ process crashed), a message may be the cause.
 pub(super) fn blame(fault: &Fault) -> Blame {
     if fault.kind == Kind::AcknowledgementTimeout {
         // This timeout is about a task's result that was received and not yet acknowledged, not about a published

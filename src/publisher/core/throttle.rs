@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-/// The first pause in publishing after the broker refuses a message. It is short because a queue elects a new leader in
-/// 0.2 s. The pause then doubles, until a full queue is retried about once per second.
+/// The initial pause in publishing after the broker refuses a message. It is short because the cause may be a leader
+/// election, which takes only 0.2 s. The pause doubles with further refusals, up to about a second.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_DOUBLINGS: u32 = 3;
 
-/// While the broker keeps nacking messages, the publishing channel is replaced once per this many attempts. A
-/// replacement must be rare, because it waits for the confirms of all destinations.
+/// If the broker keeps nacking messages, the number of attempts to publish between two replacements of the channel. A
+/// new channel may end the nacks, but must be rare, because all publishing pauses until every message is confirmed.
 const ATTEMPTS_PER_CHANNEL: u32 = 16;
 
 /// The minimum interval between two notices to the user that a queue refuses messages.
@@ -105,8 +105,8 @@ impl Throttle {
     /// Records that the broker accepted a message. Any current pause in publishing continues, because the broker may
     /// have refused other messages.
     pub(super) fn on_confirm(&mut self) {
-        // The limit on unconfirmed messages grows by one per confirm, so it doubles each time that a whole limit's
-        // worth is confirmed.
+        // Raise the limit on unconfirmed messages, which a refusal lowers, by one for each confirm. As in TCP's slow
+        // start, the limit thus doubles with each round trip until it is back at its maximum.
         self.window.limit = self.window.max.messages.min(self.window.limit + 1);
         self.refusal = None;
         self.refused_since = None;

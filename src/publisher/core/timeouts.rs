@@ -112,8 +112,8 @@ impl<P: Content> Core<P> {
         Some(self.connection.stall_timer_start + timeout * 2_u32.pow(self.doublings(oldest.route)))
     }
 
-    /// Returns how many times to double the wait for a confirm from the destination `route`: once for each recent
-    /// reconnect that a missing confirm from it has caused.
+    /// Returns how many times to double the timeout for a confirm from the destination `route`. The timeout doubles
+    /// once for each recent reconnect that was caused by this destination not confirming in time.
     fn doublings(&self, route: usize) -> u32 {
         let stalls = self.routes[route].stalls;
         if self.connection.was_healthy() {
@@ -152,9 +152,9 @@ impl<P: Content> Core<P> {
         self.progress.checked_add(limit)
     }
 
-    /// Returns how long the publisher waits for any confirm before it gives up. This is normally `--confirm-timeout`. A
-    /// queue that temporarily cannot be declared is treated like an unreachable broker, so `--retry-for` then applies
-    /// if it is longer.
+    /// Returns how long the publisher waits for any confirm before it gives up, or `None` for no limit. This is
+    /// normally `--confirm-timeout`. While a queue temporarily cannot be declared, the longer of `--confirm-timeout`
+    /// and `--retry-for` applies, because that situation is like an unreachable broker.
     fn effective_confirm_timeout(&self) -> Option<Timeout> {
         let limit = self.config.confirm_timeout?;
         let is_unavailable = self.routes.list.iter().any(Route::is_undeclared);

@@ -89,8 +89,8 @@ impl<C: Client> Driver<'_, C> {
             {
                 match self.double_prefetch(connection, stuck)? {
                     Some(more) => confirms.receive_replies_from(&consumer.insert(more).consuming),
-                    // The broker refused the new consumer. Start over on a new channel, where starting a consumer
-                    // reveals the reason.
+                    // The broker refused to start a consumer of results with a larger prefetch. Switch to a new
+                    // channel, where the attempt is repeated and its error is handled.
                     None => return Ok(Exit::Replaced),
                 }
             }
@@ -144,8 +144,8 @@ impl<C: Client> Driver<'_, C> {
         match confirms.wait(inbox, self.when_interrupted(), now + timeout) {
             ConfirmsEvent::Event(news) => self.handle_news(news),
             ConfirmsEvent::Reply(delivery) => self.handle_result(delivery)?,
-            // The broker cancelled the consumer of results. Start over on a new channel, where starting a consumer
-            // reveals the reason.
+            // The broker cancelled the consumer of results without giving a reason. Switch to a new channel and consume
+            // again. If the cause persists, such as a deleted queue, that attempt reports it.
             ConfirmsEvent::ConsumerCancelled => return Ok(Some(Exit::Replaced)),
             ConfirmsEvent::Inbox(item) => self.client.accept(item, &mut self.core, Instant::now()),
             ConfirmsEvent::Closed => {

@@ -152,11 +152,11 @@ impl<C: Client> Driver<'_, C> {
     }
 
     /// Opens a spare channel on which to declare a queue that turned out to be missing or to have other arguments.
-    /// Returns why the connection must be given up, or `None` on success.
+    /// Returns `None` on success, and otherwise why the connection must be replaced.
     ///
-    /// The connection may be blocked by then: the first publish does not wait for the queue to be checked, and during a
-    /// resource alarm any publish makes the broker block the connection. Only a new connection can then declare the
-    /// queue.
+    /// Opening fails if the broker has blocked the connection. That can happen before the queue is declared, because
+    /// the first message is published without waiting for the queue's check, and any publish during a resource alarm
+    /// (low memory or disk) causes a block. A new connection is not blocked, and can declare the queue.
     fn reserve_channel(&self, connection: &mut Connection) -> Option<Exit> {
         if self.core.is_blocked() {
             let text = "the broker has blocked the connection";

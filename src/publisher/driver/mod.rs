@@ -75,8 +75,8 @@ pub struct Driver<'a, C: Client> {
     /// The delivery tag of the latest task result that was received on the current channel.
     last_result_tag: u64,
     queue_limit_refusals: u32,
-    /// Whether a connection was given up because the broker blocked it during a resource alarm. From then on, the work
-    /// queue is checked before the first publish instead of together with it.
+    /// Whether an earlier connection was dropped because the broker, short of memory or disk, blocked it. If so, later
+    /// connections check that the work queue exists before they publish, since publishing triggers the block.
     has_seen_alarm: bool,
     has_warned_unindexed: bool,
 }
@@ -190,8 +190,8 @@ impl<'a, C: Client> Driver<'a, C> {
                         return Ok(NextStep::Again);
                     }
                 }
-                // Drop `burst` first, which ends its write timeout, so that a slow `on_outcome` cannot make that
-                // timeout expire.
+                // Drop `burst`, the current run of publishes, before calling the client. Its write timeout would
+                // otherwise keep running, and could expire during a slow `on_outcome`.
                 Action::PublishOutcome(outcome) => {
                     burst = None;
                     self.client.on_outcome(outcome)?;
@@ -281,9 +281,9 @@ impl<'a, C: Client> Driver<'a, C> {
         }
     }
 
-    /// Returns the `fault` of a failed queue declaration, after telling the client if it is due to a broker limit. In a
-    /// worker, a fault from the limit on queues (`max-queues`) is made transient for several attempts, during which
-    /// workers delete the queues that they can do without. `new_task` has no such queues, so it fails immediately.
+    /// Handles the `fault` of a failed queue declaration, and returns it. Tells the client if a broker limit is the
+    /// cause. In a worker, hitting the limit on queues (`max-queues`) is turned into a transient fault several times,
+    /// so that workers have time to delete their non-essential queues. `new_task` has none, so it is not retried.
     fn declare_failed(&mut self, mut fault: Fault) -> Fault {
         report_limit(self.client, &fault);
         if fault.limit() == Some(Limit::Queues)

@@ -42,9 +42,9 @@ impl ResultConsumer<'_> {
         self.acknowledged += tokens.iter().filter(is_own).count() as u64;
     }
 
-    /// Whether no further result can arrive, because the consumer's prefetch limit is used up by results that
-    /// `--keep-order` holds back unacknowledged. `newest` is the latest delivery tag. `held` is the number of such
-    /// results, including those delivered to earlier consumers. All other results will be acknowledged soon.
+    /// Whether no further result can arrive, because the results that `--keep-order` holds back unacknowledged fill
+    /// this consumer's prefetch limit. `newest` is the channel's latest delivery tag. `held` is the number of held-back
+    /// results, including those that earlier consumers received.
     pub(super) fn is_stuck(&self, newest: u64, held: usize) -> bool {
         let delivered = newest.saturating_sub(self.previous_tag);
         let waiting = delivered.saturating_sub(self.acknowledged);
@@ -122,9 +122,8 @@ impl<C: Client> Driver<'_, C> {
         Ok(Exit::Replaced)
     }
 
-    /// Declares the results queue without waiting, which is safe because the broker handles the
-    /// declaration before later publishes. If the queue was declared before, declares it passively
-    /// instead, to detect its deletion.
+    /// Declares the results queue. The first declaration does not wait for the reply, which is safe because the broker
+    /// handles it before any later publish. Later calls use a passive declare, which fails if the queue was deleted.
     fn declare_results_queue(
         &self,
         queue: &ResultsQueue,
@@ -195,8 +194,8 @@ impl<C: Client> Driver<'_, C> {
         Ok(self.consume(&queue, connection, channel, more).ok())
     }
 
-    /// Deletes the results queue, without waiting, if every result has been handled. The broker deletes
-    /// the queue before it replies to the closing of the connection.
+    /// Deletes the results queue if every result has been handled. There is no need to wait for the reply, because the
+    /// connection is closed next, and the broker finishes the deletion before it confirms that close.
     pub(super) fn delete_results(&mut self, channel: &Channel) {
         let sink = self.client.result_sink().filter(|sink| sink.is_drained());
         if let Some(ResultSource::Queue(queue)) = sink.map(|sink| sink.source()) {
