@@ -7,12 +7,13 @@ use super::queue_type::QueueType;
 use crate::amqp::QueueArguments;
 use std::time::Duration;
 
-/// The number of token messages in the queue [`Auxiliary::Rate`]. A worker holds the lock of `--rate` when it
-/// receives a token. Spare tokens save the next holder from waiting until the previous one has requeued its token.
+/// The number of messages (tokens) in the queue [`Auxiliary::Rate`], which is the lock with which workers share
+/// `--rate`. A worker has the lock once it receives a token. There are several tokens so that the next worker need not
+/// wait until the previous worker has requeued its token.
 pub const RATE_TOKENS: u32 = 3;
 
-/// The maximum number of entries in an index (a queue that lists other auxiliary queues);
-/// `MAX_INDEX_BYTES` limits its size. A full index drops its oldest entries.
+/// The maximum number of messages in a queue that lists the names of delay queues or results queues. When such a queue
+/// is full, the broker drops its oldest messages. `MAX_INDEX_BYTES` likewise limits their total size.
 const MAX_INDEX_ENTRIES: i64 = 10_000;
 const MAX_INDEX_BYTES: i64 = 1 << 20;
 
@@ -41,8 +42,8 @@ pub enum Auxiliary<'a> {
     ResultsLock,
     /// The stream that stores the work queue's cancellations and pauses.
     Stream,
-    /// The exchange that carries pauses to [`Self::Stream`]. Its exchange type tells workers
-    /// whether that stream exists.
+    /// The exchange that carries pause requests to [`Self::Stream`], the stream of cancellations and pauses. The
+    /// exchange's type also serves as a flag, from which workers learn whether that stream exists.
     StreamExchange,
     /// A queue that serves as a lock, so that one command at a time replaces [`Self::StreamExchange`].
     StreamLock,
@@ -50,27 +51,28 @@ pub enum Auxiliary<'a> {
     History,
     /// The fanout exchange that carries requests to all workers.
     ///
-    /// The exchange must not be auto-delete. If RabbitMQ 4.3.6 deletes an exchange while a queue is
-    /// being bound to it, later declarations close the connection with `INTERNAL_ERROR`. With three
-    /// series of short-lived workers, that hit over 100 of 150.
+    /// The exchange must not be auto-delete. If RabbitMQ 4.3.6 deletes an exchange while a queue is being bound to it,
+    /// later declarations close the connection with `INTERNAL_ERROR`. In a test with three parallel series of
+    /// short-lived workers, over 100 of 150 workers got that error.
     ControlExchange,
     /// The queue in which one worker receives requests. The number is random, and makes the queue's name unique.
     Requests(u64),
-    /// An empty queue with one consumer per worker that listens for requests. Its consumer count tells the
-    /// sender of a request how many replies to expect, including those of paused and draining workers.
+    /// An empty queue that exists only to count workers: each worker that listens for requests consumes from it, even
+    /// while paused or draining. The sender of a request reads the consumer count to know how many replies to expect.
     Roster,
     /// An empty queue with one consumer per paused worker.
     Paused,
-    /// An empty queue whose consumers are the workers that would otherwise not be counted: they lack
-    /// permission for the `Roster` queue, and are paused or hold tasks without consuming. The queue is named
-    /// like a delay queue (of 0 ms), because every worker with a command has permission for delay queues.
+    /// An empty queue whose consumer count reveals workers that no other count includes. A worker consumes from it
+    /// while it is not consuming tasks (paused or draining), if it lacks permission for the `Roster` queue, which
+    /// normally counts workers. The name is that of a 0 ms delay queue, because every worker with a command may use
+    /// delay queues.
     Unlisted,
     /// The queue that serves as the lock for `--rate`. The queue's single active consumer holds the lock.
     Rate,
     /// The queue whose messages list the work queue's delay queues.
     DelayIndex,
-    /// The queue whose messages list the names of stored results. If release 0.2.0 created this
-    /// queue, it has an expiry time until a sender replaces it.
+    /// The queue whose messages list the names of stored results (`--results NAME`). Release 0.2.0 created this queue
+    /// with an expiry time. If `new_task` finds such a queue, it replaces it with a permanent queue.
     ResultsIndex,
     /// An exchange that is declared and deleted to flush the declaration of a new queue to disk. Its
     /// parent is the new queue.
@@ -110,8 +112,8 @@ pub enum Permission {
 }
 
 impl Auxiliary<'_> {
-    /// The auxiliary objects of which a work queue has at most one, in the order of deletion. The indexes
-    /// (the queues that list other queues) come last, so that an interrupted deletion can be repeated.
+    /// The auxiliary queues and exchanges of which a work queue has at most one each, in the order in which they are
+    /// deleted. The queues that list other queues come last, so that an interrupted deletion can still find the rest.
     pub const SINGLETONS: [Self; 12] = [
         Self::StreamExchange,
         Self::ControlExchange,

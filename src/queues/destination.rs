@@ -7,8 +7,8 @@ use super::work_queue::{Declare, WorkQueue};
 use crate::amqp::QueueArguments;
 use std::time::Duration;
 
-/// The queue to which a message is published. Of these queues, only the auxiliary ones get arguments that
-/// the user has not asked for, so that other clients can still declare the work queue without arguments.
+/// The queue to which a message is published. The work queue is declared with no arguments but those that the user
+/// asked for, so that other clients can still declare it. Only the auxiliary queues get further arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// The tail of the work queue.
@@ -36,14 +36,14 @@ impl Destination {
         }
     }
 
-    /// Returns the `expiration` property for a task sent to this destination.
+    /// Returns the `expiration` property for a task sent to this destination: the delay for a delay queue, else `None`.
     ///
-    /// The queue's `x-message-ttl` is not enough. When several clients declare a quorum queue at
-    /// once, RabbitMQ 3.10 accepts messages just before it applies the TTL. Such a message never
-    /// expires and blocks all later ones (three nodes, four clients: 43 of 150 queues; with this
-    /// property, 0 of 120).
+    /// The delay queue's own `x-message-ttl` is not enough. When several clients declare a quorum queue at once,
+    /// RabbitMQ 3.10 accepts messages just before it applies the TTL. Such a message never expires and blocks all later
+    /// messages. With three nodes and four clients, 43 of 150 queues got stuck without this property, and 0 of 120 with
+    /// it.
     ///
-    /// With `--no-declare` there is no expiration, since the queue's dead-letter target is unknown.
+    /// With `--no-declare` the result is always `None`, because it is unknown where the queue sends expired messages.
     pub fn expiration(&self, declare: Declare) -> Option<Duration> {
         match self {
             Self::Delay(delay) if declare == Declare::Yes => Some(*delay),

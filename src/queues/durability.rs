@@ -7,13 +7,13 @@ use crate::task::SHORT_STRING_MAX;
 use std::thread;
 use std::time::Duration;
 
-/// How long to wait until a new quorum queue or stream is safely on disk. A killed broker may lose
-/// a queue that was declared less than a second ago, and this value adds a margin. The first retry
-/// that uses a new delay queue is held up by this wait.
+/// How long to wait after declaring a quorum queue or stream until it is safely on disk. A killed broker may lose a
+/// queue that is less than a second old, and this value adds a margin. The cost is that the first task sent to a new
+/// delay queue is late by this time.
 pub const NEW_QUEUE_SYNC_TIME: Duration = Duration::from_millis(1500);
 
-/// The first RabbitMQ version that cannot store its metadata in Mnesia, which may lose a new queue in a crash. An
-/// earlier broker that already uses Khepri is treated as if it used Mnesia, at the cost of one needless round trip.
+/// The first RabbitMQ version that never uses Mnesia, the metadata store that may lose a new queue in a crash. All
+/// earlier versions are assumed to use Mnesia. If one uses the newer store Khepri, that only wastes a round trip.
 const FIRST_WITHOUT_MNESIA: BrokerVersion = (4, 3);
 
 /// How long to wait for Mnesia (RabbitMQ's metadata store before 4.3) to flush its log by itself:
@@ -25,14 +25,12 @@ pub fn may_lose_new_queue(version: BrokerVersion) -> bool {
     version < FIRST_WITHOUT_MNESIA
 }
 
-/// Waits until the declaration of `queue` is on disk. Returns the channel unless the broker closed
-/// it.
+/// Waits until the declaration of `queue` is on disk. Returns the channel unless the broker closed it.
 ///
-/// Mnesia logs a declaration, flushes the log and replies. The commit is a second record, which
-/// misses that flush about one time in ten and is written with the next flush or two seconds later
-/// (Erlang's `disk_log`). A broker killed in between loses the queue and all its confirmed messages
-/// (3.10.8: 6 of 44 kills). Declaring and deleting an exchange forces the next flush. Without
-/// permission for that, the function sleeps instead.
+/// Mnesia, RabbitMQ's metadata store, replies to a declaration before its commit record is certain to be on disk. About
+/// one time in ten, that record is written only with the next flush, or two seconds later (Erlang's `disk_log`). A
+/// broker that is killed in between loses the queue and all its confirmed messages (6 of 44 kills on 3.10.8). This
+/// function forces a flush by declaring and deleting an exchange. If the user may not do that, it sleeps instead.
 ///
 /// Fails only if the connection is lost.
 pub fn make_durable(channel: Channel, queue: &str) -> Result<Option<Channel>, Fault> {

@@ -4,13 +4,13 @@ use super::name::{DEFAULT_QUEUE, QueueName};
 use crate::base::quoted;
 use std::sync::OnceLock;
 
-/// The queue of the `worker run` job that this process works on, if any. It is global because, like
-/// `TASK_QUEUE`, it affects every command line that a message suggests.
+/// The queue of the `worker run` job that this process works on, if any. Messages that suggest a `worker` command line
+/// name this queue with `--job` instead of `-q`. The value is global because such messages are built in many places.
 static JOB: OnceLock<QueueName> = OnceLock::new();
 
 impl QueueName {
-    /// Makes the `worker` command lines that messages suggest name this queue with `--job`, because
-    /// `-q` would not find the job's broker.
+    /// Records that this queue belongs to a `worker run` job. When a message then suggests a `worker` command line for
+    /// the queue, it uses `--job` instead of `-q`, because `-q` would not find the job's broker.
     pub fn hint_as_job(&self) {
         JOB.get_or_init(|| self.clone());
     }

@@ -44,8 +44,9 @@ pub const GUESSED_DELAYS: [Duration; 9] = [
     Duration::from_secs(3600),
 ];
 
-/// A queue whose messages list auxiliary queues of a work queue, since AMQP cannot list queues. Results have
-/// an index of their own, because their names accumulate and could push the delays out of a full index.
+/// A queue whose messages name other auxiliary queues of a work queue. It is needed because AMQP cannot list queues.
+/// Delay queues and results queues are listed separately, because a full list drops its oldest entries, and the many
+/// names of results could push out the delays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Index {
     /// The index of delay queues. Each entry is a delay in milliseconds. Entries that are not

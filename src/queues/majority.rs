@@ -27,12 +27,13 @@ pub fn inspect_work_queue(
         .transpose()
 }
 
-/// Returns the work queue's message and consumer `counts`, verified. If both are zero, which a cluster also
-/// reports for a queue without a leader, checks the cluster and corrects the number of ready tasks where it can.
+/// Checks the work queue's message and consumer `counts`, and returns them. If both are zero, they may be false,
+/// because a cluster also reports zeros for a queue without a leader. In that case, checks the cluster's health and, if
+/// a node is down, gets the number of ready tasks from the queue's leader.
 ///
 /// # Errors
-/// Fails with [`Kind::Unavailable`] if the zeros may be false, or with a transient fault if the
-/// connection was lost during the check.
+/// Fails with [`Kind::Unavailable`] if the zeros may be false, or with a transient fault if the connection was lost
+/// during the check.
 pub fn verify_zeros(
     connection: &Connection,
     work: &QueueName,
@@ -50,13 +51,14 @@ pub fn verify_zeros(
     if down == 0 {
         return Ok(counts);
     }
-    // A node is down, so ask the queue's leader. The earlier check is not enough: Mnesia accepts
-    // changes even in a minority, and the queue may have fewer nodes than the cluster.
+    // A node is down, so get the count from the queue's leader. That the cluster still accepts changes does not prove
+    // that the queue has a leader: Mnesia (the older metadata store) accepts changes even in a minority, and the queue
+    // may be replicated on only some of the nodes.
     let name = work.clone();
     let request = move |shared: &mut Connection| shared.channel()?.count_by_leader(name.as_str());
     let no_leader = "it has no leader, or has lost a majority of its nodes";
-    // A single node that is down does not show that the majority is lost, because two URLs usually
-    // name only a part of a larger cluster.
+    // Whether so many of the nodes in the user's URLs are down that the cluster has probably lost its majority. One
+    // node is never enough, because a list of two URLs usually names only a part of a larger cluster.
     let is_in_minority = down > 1 && 2 * down > connection.other_nodes.len();
     match connection.request_briefly(work.as_str(), request) {
         Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
@@ -72,8 +74,9 @@ pub fn verify_zeros(
     }
 }
 
-/// Whether the cluster replies, even with a refusal, to a request that would change its metadata. This detects a
-/// lost majority, in which Khepri (the metadata store) still counts queues but leaves every change unanswered.
+/// Whether the cluster replies at all to a request that would change its metadata. A refusal counts as a reply. No
+/// reply means that the cluster may have lost its majority, because its metadata store Khepri then leaves changes
+/// unanswered.
 fn accepts_changes(connection: &Connection, work: &QueueName) -> bool {
     let writable = Auxiliary::ControlExchange.name(work);
     let readable = Auxiliary::StreamExchange.name(work);

@@ -51,9 +51,9 @@ impl WorkQueue {
         adoptable.then_some(mismatch.current)
     }
 
-    /// Declares the queue. An existing queue of another type is adopted unless the user required a
-    /// type. The reason is that RabbitMQ's tutorials declared their queue without a type until March
-    /// 2026 and as `quorum` since then, and both queues must work.
+    /// Declares the work queue. If it already exists with another type, it is used as it is, unless the user required a
+    /// type. Both types must work because RabbitMQ's tutorials use the same queue, and declared it without a type until
+    /// March 2026 and as `quorum` since then.
     pub(super) fn ensure(
         &self,
         care: Thoroughness,
@@ -181,7 +181,7 @@ pub fn priority_note(
     const FIRST_WITH_QUORUM_PRIORITIES: BrokerVersion = (4, 0);
     let name = &queue.name;
     match (queue_type, queue.max_priority) {
-        // The queue has no priorities, or it would have refused our declaration without `x-max-priority`.
+        // A classic queue that accepted a declaration without `x-max-priority` has no priorities.
         (QueueType::Classic, None) => Some(format!(
             "--priority has no effect: queue `{name}` was created without priorities; use another \
              name with --queue, and --max-priority 5 in every command that uses it"

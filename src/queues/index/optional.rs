@@ -12,14 +12,15 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub enum OptionalQueue {
     Index(Index),
-    /// The queue [`Auxiliary::Unlisted`], which counts the workers that receive no requests. Since
-    /// those workers cannot be asked to give the queue up, it has to be deleted.
+    /// The queue [`Auxiliary::Unlisted`], whose consumer count reveals paused or draining workers that lack the
+    /// permission to receive requests. They cannot be asked to leave the queue, so it is deleted while in use.
     Unlisted,
 }
 
 impl OptionalQueue {
-    /// The order in which optional queues are deleted, from the least important to the most. The indexes matter
-    /// least, because unlisted results still expire and the usual delay queues are found without an index.
+    /// The queues that may be deleted when the broker's `max-queues` is reached, least important first. The indexes
+    /// (lists of results queues and delay queues) matter least: results expire even if they are not listed, and common
+    /// delay queues are found by guessing their names.
     pub const DELETION_ORDER: [Self; 3] = [
         Self::Index(Index::Results),
         Self::Index(Index::Delays),

@@ -46,14 +46,16 @@ impl IndexWriter {
         let appended = self
             .try_briefly(move |connection, work| append(connection, work, Index::Results, &name));
         if matches!(appended, Ok(Some(Lifetime::Expiring))) {
-            // The index has an expiry, so replace it with a permanent one. This has no overall timeout, because
-            // stopping halfway would lose entries. That is safe, as the index's node has just responded.
+            // The index (the queue that lists results queues) was created with an expiry, so recreate it without one.
+            // No overall timeout applies, because stopping halfway would lose entries. A hang is unlikely, since the
+            // index's node has just responded.
             let _ = self.with_connection(|connection| remove_expiry(connection, &self.work.name));
         }
     }
 
-    /// Stores `entry`, a notice for `worker wait`, in the index of delay queues. Errors are ignored, and a signal
-    /// does not interrupt the write. The notice expires, so that notices do not push the delays out of a full index.
+    /// Stores `entry`, a notice for `worker wait` that a list was not sent completely. Errors and signals are ignored.
+    /// The notice goes into the queue that lists the delay queues. It expires, so that notices cannot fill that queue
+    /// and push out its real entries.
     pub fn record_notice(&self, entry: String) {
         let mut writer = self.clone();
         writer.connector.options.when_interrupted = never();
@@ -93,11 +95,13 @@ impl IndexWriter {
         let _ = self.try_briefly(prune);
     }
 
-    /// Sends the declare `request` like [`DeclareRequest::put`], and keeps the index of delay queues up to date.
+    /// Sends the declare `request` like [`DeclareRequest::put`], with two additions.
     ///
-    /// A delay queue is recorded when it is found missing, before it is created, so that no crash
-    /// leaves it unlisted. If `max-queues` refuses the request, the optional queues are deleted one at
-    /// a time, and the request is repeated after each deletion.
+    /// If the reply shows that a delay queue is missing, the queue is added to the list of delay queues. This happens
+    /// before the queue is created, so that no crash leaves it unlisted.
+    ///
+    /// If the broker's `max-queues` is reached, non-essential queues are deleted one at a time, and the request is
+    /// repeated after each deletion.
     pub fn put(
         &self,
         request: &DeclareRequest,
@@ -116,8 +120,8 @@ impl IndexWriter {
                 .as_ref()
                 .is_err_and(|fault| fault.limit() == Some(Limit::Queues))
             {
-                // The declare is repeated directly after the deletion, on the same channel.
-                // Otherwise a worker could create another queue first, and reach `max-queues` again.
+                // Delete the non-essential queue and repeat the refused declaration at once, on the same channel. After
+                // any gap, a worker could have used the freed place under `max-queues` for another queue.
                 self.delete_with(optional, &mut warn, |channel, queue| {
                     channel.delete_nowait(queue)?;
                     (result, _) = request.put(channel, version);
@@ -250,9 +254,9 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     let Some(mut entries) = Index::Results.hold(&channel, connection, work)? else {
         return Ok(());
     };
-    // The deletion loses no entry. The old entries are in `entries`, and are published again below. They do not
-    // block the deletion, because the broker ignores unacknowledged messages when it checks that a queue is empty.
-    // If another process has appended an entry meanwhile, the queue is not empty and the deletion fails.
+    // Delete the index queue so that it can be recreated. Its entries, which this channel holds unacknowledged, are
+    // saved in `entries`, and the broker counts the queue as empty despite them. If another process has appended an
+    // entry meanwhile, the queue is not empty and the deletion fails, so no entry is lost.
     channel.delete_empty(&queue)?;
     channel.declare(&queue, &object.arguments(work))?;
     let last = entries.pop_last();
@@ -280,7 +284,8 @@ fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
         if results_exist(connection, work, &entry.body)? {
             break;
         }
-        // If this unacknowledged entry is the last, delete the index. An entry appended meanwhile makes that fail.
+        // The entry just received is obsolete. If no other entry is left, delete the whole index queue. The deletion
+        // fails, as it should, if another process has appended an entry meanwhile.
         if channel.inspect(&queue)?.ready == 0 {
             return channel.delete_empty(&queue);
         }
