@@ -30,8 +30,8 @@ pub struct Broker {
     /// The command-line options of this invocation that concern the connection and logging. `--url` is always among
     /// them.
     pub options: Vec<GivenOption>,
-    /// The options for the URL and the credentials, with a space before each option. They are appended whenever a
-    /// hint on stderr suggests a command to the user.
+    /// The URL and credential options of this invocation as shell text, with a space before each option. This text is
+    /// appended to each `worker` command that a message suggests to the user.
     access_options: String,
     /// The `-S` and `--sshloginfile` options of this invocation.
     hosts: Vec<GivenOption>,
@@ -55,8 +55,8 @@ impl Broker {
         Self::for_job(common, given, report)
     }
 
-    /// Like [`Self::open`], but if the private broker (the RabbitMQ server that this program starts itself) is chosen,
-    /// also keeps it running. If that broker is lost for good, the run stops as it does after a signal.
+    /// Like [`Self::open`], but also keeps the private broker (the RabbitMQ server that this program starts itself)
+    /// running, if that is the chosen broker. If it is lost for good, `worker run` stops as it does after a signal.
     pub fn for_job(
         common: &Common,
         given: &[GivenOption],
@@ -149,7 +149,7 @@ impl Broker {
     }
 
     /// Returns the command line that continues `job` and appends to the job's recorded output file. If `needs_list` is
-    /// set, the line includes the command and the list where possible.
+    /// set, the line repeats the job's command and input list where possible, instead of only naming the job.
     pub fn next_line(&self, job: &Job, needs_list: bool) -> String {
         let redirection = destination::redirection(job);
         let whole = whole_line(job, &self.access_options, &redirection).filter(|_| needs_list);
@@ -214,8 +214,8 @@ pub fn admin_config(connector: &Connector, name: &QueueName) -> Result<admin::Co
     admin::Config::new(work_queue(name), queues, connector.clone(), None)
 }
 
-/// Like [`admin_config`], but for deleting `job`. If the job is on the user's private local broker, the many small
-/// requests of a deletion are sent together.
+/// Returns the settings of the administrative command that deletes `job`. If the job is on the user's private local
+/// broker, the deletion's many small requests to the broker are sent together.
 pub fn deletion_config(
     connector: &Connector,
     job: &Job,
@@ -255,8 +255,8 @@ pub fn with_connection<T>(
     })
 }
 
-/// Returns the directory with the job records of the broker that `common` selects. For the user's private local broker,
-/// it is inside that broker's own directory, so that the records are deleted with the broker's data.
+/// Returns the directory with the job records of the broker that `common` selects. If that is the user's private local
+/// broker, the records are inside the broker's own directory, so that they are deleted with its data.
 pub fn store(common: &Common, report: &Report) -> Result<Store, Fault> {
     store_of(
         (!chooses_private(common, report))

@@ -27,14 +27,14 @@ pub struct Choice {
     pub job: Job,
     /// The counts of the job's tasks that are still in the broker, or `None` if the job's queue no longer exists.
     pub leftovers: Option<Leftovers>,
-    /// The name of a finished job in the same working directory that is newer than `job`. If there is such a job, the
-    /// user may have forgotten about `job` and not mean to resume it.
+    /// The name of a newer job in the same working directory that has finished, if any. It is used for a warning,
+    /// because the user may have forgotten about the older `job` and not mean to resume it.
     pub finished_since: Option<QueueName>,
 }
 
-/// Fails if no job `name` is recorded for `broker` or, without a name, no job of the working directory. Warns if
-/// another machine has a newer unfinished job that also matches. Only files are read, so the broker need not be
-/// running.
+/// Checks that `broker` has a job to resume: the job `name` or, without a name, any job of the working directory. Warns
+/// if another machine has a newer unfinished job that also matches. This reads only the job records on disk, so the
+/// broker need not be running.
 pub fn check_store(
     name: Option<&QueueName>,
     broker: &Broker,
@@ -139,8 +139,8 @@ pub fn latest(
     latest.ok_or_else(|| no_job(None))
 }
 
-/// Counts the tasks that `job` has left in the broker. If the user's private local broker has just started, this waits
-/// first, because the broker may still hide delayed retries from the count.
+/// Counts the tasks that `job` has left in the broker. If the user's private local broker has just started, this first
+/// sleeps for a while, because such a broker may leave tasks that wait for a retry out of its counts.
 fn count(
     job: &Job,
     broker: &Broker,

@@ -26,8 +26,8 @@ const AGES: [(&str, Duration); 4] = [
     ("1h", Duration::from_secs(60 * 60)),
 ];
 
-/// Fails if the private broker is too close to its limit on open files for a new job. The remaining files are reserved
-/// for resuming and deleting jobs.
+/// Fails if the user's private local broker is too close to its limit on open files to take a new job. The broker's
+/// last free file descriptors are reserved for resuming and deleting the existing jobs.
 pub fn check_room(broker: &Broker, report: &Report) -> Result<(), Fault> {
     let files = broker.is_private.then(|| private::lack_of_files(report));
     let Some(files) = files.flatten() else {

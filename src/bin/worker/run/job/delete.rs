@@ -53,8 +53,8 @@ pub fn delete_jobs(
     report.result().map(|()| code)
 }
 
-/// Warns if `jobs` includes finished jobs that `--resume COMMAND` has used. Once such a job is deleted, repeating that
-/// command line runs all its inputs again.
+/// Warns if `jobs`, which are about to be deleted, include finished jobs that were run with `--resume COMMAND`.
+/// Repeating such a command line skips the finished inputs only as long as its job exists.
 fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
     let is_relied_on = |job: &&&Job| job.record.keeps_ledger && job.record.has_succeeded();
     let mut relied_on = jobs.iter().filter(is_relied_on);
@@ -70,8 +70,8 @@ fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
 
 fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
     let lock = job.lock()?;
-    // Check the record again: since it was read, a new job may have taken the name, or the job may have been resumed
-    // with a new input list.
+    // Read the job's record again now that the job is locked. Since the first read, a new job may have taken the name,
+    // or the job may have been resumed with a new input list.
     let is_same = |now: Job| now.record.started_ms == job.record.started_ms;
     let (Some(lock), true) = (lock, job.reload()?.is_some_and(is_same)) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));

@@ -29,7 +29,7 @@ enum Destination {
 #[derive(Deserialize, Serialize)]
 struct Output {
     to: Destination,
-    /// The number of successful inputs whose output was printed before this destination was first used.
+    /// The number of successful inputs whose output the job had already printed when it began to print to `to`.
     after: u64,
     /// Whether stdout was opened for appending, as with `>>`.
     #[serde(default)]
@@ -47,7 +47,8 @@ impl Destination {
     }
 }
 
-/// Notes whether stdout is an empty file. Call this before anything is printed, because stderr may go to the same file.
+/// Remembers whether stdout is an empty file at the start of this process. Call this before printing anything, even to
+/// stderr, which may go to the same file.
 pub fn note_size() {
     LazyLock::force(&WAS_EMPTY);
 }
@@ -80,7 +81,8 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
                 return;
             }
             let is_stdout = to == Destination::of_stdout();
-            // A redirection with `>>` does not truncate, so an empty file has been rotated and needs no warning.
+            // Do not warn if the output file was opened with `>>`. That never truncates a file, so the file is empty
+            // because something else, such as log rotation, has emptied it.
             if !(if is_stdout { is_stdout_appended() } else { is_appended }) {
             report.warn_always(&format!(
                 "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; next \
@@ -99,8 +101,8 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let _ = fs::remove_file(job.file(FILE));
 }
 
-/// Records where this process's stdout goes, in a file of `job`. Errors are ignored, because only messages use that
-/// file.
+/// Records where this process's stdout goes, in a file in the state directory of `job`. Errors are ignored, because the
+/// information is used only in messages to the user.
 pub fn remember(job: &Job, totals: Totals) {
     let to = Destination::of_stdout();
     let (earlier, is_appended) = (read(job).filter(|it| it.to == to), is_stdout_appended());

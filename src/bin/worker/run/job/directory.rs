@@ -10,8 +10,9 @@ use std::{env, io, path};
 use work_queue::base::{Fault, Kind};
 use work_queue::cli::{CONCEALED, Common, GivenOption};
 
-/// Executes this program again in the working directory of `job`, so that commands inherit the right `PWD`. The
-/// arguments are `call`, then the `given` options, then the command in `words`, if any. Returns only on failure.
+/// Replaces this process with a new instance of this program in the working directory of `job`, so that the job's
+/// commands inherit the right `PWD`. The new arguments are `call` (such as `run --resume=NAME`), then the `given`
+/// options, then the command in `words`, if any. Returns only on failure.
 pub fn restart_in_directory(
     job: &Job,
     call: &[OsString],

@@ -63,9 +63,9 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// Combines `totals`, the recorded outcomes, with `leftovers`, the counts of the job's queues. The queues are
-    /// needed because only the broker knows how many unfinished inputs are dead letters (a user may replay them at any
-    /// time), and how many tasks were added from outside the input list.
+    /// Computes a job's state and counts from `totals`, its recorded outcomes, and `leftovers`, the counts of its
+    /// queues. Only the queues show how many unfinished inputs are dead letters (a user may replay them at any time),
+    /// and how many tasks were added from outside the input list.
     pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
         let Totals { inputs, added, .. } = totals;
         // Release 0.4.0 kept no outcomes of a job that had succeeded, so for such a job every sent input counts as
@@ -80,8 +80,8 @@ impl Figures {
         let has_ended = progress == Progress::Exhausted || record.end.is_some();
         let has_no_copies = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
         let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_copies;
-        // Unless the job may have tasks from outside its input list, every task in the broker stands for an input, and
-        // must not be counted a second time.
+        // Count the broker's tasks separately only if the job may have tasks from outside its input list. Otherwise
+        // each task in the broker belongs to an input that is already counted in `unfinished`.
         let (other_tasks, dead) = if has_other_tasks {
             (leftovers.tasks, leftovers.dead)
         } else {
@@ -115,9 +115,9 @@ impl Figures {
         }
     }
 
-    /// Whether the recorded outcomes in `totals` may be incomplete because a worker outside `worker run` has run tasks.
-    /// This is possible if tasks were added to the job, or if some inputs have neither an outcome nor a task in the
-    /// broker.
+    /// Whether `totals`, the job's recorded outcomes, may lack tasks that were run by a worker that `worker run` did
+    /// not start. The signs of this are tasks that were added from outside the input list, or inputs that have neither
+    /// an outcome nor a task in the broker.
     pub fn lacks_outcomes(record: &Record, totals: Totals, leftovers: Leftovers) -> bool {
         let inputs = totals.inputs;
         let known =

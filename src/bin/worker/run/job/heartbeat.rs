@@ -32,7 +32,8 @@ pub struct Heartbeat {
 
 /// The heartbeat file. It has three lines: the machine's name, an ID of the holder, and the number of the beat.
 struct BeatFile {
-    /// The parent directory is kept open, because a job's state directory may move to another store while it is locked.
+    /// The directory that contains the heartbeat file. It is kept open instead of being named by a path, because a
+    /// job's directory is renamed, while locked, when the job moves to another broker.
     directory: File,
     name: PathBuf,
     /// The first two lines of the file, which identify the holder.
@@ -42,8 +43,8 @@ struct BeatFile {
 /// The error that another process holds the heartbeat file.
 pub struct IsHeld;
 
-/// Returns the machine named in the heartbeat file at `path`, unless it is this machine. The other machine need not be
-/// alive.
+/// Returns the machine named in the heartbeat file at `path`, or `None` if that is this machine or there is no such
+/// file. This does not check whether the named machine is still updating the file.
 pub fn other_machine(path: &Path) -> Option<String> {
     machine_in(&fs::read(path).ok()?).filter(|machine| *machine != this_machine())
 }
@@ -57,11 +58,12 @@ pub fn seems_alive(path: &Path) -> bool {
 }
 
 impl Heartbeat {
-    /// Creates the heartbeat file at `path`, and starts a thread that updates it every second. The caller must hold the
-    /// `flock`, which proves that any earlier holder on this machine is gone. `on_loss` is called if another machine
-    /// takes over the lock while this process is suspended.
+    /// Creates the heartbeat file at `path`, which shows other machines that a lock is held, and starts a thread that
+    /// updates it every second. The caller must hold that lock's `flock`, which proves that any earlier holder on this
+    /// machine is gone. `on_loss` is called if another machine takes over the lock while this process is suspended.
     ///
-    /// Returns `None` if the file cannot be written. A full disk must not keep a job from being deleted.
+    /// Returns `None` rather than an error if the file cannot be written, so that a job can still be locked and deleted
+    /// when the disk is full.
     pub fn start(path: &Path, on_loss: fn()) -> Result<Option<Self>, IsHeld> {
         let Ok(file) = BeatFile::new(path).map(Arc::new) else {
             return Ok(None);
@@ -139,7 +141,8 @@ impl BeatFile {
     /// Removes the heartbeat file if its content stays equal to `seen` for long enough. Fails if the content changes,
     /// because the lock's holder is then alive.
     fn remove_if_stale(&self, seen: &[u8]) -> Result<(), IsHeld> {
-        // An empty file is either left from a power cut or was just created by another machine, so wait for one update.
+        // Choose how long to watch the heartbeat file for a change. An empty file names no machine: it is either left
+        // from a power cut or was just created by another machine, and one update interval shows which.
         let patience = match machine_in(seen) {
             None => BEAT_INTERVAL,
             Some(machine) if machine == this_machine() => Duration::ZERO,
@@ -161,8 +164,8 @@ impl BeatFile {
     }
 
     /// Updates the heartbeat file with the counter `number`, or fails if another process has taken over the lock.
-    /// `was_silent` says that this process has missed its updates for too long. A missing file then counts as a
-    /// takeover, because the other process may have finished and removed it.
+    /// `was_silent` says that this process has not updated the file for so long that a takeover was allowed. In that
+    /// case a missing file also fails, because the new holder may already have finished and removed it.
     fn beat(&self, number: u64, was_silent: bool) -> Result<(), IsHeld> {
         match self.read() {
             Ok(content) if self.is_of_other(&content) => return Err(IsHeld),

@@ -15,8 +15,8 @@ pub struct LineLock {
 }
 
 impl LineLock {
-    /// Locks the job name `name` or, without a name, the command line of `record`. Fails if another call holds the
-    /// lock.
+    /// Takes the lock that keeps two processes from starting the same job. The lock is keyed by the job's `name` or,
+    /// without a name, by the command line in `record`. Fails if another process holds the lock.
     pub fn take(name: Option<&QueueName>, record: &Record) -> Result<Self, Fault> {
         let line = (
             record.directory().canonicalize().ok(),
@@ -37,8 +37,9 @@ impl LineLock {
         Ok(Self { path, lock })
     }
 
-    /// Releases the lock and removes its file. After the removal, two other processes may lock different files of this
-    /// name, so call this only once the job exists: both will then find the job instead of creating it.
+    /// Releases the lock and removes its file. Call this only after the job has been created. Removing the file lets
+    /// two other processes hold the lock at once, on different files of the same name, which is harmless only if both
+    /// then find the job instead of creating it.
     pub fn release(self) {
         drop(self.lock);
         let _ = fs::remove_file(&self.path);

@@ -33,7 +33,7 @@ const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
 /// The age from which `worker jobs` suggests deleting a job.
 const OLD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// The maximum number of stopped jobs that get a note on how to continue. The latest jobs are chosen.
+/// The maximum number of stopped jobs for which `worker jobs` prints how to continue them. The latest jobs are chosen.
 const MAX_EXPLAINED: usize = 3;
 
 const COLUMNS: [(&str, Column); 7] = [
@@ -59,7 +59,8 @@ pub fn list_jobs(
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    // Check for job records too, because they remain even if the private local broker's data was moved aside.
+    // Return early if the user has never run a job. A missing URL of the private local broker does not prove that,
+    // because job records remain when that broker's data is moved aside, so check for records too.
     let has_no_jobs = || store(common, report).map_or(true, |store| store.jobs().is_empty());
     if !common.has_url() && private::saved_url(report).is_none() && has_no_jobs() {
         note_other_jobs(0, common, report)?;
@@ -78,8 +79,8 @@ pub fn list_jobs(
         api.as_ref().map(Address::scheme),
     )?;
     let (jobs, queues, names) = with_connection(&connector, report, |connection| {
-        // Listing the queues takes seconds. Meanwhile, the open connection keeps a private broker from stopping as
-        // idle.
+        // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
+        // private local broker might stop itself as idle in that time.
         let names = match (only, args.delete_older_than) {
             (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
             _ => Ok(Vec::new()),
@@ -249,8 +250,8 @@ fn figures(
     Ok(Some((figures, true)))
 }
 
-/// Returns the state and counts of a job whose queue is gone. If the job has ended and its outcomes need not be kept,
-/// returns `None` instead, and removes the job's files if it was started on this machine.
+/// Returns the state and counts of a job whose queue is gone. Returns `None` if the job has ended and its outcomes are
+/// not kept for `--resume`. The files of such a job are also removed, if it was started on this machine.
 fn figures_without_queue(
     job: &Job,
     is_running: bool,

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use std::{process, thread};
 use work_queue::base::{ExitCode, try_lock};
 
-/// How long to wait for a job's lock. A busy lock need not mean that the job is running, because `worker jobs` takes
-/// the lock briefly to see whether it is free.
+/// How long to retry a job's busy lock before concluding that the job is running. The retries are needed because
+/// `worker jobs` also takes the lock briefly, to see whether it is free.
 const TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -25,8 +25,8 @@ pub struct Lock {
 pub struct LockFile(pub PathBuf);
 
 impl LockFile {
-    /// Takes a job's lock, or returns `None` if the job is running. If another machine has crashed while it held the
-    /// lock, this takes a few seconds.
+    /// Takes a job's lock, or returns `None` if the job is running. The call blocks for a few seconds if the lock's
+    /// last holder was another machine that crashed.
     pub fn lock_job(&self) -> io::Result<Option<Lock>> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -38,7 +38,7 @@ impl LockFile {
     }
 
     /// Takes the lock that keeps two identical command lines from both starting a job, or returns `None` if it is busy.
-    /// This lock guards no data, so nothing happens if another machine takes it over later.
+    /// If another machine takes the lock over later, this process simply continues, because the lock guards no data.
     pub fn lock_line(&self) -> io::Result<Option<Lock>> {
         Ok(self.lock(|| {})?.into_lock())
     }

@@ -99,8 +99,8 @@ pub fn reach_job(
     let has_url_option = Name::Url.is_in(given);
     let url = match reach {
         Reach::GivenUrl => common.url(),
-        // Refuse only an explicit `--url` of another broker. `AMQP_URL` is just a default, so the job's broker
-        // overrides it.
+        // The job is on the user's private local broker, so fail if `--url` names another broker. Another broker in
+        // `AMQP_URL` is no error, because that variable is only a default.
         Reach::Private if has_url_option && private::saved_url(report) != Some(common.url()) => {
             let text = format!("job {name} is on the private broker; leave out --url");
             return Err(Fault::new(Kind::Config, text));
@@ -143,8 +143,8 @@ pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Faul
 /// Finds the job `name` for `--resume COMMAND`. Looks first in `home`, which has the job records of the chosen broker,
 /// and then among the jobs of other brokers. `directory` is the current working directory.
 pub fn named_job(name: &QueueName, directory: &Path, home: &Store) -> Result<Option<Job>, Fault> {
-    // A job of that name on another broker counts only if it runs in `directory`, or if both brokers are private local
-    // brokers of this user.
+    // Accept a job of this name from another broker only if the job's working directory is `directory`, or if both that
+    // broker and the chosen one are this user's private local brokers (on different machines).
     let is_meant =
         |job: &Job| (is_private(home) && is_private(&job.store())) || job.record.runs_in(directory);
     let others = all_stores().filter_map(|store| store.find(name).ok()?);

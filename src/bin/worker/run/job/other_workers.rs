@@ -23,8 +23,9 @@ pub struct Others {
 }
 
 impl Others {
-    /// Reads the task outcomes from the job's history stream. If the job has had several input lists, only the inputs
-    /// of the latest list count. A history that the broker lacks, refuses or has lost is treated as empty.
+    /// Reads the task outcomes from the job's history, a stream on the broker in which workers log their attempts. If
+    /// the job has had several input lists, only the inputs of the latest list count. If the stream is missing, lost or
+    /// not accessible, the result is empty.
     pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
         let mut others = Self::default();
         // A task ID encodes its input's position only up to `MAX_POSITION_OF_ID`. In a longer list, the encoded
@@ -47,8 +48,8 @@ impl Others {
             let better =
                 |old: Option<Ending>| old.filter(|it| *it == Ending::Done).unwrap_or(ending);
             if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
-                // Skip the workers that `worker run` started itself. If one of their outcomes was not recorded, the
-                // input's output was lost too, so the input must not count as done.
+                // Skip attempts by the workers that `worker run` started itself, because it records their outcomes
+                // directly. If it has missed such an outcome, it has also lost the output, so the input must run again.
                 if header.run {
                     return;
                 }
@@ -119,8 +120,8 @@ impl Others {
     }
 }
 
-/// Whether `attempt` belongs to a task that was added since the job got its latest input list: the attempt ended after
-/// that time, and its task is not from an earlier list.
+/// Whether `attempt` is for a task that was added to the job's queue after the job got its latest input list. This is
+/// assumed if the attempt ended after that time, and its task does not come from an earlier input list.
 fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
     let is_input = attempt
         .batch()
@@ -128,8 +129,8 @@ fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
     !is_input && attempt.end_ms() >= record.started_ms
 }
 
-/// Whether the history of the queue in `config` has an input of the job in `record`. Batch IDs are random, so such an
-/// input proves that the queue belongs to the job.
+/// Whether the history (the log of attempts) of the queue in `config` has a task with one of the batch IDs in the job's
+/// `record`. Batch IDs are random, so such a task proves that the queue belongs to the job.
 pub fn is_in_history(
     record: &Record,
     config: &admin::Config,

@@ -1,12 +1,13 @@
 //! Assigns each file of `--output` to one input, its *owner*. A second input with the same output would otherwise
 //! find that file up to date, and be skipped.
 //!
-//! The first input in a list that names an output owns it. A later list may have another order, so the owners are
-//! stored in the job's state directory. An earlier owner keeps its output if it has succeeded or if the file exists.
+//! The first input in a list that names an output file owns that file. The owners are stored in the job's state
+//! directory, because the job may be resumed with a list in another order. An owner from an earlier run keeps its file
+//! if that input has succeeded or if the file exists.
 //!
-//! No output may be inside another output, because a directory that was created as a parent would count as up to
-//! date. So the first input whose output is below a directory owns that directory too, under a name with a final
-//! slash.
+//! One input's output may not be a directory that contains another input's output: once created as a parent, the
+//! directory would count as up to date. To detect this, the first input whose output is below a directory also owns
+//! that directory, which is stored under its name plus a final slash.
 
 use super::ledger::MAX_DIGESTS;
 use super::store::Job;
@@ -22,8 +23,8 @@ use std::path::{self, Component, Path, PathBuf};
 use work_queue::base::{Fault, Kind};
 use work_queue::new_task::ListRecord;
 
-/// An entry in the file of owners: the digest of an output, the digest of its input, and the input's position in
-/// little-endian order. This format is stored on disk.
+/// The on-disk record of which input may create an `--output` file. It holds the hash of the file's name, the hash of
+/// the input, and the input's position in little-endian order.
 type Entry = [u8; 32];
 
 type OutputDigest = [u8; 16];
@@ -33,8 +34,8 @@ struct Owner {
     /// The digest of the input. Equal inputs share their output.
     input: [u8; 8],
     position: u64,
-    /// Whether the input is from an earlier run and has not succeeded. Its output file may exist nevertheless, if it
-    /// was made just before a crash.
+    /// Whether this input reserved its `--output` file in an earlier run of the job, and has not succeeded. The file
+    /// may exist nevertheless, if it was made just before a crash.
     is_unfinished: bool,
 }
 
@@ -184,8 +185,8 @@ impl Outputs {
         }
         let mut entries = Vec::new();
         for record in records {
-            // Reservations beyond `MAX_DIGESTS` inputs are not stored, because a job that long cannot be resumed with a
-            // new input list.
+            // Store the reservations of `--output` files only for the first `MAX_DIGESTS` inputs. They are needed only
+            // to resume the job with a new input list, which a longer job does not support.
             let claimed = self.owners.claim(record);
             if record.number <= MAX_DIGESTS {
                 entries.extend(claimed);

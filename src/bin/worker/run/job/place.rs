@@ -6,16 +6,17 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The maximum number of symbolic links, and of real directories, that are remembered for a job's working directory.
-/// The limit is needed because each deployment that redirects a link adds a directory.
+/// The maximum length of each list of paths that a job stores for its working directory: the symbolic links to it, and
+/// their targets. Without a limit, a link such as `current` would add a target with every deployment.
 const MAX_PATHS: usize = 32;
 
-/// The working directory of a job, as stored in its record. A job belongs to the real directory in which it was
-/// started. It can also be continued through a symbolic link that it was started through, wherever that link leads now.
+/// The working directory of a job, as stored in its record. A job can be resumed from the real directory in which it
+/// was started. If it was started through a symbolic link, it can also be resumed through that link, even after the
+/// link has been pointed to another directory.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Place {
     home: Word,
-    /// The paths through which the directory was reached that contain a symbolic link, as they were typed.
+    /// The paths with a symbolic link in them through which the user has reached this directory, as they were typed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     links: Vec<Word>,
     /// The real directories in which the job has run since one of its symbolic links was redirected, the latest last.
@@ -31,8 +32,8 @@ pub struct Place {
 pub struct Identity {
     pub device: u64,
     pub inode: u64,
-    /// The creation time since 1970, if the file system records it. The inode alone is not enough, because a new
-    /// directory often gets the inode of a deleted directory.
+    /// The directory's creation time since 1970, if the file system records it. It is needed besides the inode, because
+    /// a new directory often gets the inode of a deleted directory.
     pub created: Option<Duration>,
 }
 
@@ -86,7 +87,8 @@ impl Place {
         real_path(&self.visited.last().unwrap_or(&self.home).to_path())
     }
 
-    /// Whether the directory `call` was reached through a symbolic link through which this directory was reached too.
+    /// Whether `self` and `call`, the working directory of a later invocation, were reached through the same symbolic
+    /// link.
     pub fn has_link_of(&self, call: &Self) -> bool {
         call.links.iter().any(|link| self.links.contains(link))
     }
@@ -117,8 +119,8 @@ impl Place {
         }
     }
 
-    /// Returns the job's directory information, updated for a later invocation in the directory `call`. If that
-    /// directory is unrelated, the user has selected the job by name, and `call` becomes the job's directory.
+    /// Returns the job's working directory, updated for a resumed run in the directory `call`. If `call` is unrelated
+    /// to the old directory, which happens when the user has selected the job by name, `call` replaces it.
     pub fn followed_by(mut self, call: Self) -> Self {
         if !matches!(self.relation_to(&call), Relation::Own | Relation::Visited) {
             return call;
@@ -147,8 +149,8 @@ fn normalized(path: &Path) -> PathBuf {
     components.filter(|it| *it != Component::CurDir).collect()
 }
 
-/// Resolves the symbolic links in the part of `path` that exists. A relative path is not resolved, because it refers to
-/// the hosts of `-S`.
+/// Resolves the symbolic links in the part of `path` that exists. A relative path is not resolved, because it is a
+/// `--workdir` on the remote hosts (`-S`) rather than a local directory.
 fn real_path(path: &Path) -> PathBuf {
     let resolve = |ancestor: &Path| {
         let rest = path.strip_prefix(ancestor).ok()?;

@@ -1,4 +1,4 @@
-//! Deletes old jobs that have succeeded. If a job keeps its ledger, only its queues are deleted.
+//! Deletes old jobs that have succeeded. If `--resume` may still need a job's outcomes, only its queues are deleted.
 
 use super::broker::deletion_config;
 use super::record::Kinship;
@@ -26,9 +26,9 @@ pub fn prune(earlier: &[Job], connector: &Connector, report: &mut Report) {
     }
 }
 
-/// Whether `job` ran a few inputs without `--resume` after the last `--resume` call of the same command line. The next
-/// such call needs those results. A job with more than half as many inputs does not count, because such jobs may run
-/// every day.
+/// Whether `job` is a small rerun, made without `--resume`, of a command line that an older job in `earlier` ran with
+/// `--resume`. The next `--resume` of that line needs the rerun's outcomes, so they must be kept. "Small" means at most
+/// half as many inputs as the older job: larger reruns may happen daily, and their outcomes would pile up.
 fn amends_line(job: &Job, earlier: &[Job]) -> bool {
     let own = &job.record;
     earlier.iter().map(|other| &other.record).any(|line| {
@@ -51,7 +51,8 @@ fn delete(
     let Some(lock) = job.try_lock()? else {
         return Ok(());
     };
-    // The name may belong to a new job by now, or the job may have a new list.
+    // Read the job's record again, and skip the job if its start time has changed. In that case a new job has taken the
+    // name, or the job was resumed with a new input list.
     let is_same = |now: &Job| now.record.started_ms == job.record.started_ms;
     let Some(mut job) = job.reload()?.filter(is_same) else {
         return Ok(());

@@ -27,8 +27,8 @@ pub struct Record {
     /// The working directory in which the job got its latest input list, as the shell named it (links are not
     /// resolved).
     pub directory: Word,
-    /// The real directories behind the working directory and `--workdir`. Records of release 0.6.0 and earlier lack
-    /// this field.
+    /// The job's working directory and its `--workdir`, with symbolic links resolved. Records of release 0.6.0 and
+    /// earlier lack this field.
     #[serde(default)]
     pub places: Places,
     pub command: Vec<Word>,
@@ -63,16 +63,16 @@ pub struct Record {
     pub source: Option<Source>,
     #[serde(default)]
     pub needs: Needs,
-    /// Whether the job's recorded outcomes are kept even after it has succeeded. This is set by `--resume COMMAND`,
-    /// because the same command line is likely to be run again and must then skip the finished inputs.
+    /// Whether the job's recorded outcomes are kept even after the job has succeeded. `--resume COMMAND` sets this
+    /// flag, because the user is likely to repeat that command line, which must then skip the finished inputs.
     #[serde(default)]
     pub keeps_ledger: bool,
-    /// Whether the latest run also skipped inputs that other jobs with the same command line had done. If so, a
-    /// suggested command line must not name this job with `-q`, because that would ignore the other jobs.
+    /// Whether the job's latest run also used the outcomes of other jobs with the same command line to skip inputs. If
+    /// so, a suggested `--resume` command must not name this job with `-q`, because a named job ignores other jobs.
     #[serde(default)]
     pub consults_others: bool,
-    /// The time before which other jobs with the same command line are ignored, in milliseconds since 1970. Read it
-    /// through [`Self::hides_before`].
+    /// A time in milliseconds since 1970. When this job is resumed, the successes of jobs with the same command line
+    /// that started before this time are ignored. Read it through [`Self::hides_before`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hides_before_ms: Option<u64>,
     #[serde(default)]
@@ -91,11 +91,11 @@ pub struct Places {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kinship {
     SameLine,
-    /// The directory is the same, but the inputs are read or passed to the command in another way, as with an added
-    /// `-0` or with quotes around the command.
+    /// The job has the same working directory as the new invocation, but reads its inputs or passes them to the command
+    /// in another way. For example, only one of the two has `-0`, or quotes around the command.
     OtherReading,
-    /// The job's commands have run in the same real directory, but the job has reached it in another way: through a
-    /// link, or with `--workdir`.
+    /// The job ran its commands in the same real directory as the new invocation would, but reached that directory in
+    /// another way: through a symbolic link, or with `--workdir`.
     SameDirectory,
     /// The directory in which the job's commands ran seems to have moved to where the new invocation would run them.
     Moved,
@@ -192,8 +192,8 @@ impl Record {
         own.has_link_of(&call) || own.latest() == call.latest()
     }
 
-    /// Whether a command that is typed in `directory` may refer to this job. A job that a task has started counts
-    /// only for commands that also run inside a task.
+    /// Whether a `worker` command in `directory` that names no job may select this job. The job must run in that
+    /// directory. A job that was started from inside a task is selected only if this process is inside a task too.
     pub fn belongs_to(&self, directory: &Path) -> bool {
         self.runs_in(directory) && (!self.is_nested || is_inside_task())
     }
@@ -253,16 +253,16 @@ impl Record {
     pub fn format(&self) -> Vec<Word> {
         let work = self.work();
         let mut options = within(&work.options, &[Scope::Format]);
-        // Ignore whether a shell is used, because that also depends on which files and functions exist at the time of
-        // the call.
+        // Leave out the flag that says whether the command runs in a shell. It can differ between identical command
+        // lines, because it depends on which files and exported functions exist at the time.
         Name::InternalShell.remove_from(&mut options);
         options.retain(|it| !Name::InternalLists.matches(it) || it.value() != "1");
         options.into_iter().map(|it| it.word.into()).collect()
     }
 
-    /// Returns the time before which other jobs with the same command line are ignored, in milliseconds since 1970. At
-    /// that time, a run without `--resume` started over but did not send its whole input list. It is unknown which
-    /// inputs that run was meant to redo, so no older success can be trusted.
+    /// Returns a time in milliseconds since 1970: the successes of jobs with the same command line that started before
+    /// it must be ignored. It is the start of a run without `--resume` that did not send its whole input list. That run
+    /// may have been meant to redo any input, so no older success can be trusted.
     pub fn hides_before(&self) -> Option<u64> {
         let is_cut_short = !self.keeps_ledger && self.sent.is_none();
         is_cut_short

@@ -13,8 +13,8 @@ use work_queue::cli::GivenOption;
 /// Records the job's new working directory, if `--workdir` names one. Returns the `given` options that are left to
 /// apply.
 ///
-/// If the job has hosts, `--workdir` names the directory on those hosts, and the job moves only if its local working
-/// directory is gone.
+/// If the job runs on hosts (`-S`), `--workdir` normally names the directory on those hosts. For such a job, a new
+/// local working directory is recorded only if the old local directory is gone.
 pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>, Fault> {
     let mut given = given.to_vec();
     let Some(workdir) = Name::Workdir.value(&given).map(PathBuf::from) else {
@@ -63,8 +63,8 @@ fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
     }
 }
 
-/// Returns the canonical path of `directory`, or fails if there is no such directory. It is not created, because the
-/// job's inputs would be missing there.
+/// Returns the canonical path of `directory`, a job's new working directory, or fails if it does not exist. A missing
+/// directory is not created, because it would lack the job's input files.
 fn existing(directory: &Path) -> Result<PathBuf, Fault> {
     let found = directory.canonicalize().and_then(|path| {
         let is_directory = path.is_dir();

@@ -1,8 +1,9 @@
 //! Finds the inputs that were started again after an interruption. Their commands may have found a half-written file.
 //!
-//! The broker cannot identify these inputs: it also marks tasks as redelivered that only waited in a worker, and a
-//! later list has new tasks. A file in the job's state directory therefore holds the positions of the running inputs.
-//! Only the summary uses the result, so errors are ignored.
+//! To find restarted inputs, a file in the job's state directory holds the positions of the running inputs. The
+//! broker's redelivery flag would not do: it is also set on tasks that only waited in a worker, and is not set on the
+//! new tasks of a job that is resumed with an input list. Only the final summary uses the result, so errors are
+//! ignored.
 
 use super::store::Job;
 use std::collections::{HashMap, HashSet};
@@ -24,13 +25,14 @@ pub struct Restarted {
 
 pub struct Restarts {
     table: File,
-    /// Maps the position of each input that has started, but has neither succeeded nor failed, to its offset in
-    /// `table`.
+    /// Maps the position of each running or interrupted input to the offset at which the file `table` stores that
+    /// position.
     running: HashMap<u64, u64>,
     free: Vec<u64>,
     /// The positions of the inputs that this process has already listed as restarted in the file `uncounted`.
     listed: HashSet<u64>,
-    /// The file of restarted inputs that no summary has reported yet. It is renamed to `counted` when it is reported.
+    /// The path of the file that lists the restarted inputs until a run's final summary reports them. The file is then
+    /// renamed to the path in `counted`.
     uncounted: PathBuf,
     counted: PathBuf,
 }

@@ -18,9 +18,9 @@ const FILE_OPTIONS: [Name; 3] = [Name::File, Name::Csv, Name::ArgFile];
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Source {
     options: Vec<Word>,
-    /// The part of the command line that gives the inputs, such as `:::: FILE`, quoted for a shell. The inputs
-    /// themselves are not recorded, so `<INPUTS>` or `<LIST>` stands in for them, which a shell rejects if it is pasted
-    /// unchanged.
+    /// The part of the command line that gives the inputs, such as `:::: FILE`, quoted for a shell. Literal or piped
+    /// inputs are not recorded, and appear as `<INPUTS>` or `<LIST>`. A shell rejects those placeholders, so a
+    /// suggested command line cannot be run with them by mistake.
     lists: String,
     files: Vec<Stamp>,
 }

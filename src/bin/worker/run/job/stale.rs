@@ -1,7 +1,8 @@
-//! The tasks that an earlier list has left in the queue of a job that is done.
+//! Handles the tasks that remain in the queue of a finished job from an input list that a newer list has replaced.
 //!
-//! These tasks stay in the queue if the last list needed no broker, or if they are retries that were not due yet. No
-//! run will start them, so `status` and `wait` must not count them as work.
+//! Such old tasks remain if every input of the newer list was already done, so that no worker ran, or if they are
+//! retries that were not due yet. No run will start them, so `worker status` and `worker wait` must not count them as
+//! work.
 
 use super::broker::with_connection;
 use super::store::Job;

@@ -183,8 +183,8 @@ impl Job {
     /// from `ledger` or their hash is missing from the digest file.
     pub fn lost_successes(&self, ledger: &Ledger) -> u64 {
         let counts = ledger.totals().inputs;
-        // Release 0.6.0 did not record the number of successes, so for a successful job derive it from the number of
-        // inputs.
+        // Release 0.6.0 did not store `record.successes`. If such a job has succeeded, expect a success for every input
+        // in its list.
         let listed = self.record.sent.filter(|_| self.record.has_succeeded());
         let expected = self
             .record

@@ -13,12 +13,12 @@ use super::record::{End, Record};
 use super::word::Word;
 use crate::run::line::work::Work;
 
-/// The stop reason that is recorded when a run starts. It stays in the job's record only if the run never ends
-/// normally.
+/// The reason why a job has stopped, as written to its record in advance when a run starts. The end of the run replaces
+/// it, so users see this text only if the run was killed.
 const NO_CONCLUSION: &str = "it was killed, or its machine went down";
 
-/// The maximum number of earlier `--joblog` paths in a job's record. It suffices for a log per day of the month or per
-/// week of the year.
+/// The maximum number of earlier `--joblog` paths in a job's record. It is enough for a user who rotates through one
+/// log file per day of the month, or per week of the year.
 const MAX_JOBLOGS: usize = 64;
 
 pub enum Transition {
@@ -28,16 +28,16 @@ pub enum Transition {
     },
     /// The whole list has been sent. The value is the number of inputs that the job now has.
     ListSent(u64),
-    /// `--resume COMMAND` gives the job a new input list, which is still to be sent. The value is the record built from
-    /// that command line, whose settings the job adopts.
+    /// `--resume COMMAND` gives the job a new input list, which is still to be sent. The value is a job record built
+    /// from the new command line, and the job takes over that record's command and options.
     ListReplaced(Box<Record>),
-    /// The start of a new input list has been stored on disk, so the job moves on to the next batch ID. `has_leftovers`
-    /// says whether the broker still has tasks of the previous list.
+    /// The job's file of outcomes has recorded that a new input list begins, so the job switches to a new batch ID for
+    /// that list's tasks. `has_leftovers` says whether the broker still has tasks of the previous list.
     BatchBegun {
         has_leftovers: bool,
     },
-    /// `--resume COMMAND` gives the job a new input list in which every input has already succeeded. `line` is the
-    /// record built from that command line, whose settings the job adopts.
+    /// `--resume COMMAND` gives the job a new input list in which every input has already succeeded. `line` is a job
+    /// record built from the new command line, and the job takes over that record's command and options.
     ListFoundDone {
         line: Box<Record>,
         inputs: u64,

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use work_queue::base::{quoted, working_directory};
 use work_queue::output::stdout_file;
 
-/// Returns a `worker run --resume` command line with the command and the input list of `job`, or `None` if the job has
-/// not stored the hashes of its inputs. `access_options` are the options that reach the broker, each preceded by a
-/// space. `redirection` is appended to the line.
+/// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
+/// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line
+/// includes `access_options` (the broker's URL and credentials, each after a space), and ends in `redirection`.
 pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
     let record = &job.record;
     let source = record.source.as_ref().filter(|_| job.has_digests())?;

@@ -1,7 +1,8 @@
 //! `worker --job NAME`: works on a running job, beside the workers of its run.
 //!
-//! The job's record says what to run. The run's ledger gets this worker's outcomes from the job's history, so the
-//! `sink` here only prints. This worker can outlive the run, so it keeps a `watch` on the record.
+//! This extra worker takes its command from the job's record. It stores no outcomes, because the job's `worker run`
+//! reads them from the history stream on the broker, so `sink` only prints. The worker can outlive that `worker run`,
+//! so `watch` polls the record for changes.
 
 mod sink;
 mod watch;
@@ -128,8 +129,8 @@ fn work_on(
     })
 }
 
-/// Returns the job's command and options, `work`, adapted for a worker that joins with `--job`: with the `given`
-/// options, and without the options that suit only the workers that `worker run` starts itself.
+/// Adapts `work`, a job's command and options, for a worker that joins the job with `--job`. Applies the `given`
+/// options, and removes the options that suit only the workers that `worker run` starts itself.
 fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));

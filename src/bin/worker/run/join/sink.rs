@@ -143,8 +143,8 @@ impl OutcomeSink for PrintingSink<'_> {
         match progress {
             Progress::Lines(_) | Progress::Retry(..) => drop(self.print(output)),
             Progress::Hosts(fates) => self.tally.borrow_mut().hosts.extend(fates),
-            // `Suspect` (doubtful replies of a persistent command) is ignored here, because the worker's own result
-            // already sets the exit code for it.
+            // `Suspect` reports that a persistent command may have given wrong replies. It needs no handling here,
+            // because the worker also returns that fact when it ends, and the exit code follows from that.
             Progress::Added | Progress::Started(..) | Progress::Suspect(_) => {}
         }
     }

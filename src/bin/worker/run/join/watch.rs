@@ -14,8 +14,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a worker that has joined with `--job` may still take tasks after the job was resumed with another command.
 pub const DEPARTURE_TIME: Duration = Duration::from_secs(1);
 
-/// How long a worker that has joined with `--job` waits for the job's `worker run` to exit once the queue is empty. A
-/// run that lasts longer is not about to exit, and may have sent further tasks.
+/// How long a worker that has joined with `--job` waits for the job's `worker run` to exit once the queue is empty.
+/// After this time the worker checks the queue again, because `worker run` may have sent further tasks.
 const CONCLUSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const OTHER_COMMAND: &str = "it was resumed with another command or directory";
@@ -88,8 +88,8 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
                 .to_owned(),
         ));
     }
-    // Look for a newer job with the same `--output`: the user may have started the command line again, perhaps with a
-    // corrected command. Both jobs would then make each file.
+    // Look for a newer job with the same `--output`, as when the user has started the command line again, perhaps with
+    // a corrected command. This worker must then leave, or both jobs would make each file.
     let is_successor = |other: &Job| {
         other.record.started_ms > record.started_ms
             && other.record.output() == record.output()

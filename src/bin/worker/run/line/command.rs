@@ -1,6 +1,7 @@
 //! Decides how the command is read: directly or by a shell, and with which placeholders.
 //!
-//! A command runs directly whenever it can, and `{1}` stays plain text wherever it can. Scripts rely on both.
+//! A command runs without a shell whenever it can, and `{1}` is a placeholder only where it has to be one; elsewhere it
+//! stays plain text. Users' scripts rely on both rules.
 
 use super::advice::PERL_TIP;
 use super::name::{Name, is_one_of};
@@ -21,8 +22,8 @@ const NO_PLACE: &str = "COMMAND has no placeholder, and the input cannot be appe
     input belongs";
 
 impl Work {
-    /// Completes the typed command: decides whether it needs a shell, and adds a missing placeholder. `lists` is the
-    /// number of lists that give a value to each input. Fails with a usage error.
+    /// Completes the command that the user typed: decides whether it needs a shell, and appends a placeholder if it has
+    /// none. `lists` is the number of input lists, such as two in `::: a b ::: 1 2`. Fails with a usage error.
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
         let mut command = self.command_args()?;
         let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
@@ -98,8 +99,8 @@ impl Work {
                 .map(|(variable, _)| Name::Env.with_value(variable))
                 .collect()
         } else {
-            // Do not retry a missing or unusable program (the shell's exit codes 127 and 126). With `-S` it is retried,
-            // because another host may have the program.
+            // On this machine, do not retry a task whose program is missing or unusable (the shell's exit codes 127 and
+            // 126). Jobs with hosts (`-S`) do retry such a task, because another host may have the program.
             vec![Name::FatalExit.with_value("126,127")]
         }
     }
@@ -116,8 +117,8 @@ impl Work {
         .into_iter()
         .any(|it| self.has(it))
         {
-            // Drop `-I {}`, which would turn the other placeholders off. It is a habit from xargs, and has no effect in
-            // GNU parallel.
+            // Drop `-I {}`, because `-I` would turn off all other placeholders. Users add this option out of habit from
+            // xargs, and in GNU parallel it has no effect.
             self.options
                 .retain(|it| !Name::Replace.matches(it) || it.value() != "{}");
             self.options
@@ -136,8 +137,9 @@ impl Work {
         opens && text.contains("=}") && command.has_placeholder(&"{}".into())
     }
 
-    /// Returns advice about a placeholder that would not be filled in. If the command also has a placeholder that is
-    /// filled in, `{1}` may be meant literally, so the worker only warns.
+    /// Returns advice if the command has text such as `{1}` or `{%}` that looks like a placeholder but would not be
+    /// filled in. `{1}` is not reported if the command also has a working placeholder: it may then be meant literally,
+    /// and the worker only warns about it.
     fn unfilled_placeholder(&self, command: &CommandArgs) -> Option<String> {
         let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
         let lacks_slot = !self.has(Name::InternalLists) && self.command.iter().any(has_slot);
@@ -185,8 +187,8 @@ fn is_line(text: &str) -> bool {
         || text.starts_with(['(', '{', '`', '~', '"', '\''])
 }
 
-/// Whether a quoted shell operator follows a placeholder, as in `gzip -c {} '>' {}.gz`. Before the first placeholder,
-/// such a word may be a pattern, as in `grep '>' {}`.
+/// Whether the command has a shell operator as a separate word after a placeholder, as in `gzip -c {} '>' {}.gz`. Words
+/// before the first placeholder do not count, because they may be search patterns, as in `grep '>' {}`.
 fn has_operator(command: &CommandArgs) -> bool {
     let Some((_, words)) = command.words().split_last() else {
         return false;

@@ -7,9 +7,9 @@ use std::ffi::OsString;
 use work_queue::base::{escape, quoted};
 use work_queue::queues::QueueName;
 
-/// Returns `arguments`, with `--` inserted before the word after `--resume` if that word begins the command instead of
-/// naming a job. Returns a usage error if the word is ambiguous or names no job. `parse` parses the arguments of
-/// `worker run`, and fails with `true` for a usage error.
+/// Decides whether the word after `--resume` is a job's name or the start of the command. Returns `arguments`, with
+/// `--` inserted before the word if it starts the command. Fails with a usage error if the word is ambiguous or names
+/// no job. `parse` parses the arguments of `worker run`, and returns `Err(true)` if they have a usage error.
 pub fn disambiguate(
     arguments: &[OsString],
     is_job: impl Fn(&QueueName) -> bool,

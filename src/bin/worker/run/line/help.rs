@@ -3,8 +3,9 @@
 use clap::builder::Styles;
 use clap::{Arg, Command};
 
-/// The help headings, each followed by its options. `*` marks the options that `-h` also shows. Indented lines replace
-/// an option's own help: the first line is the summary, and each further line is a paragraph for `--help`.
+/// The layout of the help of `worker run`: headings, each followed by its options. `*` marks the options that `-h`
+/// shows too, not just `--help`. Indented lines below an option replace its help text: the first is the summary, and
+/// each further line is a paragraph for `--help`.
 const OPTIONS: &str = include_str!("help.txt");
 
 const TEMPLATE: &str = "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}";

@@ -80,7 +80,8 @@ pub fn sender(
     Ok(Some(args))
 }
 
-/// Adds `words` to the `new_task` `options` as literal inputs. They are treated as lines only if `-n` groups them.
+/// Adds `words`, the inputs after `:::`, to `options` as `--each` options of `new_task`. They are sent as
+/// NUL-terminated records, unless `-n` groups them without `-0`, in which case they are sent as lines.
 fn add_words(words: &[OsString], options: &mut Vec<GivenOption>) {
     let are_lines = Name::Group.is_in(options) && !Name::Null.is_in(options);
     options.retain(|option| !is_one_of(option, &[Name::Null, Name::KeepEmpty]));

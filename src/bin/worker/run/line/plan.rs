@@ -83,8 +83,8 @@ impl Plan {
             return Err(HOST_LIST_TIP.to_owned());
         }
         let names_program = spellings::names_program(&request.given, &program);
-        // Refuse the line if `-q` has taken the program's name as its value: the command would then start with a
-        // placeholder, and the inputs would be run as programs.
+        // Refuse a line such as `worker run -q gzip {}`, where `-q` has taken the program's name as its value. The
+        // command would start with a placeholder, so the inputs would be run as programs.
         if names_program && worker.command.has_placeholder(&program) {
             return Err(spellings::QUOTE_TIP.to_owned());
         }

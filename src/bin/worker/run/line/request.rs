@@ -32,7 +32,8 @@ pub struct Request {
     pub output: OutputRequest,
     pub is_dry_run: bool,
     queue_type: Option<QueueType>,
-    /// The options as they were given on the command line, from which a job's record and its workers get theirs.
+    /// The options as they were given on the command line. The options for the job's record and for its workers are
+    /// picked from this list.
     pub given: Vec<GivenOption>,
 }
 
@@ -45,8 +46,8 @@ pub struct ListRequest {
     pub is_linked: bool,
     /// Whether `-r` was given.
     pub expects_no_empty_input: bool,
-    /// Whether there is no input list: none was given, and stdin is a terminal or, after `--resume NAME`, any character
-    /// device.
+    /// Whether there is no input list, because the command line gives none and stdin is a terminal. After
+    /// `--resume NAME`, any character device on stdin, such as `/dev/null`, counts like a terminal.
     pub is_missing: bool,
 }
 

@@ -3,8 +3,8 @@
 
 use work_queue::cli::GivenOption;
 
-/// The long names of all options of `worker run`, grouped by what they affect. The group decides whether a job stores
-/// an option, so moving an option can change the stored records.
+/// The long names of all options of `worker run`, grouped by what they affect. An option's group decides whether it is
+/// stored in a job's record, so moving an option to another group can change what is written to disk.
 const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::List,

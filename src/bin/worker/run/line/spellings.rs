@@ -7,7 +7,8 @@ use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
 use work_queue::cli::GivenOption;
 
-/// The number of slots for `-j 0`. GNU parallel gets about as many from the usual limit on open files.
+/// The number of commands that run at once with `-j 0`. In GNU parallel, `-j 0` means as many as possible, which is
+/// about this number under the usual limit on open files.
 const MANY_SLOTS: &str = "250";
 
 pub const QUOTE_TIP: &str = "-q has taken a program's name as the name of the job; -q is not parallel's --quote, so \
@@ -30,8 +31,8 @@ pub fn extended(arg: Arg) -> Arg {
             .value_parser(value_parser!(u32)),
         "colsep" => arg.short_alias('C').alias("col-sep"),
         "workdir" => arg.alias("work-dir"),
-        // In GNU parallel, `-u` is the flag `--ungroup`. Accepting `-j` as the URL in `-u -j 4` leads to our own error,
-        // which explains the difference.
+        // Let the value of `-u` (`--url`) start with a hyphen. A GNU parallel user may write `-u -j 4` and mean
+        // `--ungroup`. Taking `-j` as the URL avoids clap's error, so that our own error can explain the difference.
         "url" => arg.allow_hyphen_values(true),
         _ => arg,
     }
@@ -54,8 +55,9 @@ pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
     options
 }
 
-/// Whether the job name in `options` is the name of a program other than `own`, the program that the job runs. This
-/// happens when `-q`, meant as GNU parallel's flag, takes the command's first word as its value.
+/// Whether the job name that `-q` gives in `options` is the name of a program other than `own`, the program that the
+/// job runs. This suggests that the user meant GNU parallel's flag `-q`, which has no value, and that our `-q` has
+/// swallowed the command's first word.
 pub fn names_program(options: &[GivenOption], own: &OsStr) -> bool {
     Name::Queue
         .value(options)

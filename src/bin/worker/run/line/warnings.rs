@@ -74,7 +74,8 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
             return Some(format!("${name} is not set; write {own}"));
         }
     }
-    // Leave out quoted text, where a shell would not expand `~` either. In an argument, text after a space was quoted.
+    // Collect the command's unquoted text, because a shell would not expand a quoted `~` either. If the command runs
+    // without a shell, keep each argument only up to its first space, because the rest must have been quoted.
     let words = if work.runs_in_shell() {
         without_quoted_text(&text)
     } else {
@@ -239,8 +240,9 @@ impl Direct<'_> {
             return false;
         };
         let is_option = first.starts_with('-') && !first.contains('=');
-        // Spaces are harmless for these programs, which join their arguments anyway. A placeholder counts only if it
-        // lies between spaces, because a field's name may itself contain a space.
+        // `echo`, `printf` and `ssh` get no warning about an argument with spaces, because they join their arguments
+        // anyway. For `has_input`, only a placeholder that has no space in it counts: the space in `{first name}`
+        // belongs to a field's name.
         let is_text = ["echo", "printf", "ssh"].contains(&&*self.program);
         let has_input = word.split(' ').any(|it| self.has_placeholder(it));
         !is_text && (is_option || has_input)

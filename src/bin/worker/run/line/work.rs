@@ -24,8 +24,8 @@ impl Work {
         !within(&self.options, &[Scope::Hosts]).is_empty()
     }
 
-    /// Makes `--workdir` work for a job without hosts, by adding `-S :` and making the path absolute. Drops the option
-    /// if it names the current directory.
+    /// Prepares `--workdir` for a job without hosts. The option takes effect only with `-S`, so this adds `-S :` (the
+    /// local host) and makes the path absolute. If the path is the current directory, drops the option instead.
     pub(super) fn settle_workdir(&mut self) -> Result<(), String> {
         let Some(typed) = Name::Workdir.value(&self.options) else {
             return Ok(());

@@ -12,8 +12,8 @@ const MAX_CAUSES: usize = 4;
 /// The maximum number of failed inputs that the final summary lists, for all causes together.
 const MAX_INPUTS: usize = 8;
 
-/// The maximum number of inputs whose first error is kept. The limit does no harm, because the summary lists only
-/// some of the earliest failures.
+/// The maximum number of inputs for which the error of their first attempt is kept for the final summary. More are not
+/// needed, because the summary lists only some of the earliest failures.
 const MAX_FIRST_ERRORS: usize = 1000;
 
 /// The widths to which inputs and errors are shortened. An indented input fits on one line, and an error on three.
@@ -102,8 +102,8 @@ impl Failures {
         lines
     }
 
-    /// Returns the summary lines that describe the earliest failures individually. They replace the lines grouped by
-    /// cause if the broker has not kept the failed tasks or is not asked for them.
+    /// Returns lines for the final summary that describe the earliest failed inputs one by one. The summary uses these
+    /// lines when it cannot group the failures by cause, because it has no dead letters from the broker to group.
     pub fn one_by_one(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for Failure { input, error, .. } in &self.earliest {

@@ -91,8 +91,9 @@ impl JobLog {
         })
     }
 
-    /// Returns the task's command line for the job log, or `None` if it would not show the whole input. GNU parallel's
-    /// `--retry-failed` executes this text, so backslashes and tabs are not escaped, and a NUL stands for a newline.
+    /// Returns the task's command line for the `--joblog` file, or `None` if the line would not show the whole input.
+    /// The text follows GNU parallel's format, because `parallel --retry-failed` executes it: backslashes and tabs are
+    /// not escaped, and each newline becomes a NUL.
     fn command_line(&self, position: u64, attempt: &Attempt, body: &TaskBody) -> Option<String> {
         if !body.is_whole() || !self.command.contains_body() {
             return None;

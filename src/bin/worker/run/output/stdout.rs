@@ -23,8 +23,8 @@ impl Write for Stdout {
     }
 }
 
-/// Prints what `write` writes, above the progress display. `is_meter` says that the output is a command's own progress
-/// line, which then replaces the display.
+/// Calls `write` to print a task's output to stdout, above the progress display. `is_meter` says that the output is the
+/// command's own progress line (it ends in a carriage return), which is then shown instead of that display.
 pub fn print(
     report: &Report,
     is_meter: bool,

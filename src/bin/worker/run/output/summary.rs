@@ -122,8 +122,8 @@ impl Summary<'_> {
         }
     }
 
-    /// Prints the summary as an error message, which is its only form under `--quiet` and `--json`. With `--json`,
-    /// the failed inputs are left out, because the events already name them.
+    /// Prints the run's summary as an error message, because `--quiet` and JSON output suppress the normal summary.
+    /// With JSON output, the failed inputs are left out, because the JSON events have already named them.
     fn print_as_error(&self, resume: Option<String>, report: &Report) {
         let text = [vec![self.totals()], self.remarks()].concat().join("; ");
         let mut lines = Vec::new();
@@ -197,8 +197,8 @@ impl Summary<'_> {
         }
     }
 
-    /// Returns the command line that continues the job, if any. The short form, without command and list, is used if
-    /// the broker has all the remaining inputs.
+    /// Returns the command line that continues the job, if any. This is `worker run --resume NAME` if the broker has
+    /// all the remaining inputs, and otherwise a line that repeats the job's command and input list.
     fn next_line(&self) -> Option<String> {
         let short = || self.broker.resume_hint(&self.job.name) + &redirection();
         let short = self.may_resume().then(short);
@@ -284,8 +284,8 @@ impl Summary<'_> {
         let mut parts = vec![format!("{done} done")];
         parts.extend((up_to_date > 0).then(|| format!("{up_to_date} up to date")));
         parts.extend(self.earlier.map(|it| format!("{} done earlier", it.listed)));
-        // An input whose success was revoked (a suspect) has no task in the broker, so `figures` counts it as
-        // discarded, or else as left. Subtract it there, so that it is counted only once.
+        // `suspects` are inputs whose success was revoked, and the summary lists them separately. They have no task in
+        // the broker, so `figures` includes them in `discarded`, or else in `left`. Subtract them from those counts.
         let suspects = self.failures.suspects();
         let gone = figures.discarded.saturating_sub(suspects);
         let left = figures

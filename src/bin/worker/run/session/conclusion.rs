@@ -21,7 +21,8 @@ use work_queue::output::{Report, Verbosity};
 /// The evidence that a job is finished.
 #[derive(Clone, Copy, Default)]
 pub struct Verdict {
-    /// The queue's counts that confirmed that no task is left, or `None` if the workers detected the end of the job.
+    /// The counts of the job's queue, if `worker run` fetched them to confirm that no task is left. `None` if it relied
+    /// on the workers to detect the end of the job.
     pub leftovers: Option<Leftovers>,
     /// Whether a persistent command may have given wrong replies, so that the job's successes cannot be trusted.
     pub is_doubtful: bool,
@@ -81,8 +82,8 @@ impl<'a> Conclusion<'a> {
         config: Option<&admin::Config>,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        // Print all stored output if the job is finished, and also after a successful `--halt`, because nobody will
-        // resume such a job.
+        // Print all task output that is still held back if the job is finished. Do the same if `--halt` has stopped the
+        // job with a success, because nobody will resume that job to get the output.
         let halted = self.halted.take();
         if self.verdict.is_some() || halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE) {
             self.sink.finish();
@@ -210,8 +211,8 @@ impl<'a> Conclusion<'a> {
 
     fn figures(&self, config: Option<&admin::Config>, report: &Report) -> Result<Figures, Fault> {
         let record = &self.job.record;
-        // Reuse the earlier queue counts only if they include all dead letters of this run. Otherwise another worker
-        // may have run a replayed dead letter, so the queues are counted again.
+        // Reuse the queue counts in `self.verdict` only if they include all dead letters of this run. If some are
+        // missing, a user may have replayed them and another worker may have run them, so count the queues again.
         let has_all_letters = |it: &Leftovers| it.dead >= self.sink.totals().inputs.dead;
         let confirmed = self
             .verdict
@@ -256,8 +257,8 @@ impl<'a> Conclusion<'a> {
         Ok(Figures::new(record, totals, leftovers, Progress::Stopped))
     }
 
-    /// Records the outcomes of workers that this run did not start. Their output is not available here, so call this
-    /// only when the broker has no task left that could still produce that output.
+    /// Records the outcomes of workers that this `worker run` did not start. Call this only when the broker has no task
+    /// left: those workers' output is not available here, and a remaining task could still produce it in this run.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
         let others = Others::read(&self.job.record, config, report)?;
         let before = self.sink.totals().inputs.done;

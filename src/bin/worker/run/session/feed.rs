@@ -78,8 +78,8 @@ impl OpenList {
         Ok((&self.peeked, false))
     }
 
-    /// Turns the list into a `Feed`, which numbers and filters its inputs. If `sample` was called, call
-    /// [`Feed::read_ahead`] or [`Feed::into_work`] next, because only they process the inputs that `sample` has read.
+    /// Turns the input list into a `Feed`, which numbers the inputs and leaves out the finished ones. If `sample` has
+    /// read inputs ahead, call [`Feed::read_ahead`] or [`Feed::into_work`] next, because any other use would lose them.
     pub fn into_feed(self, matcher: Matcher, review: Review) -> Feed {
         Feed {
             list: self.list,
@@ -110,8 +110,9 @@ impl Feed {
         self.list.is_typed()
     }
 
-    /// Reads the input list until it ends, or until an input must run and the list can no longer turn out to conflict
-    /// with the job's earlier groups of lines (`-n`). Returns whether the list is empty, done, or has work.
+    /// Reads the input list up to the first input that must run, or to its end, and returns whether the list is empty,
+    /// done, or has work. With `-n`, it also reads until the list has repeated all of the job's earlier groups of
+    /// lines, so that a list that differs from them is refused before anything runs.
     pub fn read_ahead(&mut self, ledger: &Ledger, report: &Report) -> Result<Content, Fault> {
         let mut content = Content::Empty;
         while content != Content::Work || self.matcher.may_refuse() {
@@ -171,8 +172,8 @@ impl Feed {
         Ok(Some((count, records)))
     }
 
-    /// Stores the hashes of the inputs that are new to `job`. This is for a list with [`Content::Done`], which is never
-    /// sent, and whose new inputs other jobs have done.
+    /// Stores the hashes of the inputs that are new to `job`. Call this if the input list is not sent because all its
+    /// inputs are done ([`Content::Done`]). Such a list can still have new inputs, if other jobs have done them.
     pub fn record_digests(&mut self, job: &Job) -> Result<(), Fault> {
         let new = self.matcher.take_new();
         if new.is_empty() {
@@ -182,15 +183,16 @@ impl Feed {
         recorded.map_err(|error| job.cannot_write(&error))
     }
 
-    /// Records in `sink` which inputs the list has. This is for a list with [`Content::Done`], which is never sent.
+    /// Records in `sink` which inputs the list has. Call this instead of sending the list if all its inputs are already
+    /// done ([`Content::Done`]).
     pub fn enter(mut self, job: &Job, sink: &LedgerSink) {
         sink.admit(&mut self.ahead, &self.matcher.take_removed());
         self.review.finish(job);
     }
 
-    /// Returns the unread rest of the list, the filter that numbers and records its inputs as they are sent, and a
-    /// counter of the job's inputs. `sink` may be `None` only for a job's first list, whose inputs are simply numbered
-    /// in order.
+    /// Prepares the input list for sending. Returns its unread rest, a filter that numbers and records each input as it
+    /// is sent, and a counter of the job's inputs. `sink` records which inputs the list has. It may be `None` for a
+    /// job's first list, which simply has all inputs in order.
     pub fn into_parts(
         self,
         job: &Job,

@@ -25,8 +25,8 @@ use work_queue::base::{ExitCode, Fault, Kind, interrupt_handle, sleep_until};
 use work_queue::cli::Common;
 use work_queue::output::{Report, Verbosity};
 
-/// How long to wait for the remote workers (`-S`) of a killed run. By then, they have suspended their commands, and
-/// their connections are closed.
+/// How long a resumed job waits for the remote workers (`-S`) of its earlier, killed run to disconnect. Within this
+/// time, a worker that has lost its `worker run` suspends its commands and loses its connection to the broker.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(45);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -40,8 +40,8 @@ pub struct LaterList {
     /// The corrections to the job's stored outcomes, for inputs where a newer job with the same command line has a
     /// different result.
     pub amendments: Vec<Entry>,
-    /// The lock on the command line. It keeps other processes with the same command line from choosing a job to resume
-    /// until this job is recorded as the latest.
+    /// The lock that keeps other processes with the same command line from choosing a job to resume. It is held until
+    /// this job's record is updated, which makes this job the latest with that command line.
     pub line_lock: Option<LineLock>,
 }
 
@@ -206,7 +206,8 @@ fn check_name_is_free(
 }
 
 /// Applies `entries`, the corrections from newer jobs with the same command line, to the stored outcomes of `job`. Call
-/// this before the job's record is updated, which makes it the latest job, whose outcomes overrule the others.
+/// this before updating the job's record: the update makes `job` the latest of those jobs, and from then on its
+/// outcomes overrule theirs.
 fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
     if entries.is_empty() {
         return Ok(());
@@ -234,9 +235,9 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     Ok(ledger.totals().inputs.unlisted)
 }
 
-/// Keeps connected workers from running an input's old task while its new task runs too. If the job has hosts (`-S`),
-/// this first waits for the earlier run's workers to exit. Any workers that remain cannot see which inputs are done, so
-/// the tasks of the earlier input list are then cancelled.
+/// Keeps workers that are still connected from running tasks of the job's previous input list, because the new list
+/// sends those inputs again. If the job has hosts (`-S`), this first waits for the earlier run's workers to exit. If
+/// any worker remains, the old tasks are cancelled, because that worker cannot see which inputs are done.
 fn stop_earlier_tasks(
     record: &Record,
     config: &admin::Config,

@@ -194,8 +194,9 @@ impl<'a> Session<'a> {
         conclusion.finish(Some(&config), report)
     }
 
-    /// Stores in the job's record that a run has started, and which file is its stdout. This also stores a provisional
-    /// stop reason, which a normal end replaces. Errors are ignored, because only messages use these fields.
+    /// Stores in the job's record that a run has started, and which file is its stdout. This also stores "it was
+    /// killed" as the reason why the job stopped, which a normal end of the run replaces. Errors are ignored, because
+    /// these fields are used only in messages to the user.
     fn record_start(&mut self) {
         let stdout = stdout_path().map(|path| path.as_path().into());
         let _ = self.job.advance(Transition::Started { stdout });
@@ -203,9 +204,9 @@ impl<'a> Session<'a> {
 
     /// Works until the job is finished. Returns `None` if the workers have stopped before that.
     ///
-    /// If the job has only the inputs of its list, the ledger decides when it is finished. Otherwise the workers detect
-    /// the end, as with `--until-done`. They learn from the history that the list is still being sent. If they cannot
-    /// learn that, they exit too early and are started again.
+    /// If the job has only the tasks of its input list, it is finished once each input has a recorded outcome.
+    /// Otherwise the workers detect the end, as with `--until-done`. The job's history stream tells them whether the
+    /// list is still being sent. Workers that cannot read that stream may exit too early, and are then started again.
     fn work(
         &self,
         worker: &WorkerArgs,
@@ -298,8 +299,8 @@ fn count_with_workers(
     connection: &mut Connection,
     name: &QueueName,
 ) -> Result<(bool, Option<Leftovers>), Fault> {
-    // Count the consumers of the roster queue, where workers register. A paused or draining worker does not consume
-    // from the work queue, but may still be running a task.
+    // Count the consumers of the roster queue (where workers register) as well as those of the work queue. A worker
+    // that is paused or shutting down does not consume from the work queue, but may still be running a task.
     let roster = match inspect_briefly(connection, &Auxiliary::Roster.name(name)) {
         Err(fault) if fault.kind == Kind::Refused => None,
         roster => roster?,

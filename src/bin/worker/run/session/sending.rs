@@ -17,12 +17,13 @@ use work_queue::base::{
 use work_queue::new_task::{Filter, List};
 use work_queue::output::{Report, Verbosity};
 
-/// How long to wait for the thread that sends the input list, after the worker has ended. After that time, a list from
-/// a pipe is abandoned, whereas a list from a file is sent to its end with a note to the user.
+/// How long to wait for the thread that sends the input list, after the worker has ended. If the thread is still
+/// sending by then, it is stopped if the list comes from a pipe. If the list comes from a file, a note is printed and
+/// the wait continues.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// How long an interrupted run that is still sending its inputs waits for the broker's memory alarm to pass. A broker
-/// needs a few seconds to page tasks out.
+/// How long an interrupted `worker run` keeps trying to send the rest of its inputs while the broker blocks publishing
+/// because of a memory alarm. A broker needs a few seconds to free memory by moving tasks to disk.
 const MEMORY_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of published tasks, and either the number of the job's inputs or the error that cut the list short.
@@ -38,9 +39,9 @@ pub struct Sending {
 impl Sending {
     /// Starts the thread that sends `list`. The thread updates the job's record when the whole list has been sent.
     ///
-    /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
-    /// unless there is a second signal or the private broker keeps refusing it, because the short form of
-    /// `--resume` needs the whole list.
+    /// The thread stops sending a list from a pipe at the first signal, or soon after the worker has ended. It sends a
+    /// list from a file to its end, because `--resume NAME` can only run inputs that have reached the broker. It
+    /// abandons a file at a second signal, or if the user's private local broker keeps refusing tasks.
     pub fn start(
         (list, filter, inputs): (List, Filter, Arc<AtomicU64>),
         review: Review,

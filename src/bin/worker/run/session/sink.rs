@@ -48,8 +48,8 @@ struct State {
     held_errors: BTreeSet<u64>,
     failures: Failures,
     observed: Observed,
-    /// Tracks the inputs that are started again after an interruption. `None` with `--output` or a persistent command,
-    /// and if the file for tracking them cannot be opened.
+    /// Tracks the inputs that are started again after an interruption. `None` if the job has `--output` or a persistent
+    /// command (`--lines`, `--json-lines`), or if the file for tracking cannot be opened.
     restarts: Option<Restarts>,
     halting: Halting,
     /// The counts of the input list that `--resume COMMAND` has given an existing job. `None` in any other run.
@@ -69,8 +69,8 @@ struct State {
     is_closed: bool,
     /// The first error that has halted the job.
     fault: Option<Fault>,
-    /// Whether to warn that repeating the command line would truncate the file after `>`. This is set the first time
-    /// that `--resume COMMAND` is used on a job.
+    /// Whether to warn that repeating the command line would truncate the file to which `>` redirects stdout. This is
+    /// true only in the first run that uses `--resume COMMAND` on a job.
     warns_about_overwriting: bool,
     /// The maximum number of retries per input, to be mentioned in a note at the first retry. `None` if no note is due.
     unannounced_retries: Option<u32>,
@@ -178,8 +178,8 @@ impl LedgerSink {
         });
     }
 
-    /// Waits until the entries from [`Self::admit`] are on disk. After a crash, an input without its entry would count
-    /// as no longer in the job's list.
+    /// Waits until the entries that say which inputs the job's new list has (written by [`Self::admit`]) are on disk.
+    /// If a crash lost such an entry, its input would count as no longer in the list.
     pub fn sync_list(&self) -> Result<(), Fault> {
         let state = self.state();
         match &state.fault {
@@ -214,8 +214,8 @@ impl LedgerSink {
         self.state().is_complete()
     }
 
-    /// Whether the latest workers were told that every input has an outcome. If so, their exit does not prove that the
-    /// queue is empty.
+    /// Whether the most recently started workers were told to exit because every input has an outcome. If so, they have
+    /// exited without checking that the queue is empty.
     pub fn was_complete(&self) -> bool {
         self.state().was_complete
     }
@@ -239,8 +239,8 @@ impl LedgerSink {
         self.state().failures.clone()
     }
 
-    /// Returns the facts for the final summary that `totals` lacks. Call this only once, because it marks the restarted
-    /// inputs as reported.
+    /// Returns the facts for the final summary that are not among the job's stored outcomes. Call this only once,
+    /// because it marks the restarted inputs as reported, and a second call would leave them out.
     pub fn observed(&self) -> Observed {
         let state = self.state();
         Observed {

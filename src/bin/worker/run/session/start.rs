@@ -34,7 +34,8 @@ use work_queue::task::new_batch;
 /// The maximum number of characters of the program's name that a job's name includes.
 const MAX_NAME_LENGTH: usize = 16;
 
-/// How many random names are tried. The probability that a name is already in use is less than one in a hundred.
+/// The maximum number of random names that are tried for a new job. Each name is already in use with a probability of
+/// less than one in a hundred.
 const MAX_NAMES: usize = 20;
 
 pub const NO_INPUT: &str = "no input follows `:::`";
@@ -187,12 +188,14 @@ fn create(
     connection: &mut Connection,
 ) -> Result<Option<(Job, Lock)>, Fault> {
     let name = &queue.name;
-    // Two runs might otherwise both find the name unused. Closing the connection releases the lock.
+    // Take a lock on the broker, so that two processes cannot both find the job's name unused. Closing the connection
+    // releases the lock.
     let _lock = lock(connection, &Auxiliary::StreamLock.name(name))?;
     if inspect_briefly(connection, name.as_str())?.is_some() {
         return Ok(None);
     }
-    // These queues may have outlived their work queue, and would bring its tasks or its pause into this job.
+    // Treat the name as in use if any of these auxiliary queues is left from a deleted queue of that name. They would
+    // bring the old queue's tasks or its paused state into the new job.
     let leftovers = [
         Auxiliary::DeadLetters,
         Auxiliary::DelayIndex,
@@ -202,7 +205,8 @@ fn create(
     for object in leftovers {
         match inspect_briefly(connection, &object.name(name)) {
             Ok(Some(_)) => return Ok(None),
-            // A refusal is ignored, because the job runs without the queues that its user may not access.
+            // Ignore a refusal for lack of permission, because a job also runs without the auxiliary queues that the
+            // broker account may not access.
             Err(fault) if fault.kind != Kind::Refused => return Err(fault),
             _ => {}
         }

@@ -9,7 +9,8 @@ use std::path::Path;
 pub(super) const FILE: &str = "digests";
 
 /// The maximum number of inputs whose hashes a job stores in order to recognize them when it is resumed. Without a
-/// limit, an endless pipe would fill the disk. The file stores one extra hash to show that the limit was exceeded.
+/// limit, inputs from an endless pipe would fill the disk. A job with more inputs stores exactly one extra hash, as a
+/// sign that it has exceeded the limit.
 pub const MAX_DIGESTS: u64 = 10_000_000;
 
 const SIZE: u64 = size_of::<Digest>() as u64;
@@ -46,8 +47,8 @@ impl DigestFile {
         result.map(|()| taken)
     }
 
-    /// Opens the digest file in `directory` for appending, and sets its length for a job with `inputs` inputs. Zeros
-    /// replace any digests that were lost in a power cut.
+    /// Opens the file of input hashes in `directory` for appending, after cutting or padding it to hold the hashes of
+    /// `inputs` inputs. The padding is zeros, which stand for hashes that were lost in a power cut.
     pub fn open(directory: &Path, inputs: u64) -> io::Result<Self> {
         let mut options = File::options();
         options.append(true).create(true).mode(0o600);

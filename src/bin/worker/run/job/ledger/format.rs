@@ -21,8 +21,8 @@ const MAX_LINE: u64 = 100;
 
 const UNKNOWN: &str = "unknown";
 
-/// The byte that follows a task's output in the file. Its absence reveals an incomplete entry, because a power cut may
-/// leave zeros in place of the last bytes of a file.
+/// The byte that is written after a task's stored output, to show that the output is complete. The file's length alone
+/// cannot show that, because a power cut may leave zeros in place of the last bytes of a file.
 pub const END_OF_OUTPUT: &[u8] = b"\n";
 
 /// The size in bytes of a task's output that is stored for printing later.
@@ -33,8 +33,8 @@ pub struct Size {
     pub stderr: u64,
 }
 
-/// Formats the first line of `entry`. `size` is the size of the output that follows, and is used only for
-/// `Entry::Held`.
+/// Formats the line with which `entry` is stored on disk. `size` matters only for `Entry::Held`, whose line is followed
+/// by a task's output of that size.
 pub fn line(entry: &Entry, size: Size) -> String {
     match entry {
         Entry::Settled(range, ending) => {

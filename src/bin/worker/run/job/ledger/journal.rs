@@ -17,11 +17,11 @@ use tempfile::NamedTempFile;
 
 const FILE: &str = "ledger";
 
-/// The number of bytes by which the file may exceed twice its necessary size before it is compacted.
+/// The number of bytes by which a job's file of outcomes may exceed twice its necessary size before it is compacted.
 const SLACK: u64 = 1024 * 1024;
 
-/// The minimum number of bytes that are preallocated after the end of the file. When the disk is full, that is room to
-/// record the outcomes of about three thousand running tasks.
+/// The minimum number of bytes that are preallocated after the end of a job's file of outcomes. When the disk is full,
+/// that is room to record the outcomes of about three thousand running tasks.
 const RESERVE: u64 = 64 * 1024;
 
 /// Whether the disk can store the outcomes of further tasks. If not, no further task may start.
@@ -40,8 +40,8 @@ pub struct Journal {
     allocated: u64,
     /// The file size at which compacting the file is next considered.
     limit: u64,
-    /// For each task position, the file offset of the entry with the task's stored output, plus one. Zero means no
-    /// entry.
+    /// Maps a task's position (its number in the job) to the file offset of the entry that stores its output. Each
+    /// offset is stored plus one, so that zero can mean that the task has no such entry.
     offsets: Table<u64>,
     /// The total size in bytes of the task outputs in the file that have not been printed yet.
     held_bytes: u64,
@@ -173,8 +173,9 @@ impl Journal {
         self.held_bytes = self.held_bytes.saturating_sub(size.total);
     }
 
-    /// Compacts the file if it has grown too much, and preallocates space for the next entries. `ledger` must have
-    /// applied all entries of the file.
+    /// Compacts the file of outcomes if it has grown too much, and preallocates space for the next entries. Returns
+    /// whether the disk has room for them. `ledger` must be up to date with the file, because compacting rewrites the
+    /// file from it.
     pub fn maintain(&mut self, ledger: &Ledger) -> Room {
         if self.end > self.limit {
             self.compact(ledger, SLACK);
@@ -229,8 +230,8 @@ impl Journal {
         self.index()
     }
 
-    /// Rebuilds `offsets`, which locates the stored task outputs, by reading the file after it was rewritten.
-    /// Collecting the offsets during the rewrite would need a second table, and so twice the memory.
+    /// Rebuilds `offsets`, the table that locates the stored task outputs, by reading the file after it was rewritten.
+    /// This is a separate pass to save memory: the rewrite still needs the old table, so both would exist at once.
     fn index(&mut self) -> io::Result<()> {
         (self.offsets, self.held_bytes) = (Table::default(), 0);
         let (mut reader, mut offset) = (BufReader::new(&*self.file), 0);

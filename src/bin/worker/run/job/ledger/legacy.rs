@@ -46,8 +46,8 @@ pub(super) fn read(
     }
     if let Some(mut spool) = open(&directory.join(SPOOL))? {
         for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
-            // If no success is logged, the ending is unknown: the task either was not acknowledged and runs again, or
-            // was dropped.
+            // An input with stored output but no logged success gets the ending `None` (unknown). Its task either was
+            // not acknowledged and runs again, or was dropped, and the old files do not say which.
             let ending = successes.set(position, false).then_some(Ending::Done);
             spool.seek(SeekFrom::Start(offset))?;
             restore(
@@ -68,8 +68,8 @@ fn unprinted(spool: &mut BufReader<File>) -> io::Result<Table<(u64, u64)>> {
     while let Some(line) = read_text(spool)? {
         let offset = spool.stream_position()?;
         match parse(&line) {
-            // Capping the range at `MAX_RANGE` is safe: only a rewritten file has longer ranges, and there no stored
-            // output precedes them.
+            // Forget the stored outputs that this line marks as printed. Stopping after `MAX_RANGE` positions misses
+            // none: a longer range occurs only in a rewritten file, where no stored output precedes it.
             Some(("printed", first, end)) => {
                 for position in first..end.min(first.saturating_add(MAX_RANGE)) {
                     held.set(position, (0, 0));

@@ -13,7 +13,8 @@ pub type Digest = [u8; 16];
 /// The placeholder for a digest that was lost in a power cut. It matches no input.
 pub const LOST: Digest = [0; 16];
 
-/// The error that, with `-n`, a new list's lines differ from the group of lines that the job has at this position.
+/// The error that a resumed job's new input list does not repeat one of the job's earlier groups of lines (with `-n`,
+/// each input is such a group). The value is the number of the first group that differs.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch(pub u64);
 
@@ -42,17 +43,17 @@ enum Standing {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Removed {
     pub count: u64,
-    /// The positions assigned to inputs that are new to this job, but that another job with the same command line has
+    /// The positions (numbers in this job) of the removed inputs that only another job with the same command line had
     /// done.
     pub inherited: Vec<u64>,
 }
 
-/// Matches one list against the inputs that the job had before.
+/// Matches a new input list against the inputs that a job had before it was resumed.
 #[derive(Default)]
 pub struct Matcher {
     known: Known,
-    /// The successful inputs of other jobs with the same command line. Here the `position` of each is the index of its
-    /// job.
+    /// The inputs that have succeeded in other jobs with the same command line. In these entries, the field `position`
+    /// is reused to hold the index of that other job.
     inherited: Values,
     /// The state of each earlier input, indexed by position.
     standings: Vec<Standing>,
@@ -75,8 +76,8 @@ impl Default for Known {
 }
 
 impl Matcher {
-    /// Builds a matcher from the job's `digests`, which are in order of position from 1. `group` is the value of `-n`,
-    /// the maximum number of lines in an input.
+    /// Builds a matcher that recognizes a job's earlier inputs. `digests` are their hashes in order, starting with
+    /// input 1, and `ledger` has their outcomes. `group` is the value of `-n`, the maximum number of lines in an input.
     pub fn new(digests: impl Iterator<Item = Digest>, group: Option<u32>, ledger: &Ledger) -> Self {
         let mut recorded = 0;
         let numbered = (1..).zip(digests.inspect(|_| recorded += 1));
@@ -101,8 +102,8 @@ impl Matcher {
         }
     }
 
-    /// Adds the `successes` of other jobs, so that those inputs count as done. Each is an input's digest and its job's
-    /// index.
+    /// Makes the inputs that have succeeded in other jobs count as done. Each element of `successes` is the hash of an
+    /// input and the index of the job that has done it.
     pub fn inherit(&mut self, successes: Vec<(Digest, u32)>) {
         let value = |(digest, job)| Value {
             digest,
@@ -113,8 +114,8 @@ impl Matcher {
         self.inherited.all = successes.into_iter().map(value).collect();
     }
 
-    /// Gives each of the `records` its position in the job, and passes it to `observe`. Removes the records that have
-    /// succeeded and whose output is printed.
+    /// Gives each input in `records` its position (number) in the job, and passes it to `observe`. An input that the
+    /// job had before gets its old position. Removes the inputs that have succeeded and whose output is printed.
     pub fn assign(
         &mut self,
         records: &mut VecDeque<ListRecord>,
@@ -195,8 +196,8 @@ impl Matcher {
         None
     }
 
-    /// Whether the rest of the input list could still cause a `Mismatch`, because it has not yet repeated all the
-    /// groups of lines (`-n`) that the job had before.
+    /// Whether reading more of the new input list could still fail with a `Mismatch`. With `-n`, the list must begin
+    /// with the job's earlier groups of lines, so this is true until all of those groups have been seen.
     pub fn may_refuse(&self) -> bool {
         matches!(&self.known, Known::Groups(groups) if !groups.expected.is_empty())
     }
@@ -231,8 +232,8 @@ struct Values {
     all: Vec<Value>,
     /// The number of entries at the start of `all` that the new list has matched in their old order.
     in_order: usize,
-    /// Whether the inputs after the first `in_order` have been sorted by digest. Among equal digests, successes come
-    /// first.
+    /// Whether `all[in_order..]`, the inputs that were not matched in their old order, has been sorted by digest for
+    /// binary search. Among equal digests, the inputs that have succeeded come first.
     is_sorted: bool,
 }
 
@@ -240,7 +241,8 @@ struct Value {
     digest: Digest,
     position: u32,
     has_succeeded: bool,
-    /// How many inputs with this digest have been matched. Only the first of several equal inputs keeps the count.
+    /// How many inputs with this digest the new input list has matched so far. If several entries have the same digest,
+    /// only the first entry holds this count.
     taken: u32,
 }
 
@@ -300,8 +302,8 @@ impl Groups {
         }
     }
 
-    /// Removes from the start of `body` the lines that belong to the job's earlier groups of lines (`-n`), and returns
-    /// the groups that those lines complete.
+    /// Matches the lines at the start of `body` against the groups of lines (`-n`) that the job had before it was
+    /// resumed. Removes the matched lines from `body`, and returns the groups that are now complete.
     fn take(&mut self, body: &mut Vec<u8>) -> Result<Vec<ListRecord>, Mismatch> {
         let (mut found, mut taken) = (Vec::new(), 0);
         for line in body.split_inclusive(|byte| Some(byte) == body.last()) {

@@ -1,8 +1,8 @@
 //! Combines the jobs that have the same command line: the latest job that has an input decides whether that input is
 //! done. No I/O.
 //!
-//! A list may contain the same value several times, so the rule applies to each occurrence separately. Within a job,
-//! the occurrences that succeeded are numbered first.
+//! A list may contain the same input several times, and each occurrence is decided separately: the second occurrence in
+//! one job corresponds to the second in another. Within a job, the occurrences that succeeded are numbered first.
 
 use super::matching::{Digest, LOST};
 use super::{Entry, Ledger};
@@ -87,8 +87,8 @@ impl Merger {
             digest,
             occurrence: 0,
             job: self.jobs,
-            // Another job's success counts only if its output was printed, because this run cannot print what that job
-            // has stored.
+            // In a job other than the resumed one, an input counts as done only if its output was also printed, because
+            // this run cannot print output that is stored with another job.
             is_done: if is_own {
                 ledger.has_succeeded(position.into())
             } else {

@@ -1,12 +1,13 @@
 //! The ledger of a job: the stored outcomes of its inputs. The ledger decides what is done, and the broker only carries
 //! the tasks.
 //!
-//! [`Ledger`] is a state machine without I/O. For each outcome, its owner takes the [`Step`] that the ledger
-//! chooses, stores the resulting [`Entry`], and applies it. Only then may the task be acknowledged. Applying
-//! the stored entries to a new ledger restores the old one, so a crash repeats at most the step in progress.
+//! [`Ledger`] is a state machine without I/O. When a task ends, the caller asks the ledger for a [`Step`] (print, store
+//! or discard the output), carries it out, writes the resulting [`Entry`] to disk, and applies it to the ledger. Only
+//! then may the task be acknowledged. Applying the stored entries to a new ledger restores the old one, so a crash
+//! repeats at most the step in progress.
 //!
-//! An input keeps the same position for the life of the job. When the job gets a later list, the ledger keeps the
-//! successes and records which of the other inputs the new list contains.
+//! An input keeps the same position (number) for the life of the job. When the job is resumed with a new input list,
+//! the ledger keeps the successes and records which of the other inputs the new list contains.
 //!
 //! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
 //! - [`merging`] adds what the other jobs of the same line have done.
@@ -36,7 +37,8 @@ use turns::Turns;
 /// tasks are numbered in the order of their outcomes.
 const FIRST_ADDED: u64 = 1 << 48;
 
-/// The maximum number of inputs that one stored entry may cover. It bounds the memory that a damaged entry can claim.
+/// The maximum number of inputs that one entry in a job's file of outcomes may cover. Without this limit, a damaged
+/// entry with a huge range could exhaust the memory when it is loaded.
 const MAX_RANGE: u64 = 1 << 20;
 
 /// The order in which outputs are printed.
@@ -51,11 +53,11 @@ pub enum Order {
 pub enum Entry {
     /// The tasks at these positions have ended, and their output has been printed.
     Settled(Range<u64>, Ending),
-    /// The task at this position has ended, and its output is stored on disk to be printed later. If the ending is
-    /// `None`, the task was either dropped or will run again; release 0.4.0 did not record which.
+    /// The task at this position has ended, and its output is stored on disk to be printed later. The ending is `None`
+    /// only in data from release 0.4.0, which did not record whether such a task was dropped or will run again.
     Held(u64, Option<Ending>),
-    /// The tasks at these positions have failed in an earlier run, and may run again. This overrides an earlier
-    /// success.
+    /// The tasks at these positions have failed in an earlier run of the job, and may run again. This entry also
+    /// cancels any success that was recorded for them before.
     Failed(Range<u64>),
     /// `--resume COMMAND` has given the job a new input list. The value is the number of inputs that the job had
     /// before.
@@ -93,8 +95,8 @@ pub struct Counts {
     /// The tasks that succeeded after a retry. They are also counted in `done`.
     pub retried: u64,
     pub discarded: u64,
-    /// The number of tasks that became dead letters in this run. Earlier runs do not count, because resuming a job
-    /// replays its dead letters.
+    /// The number of tasks that became dead letters (failed for good) in this run of the job. Those of earlier runs are
+    /// not counted, because resuming a job sends its dead letters to be run again.
     pub dead: u64,
     /// The number of inputs that have not succeeded, and that are no longer in the job's latest input list.
     pub unlisted: u64,
@@ -161,8 +163,8 @@ pub struct Ledger {
     /// The number of inputs that the job had before its latest input list, or `None` if it has had only one list.
     before_list: Option<u64>,
     next_added: u64,
-    /// The position from which stored outputs may be printed at once, without waiting for the outputs of earlier
-    /// inputs.
+    /// The lowest task position whose stored output may be printed at once. Outputs at lower positions must wait until
+    /// the outputs of all earlier inputs are printed.
     due_from: u64,
     has_stdout: bool,
 }
@@ -217,7 +219,8 @@ impl Ledger {
         self.has_stdout = false;
     }
 
-    /// Allows all stored output to be printed, because no earlier input can still deliver output that must come first.
+    /// Records that the job has finished. All stored output may then be printed, because no earlier input can still
+    /// produce output that must come first.
     pub fn on_job_finished(&mut self) {
         self.due_from = 0;
     }
@@ -249,8 +252,8 @@ impl Ledger {
         ending.is_some_and(Ending::is_final)
     }
 
-    /// Returns the position under which to record a task's outcome. `input` is the task's position in the input list,
-    /// if it has one. A task from outside the list gets the next free position from `FIRST_ADDED` on.
+    /// Returns the position (number) under which to record a task's outcome. For a task from the job's input list, this
+    /// is `input`, its position in that list. Any other task gets the next free number from `FIRST_ADDED` on.
     pub fn position(&self, input: Option<u64>) -> u64 {
         let list = 1..=self.length.unwrap_or(FIRST_ADDED - 1);
         let own = input.filter(|position| list.contains(position));
@@ -333,8 +336,9 @@ impl Ledger {
         }
     }
 
-    /// Prepares for a new input list. Each of the job's `inputs` that has not succeeded is marked as unlisted, until
-    /// the new list names it. Tasks from outside the list are forgotten, unless their output still waits to be printed.
+    /// Prepares for a new input list. `inputs` is the number of inputs that the job had before. Those that have not
+    /// succeeded are marked as absent from the list (`is_unlisted`) until the new list names them. Tasks that came from
+    /// outside any list are forgotten, unless their output still waits to be printed.
     fn begin_list(&mut self, inputs: u64) {
         for position in 1..=inputs {
             let state = self.states.get(position);

@@ -12,8 +12,8 @@ pub(super) fn write_in_place(file: &File) {
     let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
 }
 
-/// Preallocates `size` bytes of disk space for `file` at `offset`. The file keeps its length, except on btrfs, which
-/// writes in place only within the file's length.
+/// Preallocates `size` bytes of disk space for `file` at `offset`. This normally keeps the file's length. On btrfs it
+/// extends the file, because btrfs avoids copy-on-write only for writes within the file's length.
 #[cfg(target_os = "linux")]
 pub(super) fn allocate(file: &File, offset: u64, size: u64) -> Result<(), Errno> {
     let flags = match ioctl_getflags(file) {

@@ -12,8 +12,8 @@ use std::time::Duration;
 use work_queue::base::spawn;
 use work_queue::output::stdout_file;
 
-/// The pause after a sync, during which entries accumulate for the next sync. Entries should reach the disk within a
-/// second, and this leaves most of that second to a slow disk.
+/// The pause between two syncs of a job's file of outcomes. An outcome should reach the disk within a second, and this
+/// short pause leaves most of that second for the sync itself, in case the disk is slow.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 struct Files {
@@ -39,8 +39,8 @@ impl Syncer {
         let (shared, mut directory) = (Arc::clone(&files), File::open(directory).ok());
         let started = spawn("ledger", move || {
             while pending.recv().is_ok() {
-                // Sync first and pause afterwards, so that an isolated outcome reaches the disk at once: the broker is
-                // about to delete its task.
+                // Sync before the pause rather than after it, so that a single outcome reaches the disk at once. That
+                // matters because the broker is about to delete the finished task.
                 if let Err(error) = sync(&shared) {
                     let _ = report.try_send(error);
                 }

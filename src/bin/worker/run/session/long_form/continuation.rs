@@ -105,8 +105,9 @@ impl Call<'_> {
         }
     }
 
-    /// Compares this command line with the recorded line of a named `job`, warns about doubtful earlier results, and
-    /// chooses the job log.
+    /// Makes the last checks before `job` is continued. If the user has named the job, reports how this command line
+    /// differs from the recorded one. Also warns if the job's earlier successes may be wrong, and chooses the
+    /// `--joblog` file.
     fn check_line(&mut self, job: &Job, step: Step, report: &Report) -> Result<(), Fault> {
         if self.name.is_some() {
             line::compare_lines(job, &self.line, step == Step::Send, report)?;
@@ -121,9 +122,9 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Whether a broker that is already running has tasks or dead letters of `job`. Returns `false` if that is not
-    /// quick to find out, because a run with nothing to do must not start a broker, wait for a broker, or depend on
-    /// remote hosts.
+    /// Whether the broker still has tasks or dead letters of `job`. This is asked when every input is already done, and
+    /// such a run must stay quick. So the result is `false` if the broker is stopped or unreachable, or if the job uses
+    /// another broker or remote hosts.
     fn has_leftovers(&self, job: &Job, report: &Report) -> bool {
         let runs = |directory: PathBuf| private_broker::is_running(&directory).unwrap_or(false);
         let is_stopped = self.broker.is_private && !private::directory(report).is_ok_and(runs);

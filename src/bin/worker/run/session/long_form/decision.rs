@@ -5,8 +5,8 @@ use crate::run::job::record::Kinship;
 use crate::run::session::feed::Content;
 use std::cmp::Reverse;
 
-/// The maximum number of jobs of each of two kinds that are searched for inputs that would run again: superseded jobs
-/// with the same command line, and jobs with a similar command line.
+/// The maximum number of stored jobs that are searched in order to warn that a finished input runs again. The limit
+/// applies separately to superseded jobs with the same command line, and to jobs with a similar command line.
 const MAX_SIMILAR: usize = 8;
 
 /// The facts that decide whether `--resume COMMAND` starts a job, continues a job, or is refused. Every job index in
@@ -38,11 +38,11 @@ pub struct JobFacts {
     pub kinship: Option<Kinship>,
     /// When the job started or was last resumed with an input list, in milliseconds since 1970.
     pub started_ms: u64,
-    /// The results of jobs with the same command line that started before this time no longer count, because this job
-    /// has started over. In milliseconds since 1970.
+    /// A time in milliseconds since 1970 at which this job started over. The successes of jobs with the same command
+    /// line that started before that time are ignored.
     pub hides_before_ms: Option<u64>,
-    /// How many of the first inputs of the new list the job already has. This is counted only if several jobs have the
-    /// same command line.
+    /// How many inputs this job shares with a sample from the start of the new input list. It is used to choose among
+    /// several jobs with the same command line, and is 0 if there is only one.
     pub listed: usize,
     pub holds_output: bool,
     /// Whether the job belongs to the current working directory.
@@ -83,7 +83,8 @@ pub enum Action {
     },
 }
 
-/// Why an input may run again although a stored job has done it. The first input that does so gets a warning.
+/// Why an input may run again although a stored job has done it. The reason is shown in a warning for the first input
+/// that runs again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Similarity {
     /// The job's results count, but the new list may spell the same input differently, such as `./a` for `a`.
@@ -169,7 +170,8 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
 fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     check_job(facts, latest)?;
     let (consulted, hidden) = jobs_of_line(facts);
-    // A running job that may share inputs with this list blocks the call, or those inputs could run twice at once.
+    // Refuse to continue if a running job may share inputs with the new list, because those inputs could run twice at
+    // once.
     let is_in_the_way = |index: &&usize| {
         let job = &facts.jobs[**index];
         job.is_running && (job.listed > 0 || facts.line.has_unseen_inputs)
@@ -178,8 +180,9 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
         return Err(Refusal::Running(*running));
     }
     check_joblog(facts, &[&consulted[..], &hidden].concat())?;
-    // Prefer a job with stored output that is not printed yet, because only resuming that job prints it. Next, prefer
-    // the job that has most of the new list's inputs, so that its name and the numbers of its inputs stay in use.
+    // Choose which job to continue. Prefer a job with stored output that is not printed yet, because only resuming that
+    // job prints it. Otherwise prefer the job that has the most inputs of the new list, so that the user keeps seeing
+    // the same job name and input numbers.
     let rank = |index: &usize| {
         let job = &facts.jobs[*index];
         (
@@ -229,7 +232,8 @@ fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
         .filter(|(_, job)| job.is_of_line())
     {
         if job.memory != Memory::Digests {
-            // It is unknown which inputs this job has run again, so the results of all older jobs no longer count.
+            // This job has not stored the hashes of its inputs, so it may have run any input again and failed. The
+            // successes of all older jobs are therefore ignored.
             since_ms = u64::MAX;
         } else if job.started_ms >= since_ms {
             consulted.push(index);

@@ -46,8 +46,8 @@ pub fn with_advice(fault: Fault, request: &Request) -> Fault {
     }
 }
 
-/// Returns a warning if the command's second word is the path of a program, because the first word may then be meant as
-/// the job's name. Programs that run other programs, such as `sudo`, get no warning.
+/// Returns a warning if the command looks like `NAME ./program`, where the user may have meant the first word as the
+/// job's name for `--resume`. There is no warning if the first word is a program that runs others, such as `sudo`.
 pub fn warning(request: &Request) -> Option<String> {
     let is_path = |word: &&OsString| word.as_encoded_bytes().contains(&b'/');
     let second = request

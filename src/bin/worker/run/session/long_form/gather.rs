@@ -86,8 +86,8 @@ impl Gathered {
         self.lock = None;
     }
 
-    /// Collects the stored jobs that may concern `call`. If the call names its job, other jobs are needed only to find
-    /// the owner of a non-empty `joblog`.
+    /// Collects the stored jobs that may be related to the invocation `call`. If `call` names its job, other jobs are
+    /// collected only if `joblog` (a non-empty `--joblog` file) is given, to find the job that has written that file.
     fn find_jobs(&mut self, call: &Call, joblog: Option<&Path>) -> Result<(), Fault> {
         let mut found = Vec::new();
         if let Some(name) = call.name {
@@ -152,8 +152,9 @@ impl Gathered {
     }
 }
 
-/// Returns how many of the groups of lines (`-n`) of `job` the `sample` begins with. Comparing hashes is not enough,
-/// because a list that has grown may be split into groups differently.
+/// Returns how many of the inputs of `job`, which are groups of lines (`-n`), are repeated at the start of `sample`.
+/// This matches line by line instead of comparing the hashes of whole groups, because a list that has grown may be
+/// split into groups differently.
 fn count_groups(job: &Job, mut sample: VecDeque<ListRecord>) -> Result<usize, Fault> {
     let (mut matcher, mut count) = (job.matcher(&Ledger::new(Order::AsFinished))?, 0);
     let assigned = matcher.assign(&mut sample, &mut |_, found| {
@@ -162,8 +163,8 @@ fn count_groups(job: &Job, mut sample: VecDeque<ListRecord>) -> Result<usize, Fa
     Ok(if assigned.is_ok() { count } else { 0 })
 }
 
-/// Collects the facts about `job`. For a job of the same command line, the caller sets `is_running` later, because only
-/// taking the lock gives a reliable answer.
+/// Collects the facts about `job`. If the job has the same command line as `call`, `is_running` is left false. The
+/// caller sets it after trying to take the job's lock, which is the only reliable test.
 fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Path>) -> JobFacts {
     let record = &job.record;
     let has_ended = record.end.is_some();
@@ -191,8 +192,9 @@ pub fn group(record: &Record) -> Option<u32> {
     record.source.as_ref().and_then(Source::group)
 }
 
-/// Whether the job of `record` has written the job log at `path`. If `line` runs in another real directory, as after a
-/// rename or a deployment, a log with the same file name is assumed to have moved with the job.
+/// Whether the job of `record` has written the `--joblog` file at `path`. `line` describes the current invocation. If
+/// that runs in another real directory than the job did, as after a rename or a deployment, the log is assumed to have
+/// moved too, and an equal file name is enough.
 fn owns_joblog(record: &Record, path: &Path, line: &Record) -> bool {
     let has_moved = record.place().latest() != line.place().latest();
     let is_own = |log: PathBuf| {

@@ -57,8 +57,8 @@ pub fn completed(request: &Request, record: &Record) -> Request {
     request
 }
 
-/// Prints how `line` differs from the recorded line of `job`. Fails if the command is unchanged and has work left,
-/// but the environment lacks something that the job needs.
+/// Prints how `line`, the current command line, differs from the command line recorded for `job`. Fails if the job's
+/// unchanged command has inputs left to run, but the environment lacks a variable or function that it needs.
 pub fn compare_lines(
     job: &Job,
     line: &Record,

@@ -162,7 +162,8 @@ impl Call<'_> {
                 repeats.compare_with(job.path(), explanation);
             }
         }
-        // If the job was resumed before, that earlier call has already had the chance to warn about damaged records.
+        // Warn about jobs with unreadable records only the first time that `--resume COMMAND` is used on this job, so
+        // that the warning is not repeated in every run.
         let was_resumed = continued.is_some_and(|index| gathered.jobs[index].record.keeps_ledger);
         for path in gathered.damaged.iter().filter(|_| !was_resumed) {
             repeats.compare_with(path, messages::damaged_record(path));

@@ -20,9 +20,9 @@ use work_queue::new_task::ListRecord;
 use work_queue::output::Report;
 use work_queue::task::line;
 
-/// The number of skipped inputs up to which every input is checked for a changed file. A system call for each of a
-/// million inputs would take longer than the rest of the run, so the distance between further checks doubles after
-/// every [`CHECKS_PER_STEP`] checks.
+/// How many of the inputs that `--resume` skips are each checked for a changed file. Beyond this number only a sample
+/// is checked, because a system call for each of a million inputs would take longer than the rest of the run. The gap
+/// between sampled inputs doubles after every [`CHECKS_PER_STEP`] checks.
 const FULLY_CHECKED: u64 = 20_000;
 const CHECKS_PER_STEP: u64 = 1_000;
 
@@ -32,8 +32,8 @@ const LISTING: &str = "changed";
 /// The maximum number of files that the warning about changed files names.
 const MAX_NAMED: usize = 3;
 
-/// The maximum number of file names in one input that are checked for changes. An input may have a name in each column
-/// or line.
+/// The maximum number of file names in one input that are checked for changes. One input can name several files,
+/// because each of its columns or lines may be a file name.
 const MAX_NAMES_PER_INPUT: usize = 8;
 
 pub struct Changes {
@@ -53,7 +53,8 @@ pub struct Changes {
     sample: Sample,
     /// For each input that the resumed job had before, whether the new input list has it too.
     is_listed: Vec<bool>,
-    /// One changed file for each skipped input that has any. The warning about these files empties the vector.
+    /// The changed files that have not been reported in a warning yet, at most one for each input that `--resume`
+    /// skips.
     changed: Vec<PathBuf>,
     /// The file that receives all names in `changed` if there are too many for the warning.
     listing: Option<PathBuf>,
@@ -69,8 +70,8 @@ struct Sample {
 }
 
 impl Changes {
-    /// Creates the check for changed input files, for the command line that the record `line` describes. It finds no
-    /// change until [`Self::compare_with`] has loaded the earlier runs.
+    /// Creates the check that warns if `--resume` skips an input whose file has changed. `line` describes the current
+    /// command line. The check finds nothing until [`Self::compare_with`] has loaded the data of earlier runs.
     pub fn new(line: &Record) -> Self {
         let (workdir, command) = (line.workdir(), line.work().command_args());
         let base = workdir.map_or(Some(".".into()), |it| it.is_absolute().then_some(it));
@@ -90,9 +91,10 @@ impl Changes {
         }
     }
 
-    /// Loads what the previous runs of `jobs` have seen. `jobs[continued]` is being resumed, and has had `inputs`
-    /// inputs. The values of `done_by` are also indexes into `jobs`. Call this before the resumed job's outcomes are
-    /// written, because their file's modification time marks the end of its previous run.
+    /// Loads the end time and the input directories of the previous run of each of the `jobs`, to compare files
+    /// against. `jobs[continued]` is the job being resumed, which has had `inputs` inputs. `done_by` maps an input's
+    /// position to the index of a newer job that has done it. Call this before the resumed job writes any outcome,
+    /// because the modification time of its file of outcomes serves as the end of its previous run.
     pub fn compare_with(
         &mut self,
         jobs: &[&Job],
@@ -240,7 +242,7 @@ impl Sample {
 }
 
 /// Returns when a file was last created, moved or modified. This uses the ctime, because a copy can preserve the
-/// modification time. A directory changes with each of its entries, so only its creation counts.
+/// modification time. For a directory, returns the creation time, because its ctime changes whenever an entry does.
 fn change_time(metadata: &Metadata) -> Option<SystemTime> {
     if metadata.is_dir() {
         return metadata.created().ok();

@@ -6,8 +6,9 @@ use crate::run::job::store::file_name;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// The maximum number of directories that one run fingerprints to detect that they were replaced. A job stores twice as
-/// many fingerprints. A file in any other directory is judged by the closest stored directory above it.
+/// The maximum number of directories of input files that one run fingerprints, so that the next run can detect a
+/// replaced directory. With those of earlier runs, a job stores up to twice this number. For a file whose directory has
+/// no fingerprint, the closest ancestor that has one is checked instead.
 const MAX_DIRECTORIES: usize = 64;
 
 /// The current fingerprints of the directories that contain the input files, for detecting a replaced directory.
@@ -94,8 +95,9 @@ fn key(directory: &Path) -> String {
     file_name(&directory.to_string_lossy())
 }
 
-/// Returns a fingerprint of `directory`. It survives a rename if the creation time is known. An inode number alone is
-/// not enough, because some network file systems invent inode numbers.
+/// Returns a fingerprint that changes if `directory` is replaced by another directory. It is made of the inode and the
+/// creation time, and so survives a rename. Without a creation time, the resolved path is used instead, because some
+/// network file systems invent inode numbers.
 fn fingerprint(directory: &Path) -> Option<String> {
     let Identity { inode, created, .. } = Identity::of(directory)?;
     Some(file_name(&match created {

@@ -53,8 +53,8 @@ impl Review {
         }
     }
 
-    /// Warns about the skipped inputs whose files have changed, as far as they were found since the last call of this
-    /// function.
+    /// Warns about inputs that `--resume` has skipped although their files have changed. Each call reports only the
+    /// inputs that were found since the previous call.
     pub fn warn_about_changes(&self) {
         let state = &mut *self.state();
         state.changes.warn(&state.report);

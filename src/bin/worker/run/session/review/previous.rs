@@ -13,15 +13,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const FILE: &str = "seen.json";
 
-/// The maximum number of stored ranges of inputs that were absent from the job's latest input list. The ranges with the
-/// lowest positions are dropped first, and their inputs then count as present.
+/// The maximum number of ranges of input positions that a job stores to remember which inputs were absent from its
+/// latest input list. Beyond the limit, the lowest ranges are forgotten, as if their inputs had been in that list.
 const MAX_ABSENCES: usize = 1000;
 
 /// What a run has seen of the job's input files, as stored so that the next run can detect changes.
 #[derive(Clone, Default, Deserialize, PartialEq, Serialize)]
 pub struct Seen {
-    /// For each directory named in an input, a digest of its name and the fingerprint of the directory that the name
-    /// led to.
+    /// A pair for each directory that is named in an input: the hash of its path, and a fingerprint that changes if the
+    /// directory at that path is replaced.
     pub directories: Vec<(String, String)>,
     /// The ranges of input positions that were absent from the job's latest input list, in order. Each comes with the
     /// end time of the last run whose list had those inputs.
@@ -35,9 +35,10 @@ pub struct Previous {
 }
 
 impl Previous {
-    /// Loads what the previous run of `job` has seen. Call this before the job's file of outcomes is written, because
-    /// its modification time serves as the end of that run. That time follows every success, even in a run that was
-    /// killed, and it comes from a file system's clock, as the times of the input files do.
+    /// Loads what the previous run of `job` stored about its input files, and when that run ended. The end is taken
+    /// from the modification time of the job's file of outcomes, so call this before writing to that file. That time is
+    /// used because it is later than every success, even in a run that was killed, and because it comes from a file
+    /// system's clock, as the times of the input files do.
     pub fn of(job: &Job) -> Option<Self> {
         let written = Journal::modified(job.path()).ok()?;
         // A time without a fraction suggests a file system that rounds down to whole seconds, so a second is added
@@ -63,9 +64,10 @@ impl Previous {
 }
 
 impl Seen {
-    /// Builds the data to store for the job's next run. `is_listed` says for each earlier input, from position 1 on,
-    /// whether this run's list had it. `has_moved` says that a directory of the inputs was replaced, in which case
-    /// every file that was not in this run's list later counts as changed.
+    /// Builds the data that the job's next run needs to detect changed input files. `is_listed` says for each earlier
+    /// input, from position 1 on, whether this run's list had it. `has_moved` says that a directory with input files
+    /// was replaced. In that case, any input that this run's list lacked counts as changed when a later list has it
+    /// again.
     pub fn after_call(
         directories: Vec<(String, String)>,
         previous: Option<&Previous>,

@@ -9,8 +9,8 @@ use work_queue::task::line;
 
 /// The texts that explain, in a warning, why an input runs again although another job has done it.
 pub struct Explanation {
-    /// The explanation for an input that the earlier job has under the same spelling. `None` if that job's successes
-    /// are skipped anyway, so that such an input runs again only if the new list has it more often.
+    /// The explanation to print if the input is spelled exactly as in the earlier job. `None` means no warning: that
+    /// job's successes are being skipped, so the input runs only because the new list has it more often.
     pub same_spelling: Option<String>,
     pub other_spelling: String,
 }
@@ -18,8 +18,8 @@ pub struct Explanation {
 #[derive(Default)]
 pub struct Repeats {
     sources: Vec<Source>,
-    /// A warning to print before the first input runs, whichever it is, because an earlier job cannot tell which inputs
-    /// it has done.
+    /// A warning to print as soon as any input is about to run. It is set if it is unknown which inputs an earlier job
+    /// has done, so that any input might be a repeat.
     unconditional: Option<String>,
     spellings: Spellings,
 }
@@ -28,8 +28,8 @@ struct Source {
     /// The state directory of the earlier job, which has its outcomes and the hashes of its inputs.
     path: PathBuf,
     explanation: Explanation,
-    /// The first 64 bits of the hash of each successful input, sorted. `None` until an input is about to run and they
-    /// are read.
+    /// The first 64 bits of the hash of each input that has succeeded in the earlier job, sorted. They are read from
+    /// disk on first use, and `None` until then.
     successes: Option<Vec<u64>>,
 }
 

@@ -24,8 +24,8 @@ impl Spellings {
         }
     }
 
-    /// Records that the working directory used to be at `old`. The directory that was renamed may be one of its
-    /// ancestors.
+    /// Records that the working directory was at `old` before a rename, so that input files are also recognized under
+    /// their old paths. The renamed directory may be the working directory itself or one of its ancestors.
     pub fn add_move(&mut self, old: &Path) {
         let Some(new) = self.directories.last() else {
             return;

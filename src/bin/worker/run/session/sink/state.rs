@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, sleep_until};
 use work_queue::output::stdout_fault;
 
-/// How long to wait for a signal after a pipe has closed. Ctrl+C also ends the other programs of a pipeline, and may
-/// reach this process slightly later.
+/// How long to wait for a signal after a pipe to or from this process has closed, to learn whether Ctrl+C was the
+/// cause. Ctrl+C goes to all programs of a pipeline, and may end another one just before it reaches this process.
 pub const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
 impl State {
@@ -53,8 +53,8 @@ impl State {
         self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
         self.on_verdict(position);
-        // If stdout is lost, the output is stored for the job's next run. Print its stderr now all the same, because
-        // that run may never come. If it does come, it prints the text again.
+        // If stdout can no longer be written, the task's output has been stored for the job's next run. Print the
+        // stderr part now anyway, because the job may never be resumed. If it is, that stderr is printed a second time.
         if !self.ledger.has_stdout() {
             stdout::print_stderr(&self.report, &output.stderr);
         } else if let (Entry::Held(..), Some(failure)) = (&entry, &outcome.failure) {
@@ -207,9 +207,9 @@ impl State {
         }
     }
 
-    /// Handles a write `error` on stdout, after which all output is stored for the next run. A closed terminal does not
-    /// stop the run, because SIGHUP decides that. A closed pipe terminates the running tasks, unless Ctrl+C has closed
-    /// it. After any other error, running tasks finish and no further task starts.
+    /// Handles a write `error` on stdout. All further output is stored for the job's next run. If stdout is a terminal,
+    /// or a pipe that Ctrl+C has closed, the signal (SIGHUP or SIGINT) decides whether the run stops. Any other closed
+    /// pipe terminates the running tasks. After any other error, running tasks finish and no further task starts.
     fn lose_stdout(&mut self, error: &io::Error) {
         self.ledger.on_stdout_lost();
         let fault = stdout_fault(error);
