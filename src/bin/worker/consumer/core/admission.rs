@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 /// broker revokes a delivery after 30 minutes, and the task must also run in that time.
 const MAX_PERMIT_WAIT: Duration = Duration::from_secs(10 * 60);
 
-/// How long a task that may be killing its workers waits to start, after the worker has replaced all its other tasks by
-/// copies in the queue. If the task killed the worker before the broker had received the acknowledgements of the
-/// originals, each of those tasks would exist twice.
+/// How long a task that may be killing its workers waits to start, after the worker has returned its other tasks to the
+/// queue as copies. The wait lets the acknowledgements of the originals reach the broker. If the worker died before
+/// that, the queue would hold each of those tasks twice.
 const LONE_TASK_DELAY: Duration = Duration::from_secs(1);
 
 /// Why no task may start.
@@ -46,11 +46,12 @@ pub(super) struct Admission {
     /// When the current pause began.
     paused_at: Option<Instant>,
     permit: Permit,
-    /// When the worker got rid of all its tasks except one that must run alone, because it may be killing its workers.
+    /// When the worker was left with only one task, having returned the others to the queue. It does that for a task
+    /// that is suspected of killing its workers, and must therefore run alone.
     vacated_at: Option<Instant>,
-    /// Whether the task that started last had to run alone, on suspicion of killing its workers. The tasks that were
-    /// redelivered together with such a task arrive in a row, and each must run alone too. So while this is set, the
-    /// worker takes one task at a time, instead of prefetching tasks only to return them to the queue.
+    /// Whether the task that started last had to run alone, on suspicion of killing its workers. If so, the worker
+    /// takes one task at a time. The next tasks were probably redelivered together with that task and must run alone
+    /// too, so any prefetched tasks would only be returned to the queue.
     pub follows_lone_task: bool,
 }
 
@@ -112,8 +113,8 @@ impl Worker {
         self.is_paused() || (self.health.is_probing() && self.health.blocks_starts())
     }
 
-    /// Whether the running task, or the task that starts next, must be the only task in the worker because it may be
-    /// killing its workers. If it kills this worker too, no other task is then redelivered with it.
+    /// Whether the running task, or the task that starts next, is suspected of killing its workers and must run alone.
+    /// Running it alone keeps other tasks from being redelivered, and suspected too, if it kills this worker.
     pub(super) fn has_lone_task(&self) -> bool {
         let firsts = [IN_SLOT, STARTABLE].map(|stages| self.tasks.first(stages));
         !self.tally.cannot_copy && firsts.into_iter().flatten().any(|held| held.runs_alone)

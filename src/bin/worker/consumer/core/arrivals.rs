@@ -1,5 +1,5 @@
-//! Classifies deliveries. A new task waits for a slot. A redelivered task is merged with its
-//! original, skipped, counted or dead-lettered.
+//! Decides what happens to each delivery. A new task waits for a slot. A redelivered task may instead be merged with
+//! the same task that still runs here, be skipped as done, have its redelivery counted, or be dead-lettered.
 
 use super::recently_finished::is_same_task;
 use super::settlement::AttemptReport;
@@ -10,9 +10,9 @@ use work_queue::amqp::AckToken;
 use work_queue::base::{Fault, Kind};
 use work_queue::task::headers;
 
-/// The delivery count at which the worker dead-letters a task from a quorum queue. By default, such a queue silently
-/// discards a task at 20 deliveries (since RabbitMQ 4.0). The margin is for workers that die before the dead letter is
-/// confirmed.
+/// The delivery count at which the worker dead-letters a task from a quorum queue. It is below 20, at which such a
+/// queue silently discards a task by default (since RabbitMQ 4.0). The margin of 5 deliveries allows for workers that
+/// die before the broker has confirmed the dead letter.
 const MAX_DELIVERY_COUNT: u64 = 15;
 
 /// How long the worker keeps a failed task that the broker refuses to accept as a dead letter, before it requeues the
@@ -56,16 +56,17 @@ impl Worker {
         self.stop.forbid_starts();
     }
 
-    /// If the delivery `new` is a task that this worker already has in progress, merges the two and returns true. The
-    /// task continues with the acknowledgement token of `new`. The old delivery was revoked or is a surplus copy, so it
-    /// is acknowledged.
+    /// Returns whether the delivery `new` duplicates a task that this worker already has in progress. If so, that task
+    /// continues with the acknowledgement token of `new`. Its old delivery is acknowledged, since that was either
+    /// revoked by the broker or is a surplus copy.
     pub(super) fn merge_duplicate(&mut self, new: &Held) -> bool {
         // Without a unique ID, two different tasks may look the same, so they are never merged.
         if !new.job.task.has_generated_id() {
             return false;
         }
         let is_original = |held: &Held| {
-            // If the worker is replacing a task by a copy, the new delivery may be that copy, and must not be merged.
+            // A task for which the worker is publishing a replacement copy is not matched. The new delivery may be that
+            // very copy, which must stay a separate task.
             let is_replaced = !held.settlement.disposition.ends_attempt() && held.token.is_some();
             !is_replaced && is_same_task(&held.job.task, &new.job.task)
         };
@@ -81,8 +82,8 @@ impl Worker {
     /// replaced by a copy that counts the redelivery, or is dead-lettered.
     pub(super) fn classify_redelivery(&mut self, mut held: Held) {
         let count = redeliveries(&held.job);
-        // A task must run alone after half of its allowed redeliveries, but never after just one: any crash or restart
-        // causes a redelivery, so one does not show that the task kills workers.
+        // A task that has used half of its allowed redeliveries may be killing its workers, so it must run with no
+        // other task in the worker. The minimum is two redeliveries, because any crash or restart causes one.
         let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
         held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
         let task = &held.job.task;
@@ -136,8 +137,8 @@ impl Worker {
         Some(AttemptReport::not_run(reason))
     }
 
-    /// Whether the worker counts redeliveries. It needs permission to publish for that, because the count is a header
-    /// in a copy of the task.
+    /// Whether the worker counts redeliveries. This needs permission to publish, because the worker stores the count in
+    /// a header of a new copy of the task.
     pub(super) fn counts_redeliveries(&self) -> bool {
         self.settings.max_redeliveries > 0 && !self.tally.cannot_copy
     }

@@ -1,7 +1,7 @@
 //! Returns unstarted tasks to the queue when a worker with `--ack auto` stops.
 //!
-//! The broker sends such a worker the whole queue, whatever the prefetch, and deletes each task on delivery. Requeueing
-//! therefore has no effect, so the worker publishes a copy of each task.
+//! With `--ack auto`, the broker sends the worker the whole queue, whatever the prefetch, and deletes each task on
+//! delivery. Requeueing therefore has no effect, so the worker publishes a copy of each task instead.
 
 use super::consumer::Phase;
 use super::settlement::AttemptReport;
@@ -27,8 +27,8 @@ impl Worker {
     pub(super) fn on_republished(&mut self, held: Held, outcome: PublishOutcome) {
         match outcome {
             PublishOutcome::Confirmed(_) => {
-                // Publishing a long queue back may take longer than a stopping worker waits for confirms, so each
-                // confirm restarts that wait.
+                // Each confirm restarts the time limit for which a stopping worker waits for confirms. Otherwise the
+                // limit could expire while many tasks are still being published back to the queue.
                 self.stop.restart_confirm_timeout();
                 self.report_task(&held, TaskEvent::Returned);
                 return;

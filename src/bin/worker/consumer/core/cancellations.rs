@@ -42,8 +42,9 @@ impl CancelledTasks {
 
     fn by_id(&self, task: &Task) -> Option<u64> {
         let at = *self.ids.get(task.id())?;
-        // A generated ID is unique, so its cancellation applies even if the clocks of the hosts disagree. The exception
-        // is an ID that was reused with `--id`: the task's timestamp is then later than the time encoded in the ID.
+        // A cancellation by ID normally applies whatever the task's timestamp, since generated IDs are unique and the
+        // hosts' clocks may disagree. But if the timestamp is later than the time encoded in the ID, the ID was reused
+        // with `--id`. The cancellation then applies only if the task was sent before it.
         let timestamp = task.properties.timestamp().unwrap_or(0);
         let is_reused = task.sent_at() < UNIX_EPOCH.checked_add(Duration::from_secs(timestamp));
         (!is_reused || timestamp <= at).then_some(at)

@@ -47,8 +47,8 @@ impl Worker {
         self.health.is_probing() || self.admission.follows_lone_task
     }
 
-    /// Returns how many acknowledgements or results make a full batch. This is half of the tasks that the worker may
-    /// prefetch beyond its slots, so that new deliveries arrive before the prefetched tasks run out.
+    /// Returns how many acknowledgements or results are collected before they are sent together. This is half the
+    /// number of tasks that the worker may prefetch, so that new deliveries arrive before the prefetched tasks run out.
     pub(super) fn batch_size(&self) -> usize {
         (self.capacity().saturating_sub(self.settings.slots) / 2).clamp(1, MAX_BATCH)
     }
@@ -57,8 +57,9 @@ impl Worker {
         self.consumer.requeue_is_free = requeue_is_free;
         self.exit
             .on_opened(self.settings.loss_detection_time, requeue_is_free, self.now);
-        // Automatic prefetch is turned off if the queue may have `x-single-active-consumer`. Changing the prefetch
-        // replaces the consumer, which would activate another worker while a task still runs here.
+        // Automatic prefetch is turned off if the queue may have `x-single-active-consumer`. Each change of the
+        // prefetch replaces the consumer, and such a queue would then switch to another worker while a task still runs
+        // here.
         if has_unknown_arguments && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
             self.estimator = Estimator::new(PrefetchMode::Fixed);
             self.long_tasks = LongTasks::default();
@@ -85,8 +86,9 @@ impl Worker {
     }
 
     pub(super) fn consume(&mut self, on: ConsumeOn) {
-        // Only a consumer on the existing channel is held back here. A new channel is opened even if no consumer may
-        // start, because the worker needs it to count the queue and to acknowledge tasks.
+        // If no consumer may start now (as during a pause), a request for the existing channel is put off. A request
+        // for a new channel goes ahead, because the worker needs the channel to count the queue and to acknowledge
+        // tasks.
         if on == ConsumeOn::Same && !self.may_consume() {
             self.readiness.on_withheld(on, self.now);
             return;
@@ -99,9 +101,9 @@ impl Worker {
         }
     }
 
-    /// Chooses the prefetch count of a new consumer. Tasks from earlier consumers do not count towards it, so the
-    /// worker may get a few tasks too many. That is harmless if tasks are short; if they are long, the running tasks
-    /// are subtracted from the count.
+    /// Chooses the prefetch count of a new consumer. The broker does not count the tasks from earlier consumers towards
+    /// it, so the worker could get too many tasks. If tasks are long, the count is therefore reduced by the number of
+    /// running tasks. If they are short, the surplus is harmless.
     fn size_consumer(&mut self) {
         self.estimator.on_consumer_requested(self.now);
         self.consumer.sized_for = self.estimator.target();
@@ -123,8 +125,8 @@ impl Worker {
         self.consumer.phase = Phase::Consuming;
         self.estimator.on_consumer_started(self.now);
         if self.readiness.is_withheld() || on == ConsumeOn::New {
-            // The memory of finished tasks starts to expire only now, because they cannot be redelivered before a
-            // consumer exists, however long a pause has lasted.
+            // The worker remembers finished tasks for a limited time, to skip their redeliveries. That time starts only
+            // here, because nothing can be redelivered before a consumer exists, and a pause may delay that for long.
             self.recently_finished.connected(self.now);
             // `--idle-timeout` starts again, because tasks may have been waiting while the worker had no consumer.
             self.exit.reset_idle_timer(self.now);
@@ -206,8 +208,8 @@ impl Worker {
         !self.is_full() && !self.tasks.has(STARTABLE)
     }
 
-    /// Returns how many more deliveries the worker may accept under `--max-tasks`: the tasks that could still start,
-    /// plus the redeliveries of tasks that are in progress here but have lost their connection.
+    /// Returns how many more deliveries the worker may accept under `--max-tasks`. This is the number of further tasks
+    /// that may start, plus one for each task in progress whose connection was lost, since it will be redelivered.
     fn remaining_deliveries(&mut self) -> usize {
         if !self.budget.is_limited() {
             return usize::MAX;
@@ -228,8 +230,9 @@ impl Worker {
         }
     }
 
-    /// Requeues the waiting tasks after the broker has cancelled the consumer, and starts a new consumer. Running tasks
-    /// are kept: acknowledging them later is safe, because the broker ignores that for a delivery that it has revoked.
+    /// Handles the broker's cancellation of the consumer: requeues the waiting tasks, and starts a new consumer.
+    /// Running tasks continue and are acknowledged as usual. If the broker has revoked their deliveries, it ignores
+    /// that.
     pub(super) fn on_consumer_cancelled(&mut self, reason: String) {
         self.consumer.phase = Phase::Stopped;
         self.consumer.is_counting = false;
@@ -257,8 +260,8 @@ impl Worker {
         }
         for held in self.tasks.in_progress() {
             held.token = None;
-            // The broker will redeliver the original, so a copy that is not yet sent is withdrawn if the task has no
-            // unique ID. Without an ID, the worker could not recognize the two as the same task.
+            // The broker will redeliver this task, so an unsent copy of it (such as a retry) would be a duplicate. The
+            // copy is withdrawn if the task has no unique ID, because the worker could then not detect the duplicate.
             let has_pending_copy = held.settlement.number > 0 && held.settlement.reply.is_none();
             if has_pending_copy && !held.job.task.has_generated_id() {
                 self.actions
@@ -268,8 +271,8 @@ impl Worker {
     }
 
     pub(super) fn on_connection_lost(&mut self, fault: Fault) {
-        // Deliveries are remembered as lost only if the connection broke silently. A broker that has closed the
-        // connection itself has already requeued them.
+        // If the connection broke silently, the broker may keep its unacknowledged tasks out of the queue for a while,
+        // which the worker must remember before it exits. A broker that closed the connection itself has requeued them.
         if self.settings.ack == Ack::After && fault.reply().is_none() && self.has_consumed() {
             let held = self.tasks.iter(Stage::VARIANTS);
             let delivered = held.filter(|held| held.token.is_some());

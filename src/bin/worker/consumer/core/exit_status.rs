@@ -21,8 +21,8 @@ pub enum ExitStatus {
     NotStarted(String),
     /// The command can never run this task, for example because a placeholder has no value.
     Impossible(String),
-    /// The attempt failed for this reason: a persistent command replied with an error or gave no valid reply, or a
-    /// command did not create the file of `--output`.
+    /// The attempt failed for a reason other than an exit status, which the text gives. Either a persistent command
+    /// replied with an error or gave no valid reply, or a command did not create its `--output` file.
     Refused(String),
 }
 
@@ -40,8 +40,8 @@ impl ExitStatus {
         }
     }
 
-    /// Whether the status is typical of a program that received HUP, INT or TERM. Shells then exit with 128 plus the
-    /// signal number, and ffmpeg with 255.
+    /// Whether the status is typical of a program that was stopped by HUP, INT or TERM. Besides death by the signal,
+    /// this covers the exit codes of shells (128 plus the signal number) and of ffmpeg (255).
     pub fn is_stop(&self) -> bool {
         matches!(
             self,
@@ -77,7 +77,8 @@ pub struct Outcome {
     pub is_truncated: bool,
     /// Whether the command's stdout was the worker's terminal, and that terminal was closed during the attempt.
     pub has_lost_terminal: bool,
-    /// Whether the persistent command exited without reading any of the task, and has never replied on this worker.
+    /// Whether the persistent command (one process that handles many tasks) seems unable to start: it exited without
+    /// reading any of this task, and has never replied to a task on this worker.
     pub is_unread: bool,
     /// How long the slot's persistent command has kept exiting without reading a task. Only meaningful if `is_unread`
     /// is set.
@@ -89,8 +90,8 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// How long a persistent command may keep exiting before it reads a task, until the worker gives up on it. A
-    /// service that the command needs may still be starting.
+    /// How long the worker keeps restarting a persistent command that always exits before reading a task. The worker
+    /// does not give up at once, because a service that the command needs may still be starting.
     pub const STARTUP_GRACE: Duration = Duration::from_secs(15);
 
     /// Whether this outcome may cause the worker to stop. If so, the slot must wait for the worker's decision before it

@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::time::Duration;
 use work_queue::task::Task;
 
-/// The inputs of a `worker run` that are finished. These are the inputs in the run's ledger (its record of outcomes),
-/// and those that this worker is about to report to it.
+/// The inputs of a `worker run` that are finished: those whose outcome `worker run` has recorded, and those that this
+/// worker has finished and is about to report.
 #[derive(Debug, Default)]
 pub(super) struct FinishedInputs {
     /// The batch IDs under which the run has sent its lists of inputs; `None` in a worker that belongs to no
@@ -48,8 +48,8 @@ impl FinishedInputs {
     pub fn has(&self, task: &Task) -> bool {
         match self.position(task) {
             Some(position) => self.positions.get(position),
-            // A task from an earlier input list of the run counts as finished. If the latest list has the same input,
-            // the run has sent that input again.
+            // A task from an outdated input list of the job counts as finished, so that it is skipped. This loses
+            // nothing: if the latest list contains the same input, `worker run` has sent it again as a new task.
             None => self.batches.as_ref().is_some_and(|it| it.is_stale(task)),
         }
     }
@@ -60,8 +60,9 @@ impl FinishedInputs {
 }
 
 impl Worker {
-    /// Acknowledges an already finished input of a `worker run` without running it. A run time of zero is recorded, so
-    /// that the prefetch rises during a long series of such inputs. Each would otherwise cost a round trip.
+    /// Acknowledges an already finished input of a `worker run` without running it. Its run time is recorded as zero,
+    /// so that `--prefetch auto` prefetches more during a long series of such inputs. Otherwise each would cost a round
+    /// trip to the broker.
     pub(super) fn skip_finished(&mut self, held: Held) {
         self.estimator
             .record_run(self.now, Duration::ZERO, self.settings.slots);

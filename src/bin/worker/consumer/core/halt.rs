@@ -1,4 +1,5 @@
-//! Stops a worker at the request of its `worker run`. The worker prints no reason, because the run does that.
+//! Stops a worker at the request of the `worker run` that started it. The worker prints no reason, because `worker run`
+//! prints it.
 
 use super::tasks::Stage;
 use super::{Action, Event, StopReason, TaskEvent, Worker};
@@ -14,8 +15,8 @@ impl Worker {
         }
     }
 
-    /// Takes back the pending actions that would start a task. There is likely to be such an action, because the task
-    /// whose outcome halts the job has just freed a slot.
+    /// Takes back the queued actions that would start a task, when `worker run` halts the job. Such an action is
+    /// likely: the halt is caused by a task's outcome, and that task's slot has just been given to the next task.
     fn withdraw_starts(&mut self) {
         let starts = self.actions.iter().filter_map(|action| match action {
             Action::Start(slot, _) => Some(*slot),

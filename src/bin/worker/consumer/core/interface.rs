@@ -22,12 +22,13 @@ pub enum Input {
     Connected,
     /// No node of the broker has accepted a connection. [`Action::Connect`] keeps trying.
     Unreachable,
-    /// How long this broker may hold back delayed tasks after a restart. Precedes [`Input::Connected`].
+    /// The longest time for which this broker, after a restart, may keep delayed tasks in their delay queues although
+    /// they are due. Sent before [`Input::Connected`].
     HoldTime(Duration),
     /// The job had delay queues when the worker started.
     HasDelayQueues,
-    /// The delays, in milliseconds, for which the job has delay queues just after a broker outage. Sent after
-    /// [`Input::Connected`].
+    /// The job's delay queues that were found just after a broker outage, each given by its delay in milliseconds. Sent
+    /// after [`Input::Connected`].
     Indexed(Vec<u64>),
     /// The round-trip time to the broker, and how long the connection took to open. The worker expects further
     /// connections to take as long.
@@ -54,12 +55,12 @@ pub enum Input {
     ConsumerCancelled(String),
     /// The connection or its channel closed, so the broker requeues all unacknowledged deliveries.
     ConnectionLost(Fault),
-    /// This many acknowledgements may not have been sent.
+    /// The acknowledgements of this many finished tasks may not have been sent to the broker.
     NotAcknowledged(usize),
     /// The attempt in this slot finished.
     Finished(usize, Outcome),
-    /// The attempt in this slot finished, and the slot has already started the first of [`super::Worker::next_tasks`]
-    /// by itself. The worker only records both facts, and makes further decisions at the next input of another kind.
+    /// The attempt in this slot finished, and the slot has already started its next task by itself (the first of
+    /// [`super::Worker::next_tasks`]). The worker records this, but decides nothing until an input of another kind.
     FinishedAndContinued(usize, Outcome),
     /// The command in this slot could not be started.
     NotStarted(usize, CannotRun),
@@ -80,12 +81,13 @@ pub enum Input {
     Permit {
         expires: Instant,
     },
-    /// The worker with the watcher ID `by` is watching for the end of the job, on behalf of `workers` workers.
+    /// An announcement from the worker that checks whether the job is finished (`--until-done`). `by` is the ID of that
+    /// worker, and `workers` is the number of workers that it has seen.
     Watched {
         by: u64,
         workers: u16,
-        /// The random number that the watching worker has found in a non-persistent message on the broker. A restart
-        /// removes that message, so finding the same number later proves that there was no restart.
+        /// A random number that the announcing worker has read from a non-persistent message on the broker. A broker
+        /// restart removes that message, so reading the same number later proves that there was no restart.
         marker: Option<u64>,
     },
     /// The worker with the ID `watcher` has found the job finished (`--until-done`). `dead` is the number of dead
@@ -94,8 +96,8 @@ pub enum Input {
         watcher: u64,
         dead: Option<u64>,
     },
-    /// The job's inputs at these positions of its latest input list are finished, and must not run again. Only
-    /// `worker run` sends this.
+    /// The inputs at these positions in the job's latest input list are finished, and must not run again. Only a worker
+    /// that was started by `worker run` receives this.
     FinishedInputs(Batches, Vec<Range<u64>>),
     /// The job's inputs at these positions have failed in an earlier invocation of `worker run`.
     FailedEarlier(Vec<Range<u64>>),
@@ -105,8 +107,8 @@ pub enum Input {
     Halt(Halt),
     /// This slot's persistent command is ready to take a task. This is the reply to [`Action::Prepare`].
     Prepared(usize),
-    /// Says whether `task` must run, or its `--output` file is up to date. This is the reply to
-    /// [`Action::CheckOutput`].
+    /// The reply to [`Action::CheckOutput`]. `needs_process` is false if the `--output` file of `task` is up to date,
+    /// so that its command need not run.
     OutputChecked {
         task: Arc<Task>,
         needs_process: bool,
@@ -127,15 +129,15 @@ pub enum Input {
     Failed(Fault),
     /// Stdout can no longer be written.
     OutputLost(Fault),
-    /// The SSH session of this worker (`-S`) has stalled, so tasks may have been unable to arrive. The time until now
-    /// does not count towards `--idle-timeout`.
+    /// The SSH connection over which this worker was started (`-S`) has stalled, which may have kept tasks from
+    /// arriving. The timer of `--idle-timeout` therefore starts again.
     Stalled,
     /// Nothing has happened except that time has passed, so a timer may be due.
     Time,
 }
 
-/// An external reason to start no task. If several causes are active, the first in this order explains the worker's
-/// state.
+/// An external reason why the worker may not start any task. If several apply at once, the worker's status shows the
+/// one that is declared first here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HoldCause {
     /// A user has run `worker pause`. The worker stops consuming and requeues prefetched tasks.
@@ -144,8 +146,8 @@ pub enum HoldCause {
     HostBusy,
     /// A `worker stop` request has arrived. [`Input::Drain`] follows once the worker has replied to the request.
     Stopping,
-    /// The stream that holds the queue's cancellations and pauses has not been read yet. No consumer starts, and the
-    /// deliveries to a consumer that is already running wait in the worker.
+    /// The worker has not yet read the RabbitMQ stream that says which tasks are cancelled and whether the queue is
+    /// paused. Until it has, it starts no consumer, and tasks that are already delivered wait.
     Stream,
 }
 
@@ -204,8 +206,8 @@ pub enum Action {
     CheckPeers,
     /// Ask the rate limiter (`--rate`) for permission to start one task.
     RequestPermit,
-    /// Watch for the end of the job, on behalf of all workers with `--until-done`. This action is repeated whenever
-    /// this worker changes between busy and idle.
+    /// Start checking whether the job is finished, on behalf of all workers with `--until-done`. The value says whether
+    /// this worker is busy or idle, and the action is sent again whenever that changes.
     Watch(Occupation),
     StopWatching,
     Report(Event),
@@ -224,8 +226,8 @@ pub enum Occupation {
 /// The channel on which a consumer starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsumeOn {
-    /// A new channel, on which the queue is declared first. An earlier channel stays open until its deliveries are
-    /// acknowledged or requeued.
+    /// A new channel, on which the work queue is declared before the consumer starts. The previous channel, if any,
+    /// stays open until its deliveries are acknowledged or requeued.
     New,
     /// The channel of the previous consumer.
     Same,
@@ -294,15 +296,16 @@ pub enum TaskEvent {
     Cancelled,
     /// The task, or a copy of it, was requeued.
     Returned,
-    /// A task had already finished, in this worker or in its `worker run`, and was only acknowledged.
+    /// The task was acknowledged without running, because this worker or its `worker run` knew that it had already
+    /// finished.
     Skipped,
 }
 
 /// Something to report to users and monitoring.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The worker is ready on a new channel. Its consumer has started, or starts as soon as a pause or a similar
-    /// obstacle ends.
+    /// The worker has opened a new channel and is ready for tasks. Either its consumer has started, or the consumer
+    /// will start as soon as a pause or a similar obstacle ends.
     Consuming {
         is_first: bool,
     },

@@ -9,8 +9,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a count of the queue's other consumers stays valid if no newer count arrives.
 const COUNT_LIFETIME: Duration = Duration::from_secs(10);
 
-/// How long a prefetched task may wait behind a long-running task if no other worker could take it. RabbitMQ up to 4.2
-/// allows 30 minutes from delivery to acknowledgement, and the task must also run in that time.
+/// How long a prefetched task may wait behind a long-running task before it is returned to the queue, even if there is
+/// no other worker. It must leave the task time to run: RabbitMQ up to 4.2 revokes a delivery after 30 minutes.
 const MAX_PREFETCH_AGE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +55,8 @@ impl LongTasks {
         });
     }
 
-    /// Handles a count of the other consumers that cannot be trusted: keeps the previous count, and schedules the next.
+    /// Handles an unreliable reply to a count of the queue's other consumers. The previous count stays in use, and the
+    /// consumers are counted again after the usual interval.
     pub fn repeat_count_later(&mut self, now: Instant) {
         self.record_other_consumers(self.others.map_or(0, |others| others.count), now);
     }

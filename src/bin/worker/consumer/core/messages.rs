@@ -27,8 +27,8 @@ use work_queue::task::{Task, without_body};
 /// The name of the header that marks a result whose output is incomplete.
 const TRUNCATED: &str = "task-truncated";
 
-/// Builds the next message that must be published before the task can be acknowledged: its result, retry, dead letter
-/// or another copy, as `settlement` says. Returns the message with its destination.
+/// Builds the message that the worker must publish next for a task, and returns it with its destination. `settlement`
+/// says which message that is: the task's result, its retry, its dead letter or another copy of it.
 pub(super) fn next(
     settings: &Settings,
     job: &DeliveredTask,
@@ -146,8 +146,8 @@ pub(super) fn dead_letter(
     with_headers(without_placement(with_failed_attempt(task)), failure)
 }
 
-/// Builds a copy of `task` without a redelivery count. Such a copy also serves as the dead letter if the headers that
-/// describe the failure do not fit into the AMQP frame of 128 KiB that all headers share.
+/// Builds a copy of `task` without a redelivery count. This plain copy is also the fallback for a dead letter whose
+/// failure details make its headers too large: all headers must fit into one AMQP frame of 128 KiB.
 pub(super) fn fresh_copy(task: &Task) -> Task {
     let properties = task.properties.for_republish();
     task.with(properties.without_header(REDELIVERIES))
@@ -158,11 +158,11 @@ pub fn with_failed_attempt(task: &Task) -> Task {
     with_headers(fresh_copy(task), [(ATTEMPTS, attempt(task).to_string())])
 }
 
-/// Builds a copy of `task` with unchanged counts of attempts and redeliveries. The current delivery is not counted.
+/// Builds a copy of `task` for which the current delivery counts neither as an attempt nor as a redelivery.
 fn uncounted_copy(task: &Task) -> Task {
     match redeliveries(task, false) {
         0 => task.with(task.properties.for_republish()),
-        // The count goes into a header, because a quorum queue's own delivery count restarts for a copy.
+        // Earlier redeliveries are recorded in a header, because a quorum queue's own count restarts for a copy.
         returns => with_redeliveries(task, returns),
     }
 }
@@ -174,8 +174,8 @@ pub fn released(task: &Task) -> Task {
     Task { properties, ..copy }
 }
 
-/// Builds a copy of `task` for a deferral, in which the worker puts the task back in the queue for another worker or a
-/// later time. The copy counts one more deferral, and records the time of the first.
+/// Builds the copy with which a worker defers `task`: puts it back in the queue for another worker or a later time. The
+/// copy's headers record how often the task was deferred, and when that first happened.
 fn deferred(task: &Task, now: SystemTime) -> Task {
     let deferrals = count(task, DEFERRALS).saturating_add(1);
     let first = match count(task, DEFERRED_AT) {
@@ -189,8 +189,8 @@ fn deferred(task: &Task, now: SystemTime) -> Task {
     )
 }
 
-/// Returns the time since a worker first deferred `task` (put it back for another worker or a later time). That
-/// worker's clock may be ahead of this host's clock, so the difference is absolute.
+/// Returns the time since a worker first deferred `task` (put it back for another worker or a later time). The absolute
+/// difference is used, because that worker's clock may be ahead of this host's clock.
 pub(super) fn deferred_for(task: &Task, now: SystemTime) -> Duration {
     match count(task, DEFERRED_AT) {
         0 => Duration::ZERO,

@@ -205,8 +205,8 @@ impl Worker {
             Input::FinishedAndContinued(slot, outcome) => {
                 self.on_finished(slot, outcome);
                 self.on_continued(slot);
-                // Return without calling `step`. It could reorder the waiting tasks, and other slots may already have
-                // started some of them in their present order.
+                // Return without calling `step`, which may reorder the waiting tasks. The order must stay as it is,
+                // because slots start those tasks by themselves and may already have started more of them.
                 return;
             }
             Input::NotStarted(slot, cause) => self.on_not_started(slot, cause),
@@ -271,8 +271,8 @@ impl Worker {
         self.start_tasks();
         self.vacate_if_needed();
         self.flush_batches();
-        // This is checked again because a trial task of the circuit breaker may have just started, and the worker takes
-        // no other task while that runs.
+        // `is_suspended` is checked a second time because `start_tasks` may have just started the open circuit
+        // breaker's trial task. The worker takes no other task while a trial task runs.
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_prefetched();
@@ -299,7 +299,7 @@ impl Worker {
         }
     }
 
-    /// Sends pending results and acknowledgements, unless their batch may still grow.
+    /// Sends the pending results and acknowledgements, unless it is worth waiting for more to send in one batch.
     fn flush_batches(&mut self) {
         if !self.is_full() || self.tasks.count(&[Stage::ResultPending]) >= self.batch_size() {
             self.send_results();
@@ -309,8 +309,8 @@ impl Worker {
         }
     }
 
-    /// Returns when the first task of each stage times out. The stages of postponed tasks are left out if the worker is
-    /// stopping, because it does not resume those tasks.
+    /// Returns, for each `Stage` that has a timeout, when its oldest task times out. A stopping worker leaves out the
+    /// `POSTPONED` stages, because it will not try the tasks in them again.
     fn stage_deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
         self.tasks
             .deadlines()
@@ -322,14 +322,15 @@ impl Worker {
         Some(stage)
     }
 
-    /// Moves on every task that has been in its current stage for longer than the stage's timeout.
+    /// Handles every task that has been in its current `Stage` for longer than the timeout of that stage.
     fn expire(&mut self) {
         while let Some(stage) = self.overdue_stage() {
             match stage {
                 Stage::ResultPending => self.send_results(),
                 Stage::AckPending => self.send_acks(),
-                // The publisher cannot withdraw a message that is in flight, so the request to withdraw it is repeated.
-                // Doing that for all tasks of the stage keeps them sorted by message number.
+                // The publisher is asked again to drop each task's unconfirmed copy, since it cannot drop a message
+                // that is in flight. All tasks of the stage are handled together so that they stay sorted by message
+                // number.
                 Stage::Withdrawing => {
                     for held in self.tasks.take_all(&[stage]) {
                         self.withdraw(held);

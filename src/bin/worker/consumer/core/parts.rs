@@ -61,8 +61,8 @@ impl Worker {
                 health::Decision::Survey => self.act(Action::CheckPeers),
                 health::Decision::Report(event) => self.report(event),
                 health::Decision::Switched => {
-                    // The measured run times are discarded, because those of failing commands say nothing about real
-                    // work.
+                    // The circuit breaker has opened or closed, so commands have been failing. Their run times say
+                    // nothing about real work, and must not determine the prefetch count.
                     self.estimator.forget_run_times();
                     self.consumer.request_resize();
                     self.exit.restart_check();
@@ -99,8 +99,8 @@ impl Worker {
         let load = Load {
             becomes_long: starts
                 .min()
-                // While the next task waits only for `--rate`, no running task counts as holding it up: it would have
-                // to wait in any other worker too.
+                // No running task counts as long while the next task waits only for `--rate`. Handing the next task to
+                // another worker would not help, because the same rate applies there.
                 .filter(|_| !self.awaits_turn())
                 .map(|start| start + self.estimator.long_task_threshold()),
             is_prefetching: (may_prefetch && self.estimator.target() > 0)
@@ -123,7 +123,8 @@ impl Worker {
 
     pub(super) fn on_counts(&mut self, counts: Counts) {
         let own = self.own_consumers(counts.includes_cancelled);
-        // Zero consumers cannot be true while this worker has one. A quorum queue without a leader reports such zeros.
+        // Counts of zero are not trusted while this worker itself has a consumer, which the broker should have counted.
+        // A quorum queue reports such false zeros while it has no leader.
         if own > 0 && counts.consumers == 0 && counts.ready == 0 {
             return self.on_counts_unknown();
         }

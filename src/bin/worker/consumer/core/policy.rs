@@ -24,8 +24,8 @@ pub enum Disposition {
     Release,
     /// Retry without counting the attempt, because it failed while the circuit breaker was open.
     FreeRetry,
-    /// Replace the task by a copy, optionally delayed. Either another worker is to make its last attempt, or the
-    /// circuit breaker is to test this host with a different task.
+    /// Put a copy of the task back in the queue without running it, after `delay` if given. This leaves the task's last
+    /// attempt to another worker, or lets the open circuit breaker test this host with a different task.
     Defer {
         delay: Option<Duration>,
     },

@@ -14,7 +14,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use work_queue::task::Task;
 
-/// The maximum number of tasks to prefetch. Beyond this number, a second worker helps more than further prefetching.
+/// The maximum number of tasks to prefetch. Beyond this number, a second worker adds more throughput than more
+/// prefetching.
 const MAX_TASKS: usize = 300;
 
 /// The approximate limit on the total size of prefetched bodies. The worker converts it to a number of tasks, because
@@ -24,12 +25,12 @@ const MAX_BYTES: usize = 32 << 20;
 /// Roughly how many recent tasks go into the moving average of body sizes.
 const SIZE_SAMPLES: usize = 64;
 
-/// How much work is prefetched in addition to a round trip. This lets acknowledgements and
-/// deliveries travel in batches, which saves a short command up to a tenth of its time.
+/// The worker prefetches enough tasks to stay busy for one round trip to the broker plus this time. The reserve lets
+/// acknowledgements and deliveries travel in batches, which saves up to a tenth of the time per short task.
 const BUFFER_TIME: Duration = Duration::from_millis(40);
 
-/// Replaces [`BUFFER_TIME`], the amount of work to prefetch, if tasks send results back. It is larger because results
-/// are batched for up to 80 ms, and a task counts towards the prefetch until its result is confirmed.
+/// How much work (in run time) is prefetched if tasks send results back. It is more than the usual [`BUFFER_TIME`],
+/// because a task counts towards the prefetch until its result is confirmed, and results are batched for up to 80 ms.
 const BUFFER_TIME_WITH_RESULTS: Duration = Duration::from_millis(160);
 
 /// How many recent run times are kept.
@@ -38,15 +39,15 @@ const MAX_SAMPLES: usize = 64;
 /// The minimum number of measured run times from which the prefetch count is estimated.
 const MIN_SAMPLES: usize = 8;
 
-/// Prefetching starts only if tasks take at most this many round trips, since longer tasks lose less than 5 % without
-/// it. For hysteresis, prefetching stops only at twice this number.
+/// Prefetching starts only if a task's run time is at most this many round trips to the broker. For longer tasks,
+/// waiting one round trip per task costs less than 5 %. Once started, prefetching stops only at twice this ratio.
 const NEGLIGIBLE_RATIO: u32 = 19;
 
-/// The normal ratio of the 90th percentile of run times to their mean, which even identical tasks reach on a busy
-/// machine. A higher ratio lowers the prefetch count.
+/// The ratio of the 90th percentile of task run times to their mean that is still normal: even identical tasks reach it
+/// on a busy machine. If run times vary more than this, fewer tasks are prefetched.
 const NORMAL_SPREAD: u128 = 2;
 
-/// A task counts as long-running after this many round trips to the broker, but never before [`LONG_TASK`].
+/// A task counts as long-running once it has run for this many round trips to the broker, and at least [`LONG_TASK`].
 const LONG_TASK_ROUND_TRIPS: u32 = 10;
 const LONG_TASK: Duration = Duration::from_secs(1);
 
@@ -90,8 +91,8 @@ impl Estimator {
         self.target
     }
 
-    /// Whether a task with a priority has been delivered. If so, a task in the queue may be more urgent than a
-    /// prefetched task.
+    /// Whether a task with a priority has been delivered. If so, the worker should not prefetch, because a task in the
+    /// queue may be more urgent than a prefetched task.
     pub fn has_priorities(&self) -> bool {
         self.has_priorities
     }
@@ -132,8 +133,8 @@ impl Estimator {
 
     /// Records the run time of a task, and updates the number of tasks to prefetch.
     pub fn record_run(&mut self, started: Instant, elapsed: Duration, slots: usize) {
-        // A short task that ran while a consumer was starting is ignored. The event loop blocks during that start,
-        // which inflates the task's measured time.
+        // The run time of a short task is ignored if a consumer was started while the task ran. Starting a consumer
+        // blocks the event loop, which inflates the measured time.
         let overlaps_consumer_start = self.consumer_started.is_none_or(|at| started < at);
         if !self.is_enabled || (overlaps_consumer_start && elapsed < LONG_TASK) {
             return;
@@ -192,8 +193,8 @@ impl Estimator {
         let period = self.round_trip + self.round_trip / 4 + buffer;
         let slot_time = period.as_nanos().saturating_mul(slots as u128);
         let tasks_at = |run_time: Duration| slot_time.div_ceil(run_time.as_nanos().max(1));
-        // The count from the mean run time is capped by a count from the 90th percentile, which reacts sooner when
-        // tasks get longer.
+        // The number of tasks to prefetch follows from the mean run time, but is capped using the 90th percentile,
+        // because the percentile rises sooner than the mean when tasks get longer.
         let tasks = tasks_at(times.mean).min(NORMAL_SPREAD * tasks_at(times.p90));
         // The mean body size is rounded to a power of two, so that small variations do not change the prefetch limit.
         let limit = MAX_TASKS.min(MAX_BYTES / self.mean_body_size.max(1).next_power_of_two());

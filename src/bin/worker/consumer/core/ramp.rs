@@ -1,6 +1,7 @@
-//! Takes slots into use in steps under `--min-memory`.
+//! Raises the number of running tasks in steps under `--min-memory`.
 //!
-//! A command needs time to allocate its memory, so one check cannot vouch for all slots.
+//! The available memory is checked periodically. A command needs time to allocate its memory, so a single check cannot
+//! show that there is enough memory to fill all slots.
 //!
 //! 1. A check allows one additional task for each multiple of `--min-memory` that is available.
 //! 2. A task that takes the place of a finished task does not count as additional.
@@ -9,16 +10,15 @@
 
 use std::time::{Duration, Instant};
 
-/// How long a new command must have run before a check of the available memory is assumed to include its memory use.
-/// Checks come once a second.
+/// How long a new command is assumed to need to allocate its memory. A check of the available memory (there is one per
+/// second) that comes sooner after the command's start does not raise the number of tasks that may run.
 const SETTLING_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Ramp {
     /// How many tasks may run at once; `None` without `--min-memory`.
     limit: Option<usize>,
-    /// The most tasks that have run at once since a memory check last set the limit. `rose_at` is when `peak` last
-    /// rose.
+    /// The largest number of tasks that have run at once since a check of the available memory last set `limit`.
     peak: usize,
     rose_at: Option<Instant>,
 }
@@ -35,10 +35,11 @@ impl Ramp {
         }
     }
 
-    /// Adjusts how many tasks may run at once, after a check of the available memory. That memory is `room` times the
-    /// size given with `--min-memory`.
+    /// Adjusts how many tasks may run at once, after a check of the available memory. `room` is the available memory
+    /// divided by the size given with `--min-memory`.
     pub fn on_check(&mut self, room: usize, running: usize, now: Instant) {
-        // A `room` of 0 needs no lower limit here, because the worker is then paused for lack of memory anyway.
+        // A `room` of 0 (less memory than `--min-memory`) is treated as 1. That is safe, because the worker is then
+        // paused anyway.
         let limit = running.saturating_add(room.max(1));
         if self.rose_at.is_some_and(|at| now < at + SETTLING_TIME) {
             self.limit = self.limit.map(|old| old.min(limit));

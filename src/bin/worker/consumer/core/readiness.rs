@@ -7,9 +7,9 @@
 use super::ConsumeOn;
 use std::time::{Duration, Instant};
 
-/// How long a worker waits for its consumer to start before it reports that it is ready anyway. The consumer starts
-/// once the stream of cancellations and pauses has been read, which usually takes milliseconds, but up to a minute
-/// after a broker restart.
+/// How long a worker waits for its consumer to start before it reports that it is ready anyway. The consumer cannot
+/// start until the worker has read the queue's cancellations and pauses from the broker. That usually takes
+/// milliseconds, but can take a minute after a broker restart.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]

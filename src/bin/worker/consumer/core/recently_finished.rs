@@ -25,8 +25,8 @@ const MAX_EXPECTED: usize = 10_000;
 /// acknowledgements reach the broker.
 const MAX_RECENT_ACKS: usize = 1_000;
 
-/// How long a finished task is still expected to be redelivered after the broker has noticed the lost connection. The
-/// task may wait in the queue for that time.
+/// How long the worker remembers a finished task whose acknowledgement was lost, counted from when the broker must have
+/// noticed the lost connection. This allows for the requeued task's wait in the queue.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// Returns a hash that identifies one attempt of `task`. The hash ignores the redelivery count, so a copy that only
@@ -51,8 +51,8 @@ pub(super) struct RecentlyFinished {
     /// The tasks that were acknowledged recently, newest first: the time of the acknowledgement and the task's hash.
     recent_acks: VecDeque<(Instant, u64)>,
     loss_detection_time: Duration,
-    /// When the worker last connected; `None` while it is disconnected. No remembered task expires while this is
-    /// `None`.
+    /// When the worker last connected; `None` while it is disconnected. Finished tasks are never forgotten for their
+    /// age while the worker is disconnected, because they cannot be redelivered then.
     connected_at: Option<Instant>,
 }
 

@@ -66,7 +66,8 @@ pub enum BreakerMode {
     Off,
     /// The circuit breaker opens only while another worker is healthy.
     Peers,
-    /// The circuit breaker also opens if no other worker is healthy, to wait out an outage for at most this long.
+    /// The circuit breaker opens whether or not another worker is healthy. If none is, the worker assumes an outage,
+    /// and waits at most this long for it to end.
     Outage(Duration),
 }
 
@@ -74,8 +75,8 @@ pub enum BreakerMode {
 #[derive(Clone, Debug)]
 pub struct ExitSettings {
     pub exit_when_empty: bool,
-    /// With `--until-done`, the ID with which this worker stands for election as the worker that watches for the end of
-    /// the job ([`super::watcher_id`]).
+    /// This worker's ID ([`super::watcher_id`]) in the election that chooses one worker to check whether the job is
+    /// finished; `None` without `--until-done`.
     pub until_done: Option<u64>,
     pub idle_timeout: Option<Duration>,
     pub max_tasks: Option<NonZeroU64>,

@@ -1,4 +1,4 @@
-//! Settles tasks: publishes what must outlive the delivery, then acknowledges or requeues it.
+//! Finishes the handling of a task: publishes its retry, dead letter or result, then acknowledges or requeues it.
 //!
 //! A retry, dead letter or result is confirmed before the original is acknowledged. A worker that
 //! dies in between leaves both, so the task may run twice but is never lost.
@@ -74,8 +74,8 @@ impl Worker {
             payload,
         })));
         match held.settlement.disposition {
-            // With `--ack auto` the broker has deleted the original task, so its copy must not enter `Stage::Copying`,
-            // where publishing is given up after a timeout.
+            // With `--ack auto` the broker has deleted the original task, so the worker must not give up publishing the
+            // copy. The task therefore avoids `Stage::Copying`, which gives up after a timeout.
             _ if self.settings.ack == Ack::Auto => self.put(Stage::Publishing, held),
             Disposition::CountRedelivery | Disposition::Release => self.put(Stage::Copying, held),
             _ => self.put(Stage::Publishing, held),
@@ -128,8 +128,8 @@ impl Worker {
         let is_direct_reply = matches!(held.settlement.reply, Some(Destination::Reply(_)));
         match outcome {
             PublishOutcome::Confirmed(_) => self.finish_settlement(held),
-            // An unconfirmed reply to a waiting sender counts as sent, unless stdout has failed: results are then not
-            // sent at all.
+            // A result that goes directly to a waiting sender counts as sent even without the broker's confirm. The
+            // exception is a worker whose stdout has failed, because such a worker does not send results at all.
             PublishOutcome::Undecided(_) if is_direct_reply && !self.has_lost_output() => {
                 self.finish_settlement(held);
             }
@@ -205,8 +205,8 @@ impl Worker {
         } else if self.tally.cannot_copy && self.is_paused() && held.token.is_some() {
             self.put(Stage::Ready, held);
         } else {
-            // The task is requeued instead of copied, so that it does not wait here behind a long-running task.
-            // Prefetching has stopped, so this happens to the task only once.
+            // The broker has refused the copy that would hand this prefetched task to other workers. A plain requeue
+            // keeps the task from waiting here behind a long task. It happens only once, since prefetching has stopped.
             self.requeue(held);
         }
     }
@@ -216,7 +216,8 @@ impl Worker {
         self.health.on_copies_refused();
     }
 
-    /// Runs a redelivered task although the broker has not confirmed the copy that counts the redelivery.
+    /// Lets a redelivered task run without counting the redelivery, because the broker has not confirmed the copy of
+    /// the task that carries the new count.
     fn run_uncounted(&mut self, mut held: Held) {
         held.has_copy = true;
         held.settlement = Settlement::default();
@@ -253,8 +254,8 @@ impl Worker {
         if disposition.ends_attempt() {
             self.queue_ack(held);
         } else {
-            // This bypasses `queue_ack`, which would remember the task as finished. The published copy is the same
-            // attempt, and would then be skipped.
+            // The task was replaced by a copy that has yet to run. `queue_ack` is bypassed because it would remember
+            // the task as finished, and the worker could then skip the copy as a duplicate.
             self.acknowledge(held.token.into_iter().collect());
         }
     }
@@ -262,8 +263,8 @@ impl Worker {
     /// Queues the acknowledgement of a finished task. If the task's connection is lost, remembers the task instead, so
     /// that its redelivery is skipped.
     pub(super) fn queue_ack(&mut self, held: Held) {
-        // An input of a `worker run` that has lost its connection needs nothing more: the run knows that it is finished
-        // even without an acknowledgement.
+        // If the task is an input of a `worker run` and its connection is lost, the missing acknowledgement does no
+        // harm: `worker run` keeps its own record of finished inputs, so this one will not run again.
         if held.token.is_none() && self.finished_inputs.has(&held.job.task) {
             return;
         }
@@ -308,9 +309,9 @@ impl Worker {
         }
     }
 
-    /// Returns a task to the queue for other workers, without counting a redelivery. This usually means publishing a
-    /// copy. A plain requeue is enough if the queue does not count requeues, and this worker has no consumer that would
-    /// receive the task again.
+    /// Returns a task to the queue for other workers, without counting a redelivery. Most queues count a plain requeue
+    /// as a redelivery, so this usually publishes a copy instead. A plain requeue is used if the queue does not count
+    /// it and this worker has no consumer that would get the task back, or if no copy can be published.
     pub(super) fn release(&mut self, held: Held) {
         let is_free = self.consumer.requeue_is_free() && self.phase() != Phase::Consuming;
         if is_free || held.token.is_none() || self.tally.cannot_copy {
@@ -320,8 +321,8 @@ impl Worker {
         }
     }
 
-    /// Returns all prefetched tasks to the queue once the consumer has stopped. A worker that cannot publish copies
-    /// keeps the tasks, because repeated requeues would exceed their redelivery limit.
+    /// Returns all prefetched tasks to the queue, as copies if necessary, once the consumer has stopped. A worker that
+    /// may not publish keeps the tasks instead, because each plain requeue would count towards their redelivery limit.
     pub(super) fn release_prefetched(&mut self) {
         let may_copy = self.settings.ack == Ack::After && !self.tally.cannot_copy;
         if may_copy && self.phase() == Phase::Stopped {

@@ -6,14 +6,16 @@ use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use work_queue::queues::Destination;
 
-/// What is to happen to a task that leaves the worker, and how far the publishing for that has got.
+/// What the worker has decided to do with a task (such as retry or dead-letter it), and the state of the message that
+/// it publishes to carry that out.
 #[derive(Debug, Default)]
 pub(super) struct Settlement {
     pub disposition: Disposition,
     pub report: AttemptReport,
     /// The number of the published message whose confirm the task waits for; 0 if there is no such message.
     pub number: u64,
-    /// Where the task's result goes, if the message being published is the result; `None` if it is a copy of the task.
+    /// The destination of the task's result, once the worker has got to publishing the result; `None` before that, for
+    /// example while it publishes the task's dead letter.
     pub reply: Option<Destination>,
     /// Whether the message is sent again in a smaller form, because the broker refused it in full: a dead letter
     /// without its failure headers, or a result without its output.

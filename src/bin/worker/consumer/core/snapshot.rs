@@ -23,7 +23,8 @@ impl Worker {
         self.tally.has_consumed
     }
 
-    /// Whether the broker was unreachable so recently that it may hold back delayed tasks.
+    /// Whether the broker was unreachable recently. If it was restarted, it may still be keeping delayed tasks in their
+    /// delay queues although they are due.
     pub fn has_seen_outage(&self) -> bool {
         self.exit.connections().has_outage(self.now)
     }
@@ -37,8 +38,8 @@ impl Worker {
         self.running() >= self.settings.slots
     }
 
-    /// Whether no task is running, waiting for a slot, or waiting for a message to be published. Postponed tasks
-    /// (duplicates, and tasks whose dead letter was refused) do not count.
+    /// Whether no task is running, waiting for a slot, or waiting for a message to be published. Tasks that were set
+    /// aside for later (possible duplicates, and tasks whose dead letter the broker refused) do not count.
     pub(super) fn is_idle(&self) -> bool {
         !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
     }
@@ -48,8 +49,8 @@ impl Worker {
         self.exit.dead_letters()
     }
 
-    /// Returns the ID with which this worker stands for election as the worker that watches for the end of the job
-    /// (`--until-done`). The ID does not change while the worker watches.
+    /// Returns this worker's ID in the election that chooses one worker to check whether the job is finished; `None`
+    /// without `--until-done`. The ID does not change while this worker is the one that checks.
     pub fn watcher_id(&self) -> Option<u64> {
         self.exit.watcher_id()
     }
@@ -103,7 +104,7 @@ impl Worker {
             && (!self.is_idle() || self.tasks.has(WAITING))
     }
 
-    /// Builds the worker's status, as far as the state machine knows it. The event loop fills in the remaining fields.
+    /// Builds the worker's status. Fields that this state machine does not know are left for the event loop to fill in.
     pub fn status(&self, now: Instant) -> WorkerStatus {
         let running = self.tasks.iter(IN_SLOT);
         let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();

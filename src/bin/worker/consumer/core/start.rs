@@ -23,8 +23,8 @@ impl Worker {
     /// Starts waiting tasks while slots are free and [`Self::may_start`] allows it.
     pub(super) fn start_tasks(&mut self) {
         while !self.is_full() {
-            // No redelivered task starts while copies of other tasks are being published. It may kill this worker too,
-            // and each of those tasks would then exist twice.
+            // No redelivered task starts while the worker is replacing other tasks by copies. The redelivered task may
+            // kill the worker, and the queue would then hold both the original and the copy of each of those tasks.
             let stages = if self.tasks.has(COPYING) {
                 &[Stage::Ready]
             } else {
@@ -42,8 +42,8 @@ impl Worker {
             let is_cancelled = self.cancelled.has(&next.job.task);
             let need = self.output_check.need(&next.job.task);
             match self.may_start() {
-                // This applies even if `--rate` allows no start, because leaving a task to another worker starts
-                // nothing.
+                // The worker decides whether to leave the task to another worker even if `--rate` allows no start now,
+                // because handing a task over starts no command.
                 Ok(_) | Err(Blocker::RateLimit) if !is_cancelled && self.needs_placement(next) => {
                     let placement = self.health.placement(&next.job.task, self.moment());
                     if self.place_first(stages, placement).is_break() {
@@ -160,8 +160,8 @@ impl Worker {
         self.settle(held, Disposition::Defer { delay }, AttemptReport::default());
     }
 
-    /// Runs a task here that was to be left for another worker or a later time, because the broker has refused the copy
-    /// that would have put it back in the queue.
+    /// Handles the broker's refusal of the copy that would have left a task to another worker or a later time. The task
+    /// runs on this worker instead.
     pub(super) fn on_deferral_refused(&mut self, mut held: Held, fault: &Fault) {
         let text = "cannot leave the last attempt of a task to another worker: ";
         self.warn_once(text, &fault.to_string());
@@ -172,8 +172,8 @@ impl Worker {
         }
     }
 
-    /// Returns the tasks that slots may start without waiting for the event loop, in order. The list is valid until
-    /// the next input.
+    /// Returns, in order, the waiting tasks that a slot may start by itself when its task finishes, without waiting for
+    /// the event loop. The list is valid until the worker handles its next `Input`.
     pub fn next_tasks(&self) -> impl Iterator<Item = &DeliveredTask> {
         let is_order_certain = self.phase() == Phase::Consuming
             && self.settings.ack == Ack::After
@@ -194,7 +194,7 @@ impl Worker {
             })
     }
 
-    /// Records that `slot` has started the first of [`Self::next_tasks`] by itself.
+    /// Records that `slot` has started the first of [`Self::next_tasks`] without waiting for the event loop.
     pub(super) fn on_continued(&mut self, slot: usize) {
         if let Some(next) = self.tasks.take_first(&[Stage::Ready]) {
             self.mark_running(next, slot);
@@ -298,8 +298,8 @@ impl Worker {
         }
     }
 
-    /// Discards a cancelled task that has not started. A run time of zero is recorded, so that the prefetch rises
-    /// during a long series of cancelled tasks. Each task would otherwise cost a round trip.
+    /// Discards a cancelled task that has not started. Its run time is recorded as zero, so that `--prefetch auto`
+    /// prefetches more during a long series of cancelled tasks. Otherwise each would cost a round trip to the broker.
     fn skip_cancelled(&mut self, held: Held) {
         self.estimator
             .record_run(self.now, Duration::ZERO, self.settings.slots);

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    /// How many messages the worker has published, which is also the number of the latest message.
+    /// How many messages the worker has published. Messages are numbered from 1, so this is also the latest one's
+    /// number.
     pub messages: u64,
     /// The number of finished tasks that could not be acknowledged since the worker last connected.
     pub unacknowledged: u64,

@@ -23,13 +23,14 @@ pub(super) enum Stage {
     Redelivered,
     /// The task was redelivered and looks the same as a task that is still running here, so it is postponed.
     Duplicate,
-    /// The task has failed, but the broker refuses its dead letter. It waits here, because a requeued task would be
-    /// redelivered at once.
+    /// The task has failed, but the broker refuses to store it as a dead letter. The worker keeps the task for a while
+    /// instead of requeueing it, because a requeued task would be redelivered at once.
     Stuck,
     Running,
     /// The task has a slot, but its command could not be started. The start is tried again shortly.
     Unstarted,
-    /// A copy that replaces the task is being published, to count a redelivery or to hand the task to other workers.
+    /// The worker is publishing a copy that will replace the task in the queue. The copy either records a redelivery in
+    /// a header, or makes the task available to other workers.
     Copying,
     /// Publishing a copy of the task took too long, and the publisher has been asked to drop the copy.
     Withdrawing,
@@ -37,8 +38,8 @@ pub(super) enum Stage {
     ResultPending,
     /// The task's retry, dead letter or result is being published.
     Publishing,
-    /// Publishing the task's retry, dead letter or result takes so long that the task no longer counts towards the
-    /// prefetch.
+    /// Publishing the task's retry, dead letter or result is taking long. The worker may meanwhile accept another
+    /// delivery in this task's place, beyond its prefetch count.
     PublishingSlowly,
     /// The task's acknowledgement waits to be sent in a batch with other acknowledgements.
     AckPending,
@@ -63,17 +64,18 @@ const TIMEOUTS: [(Stage, Duration); 8] = [
     (Stuck, Duration::from_secs(60)),
     // A failed start is tried again soon, because other commands free memory, processes and descriptors when they exit.
     (Unstarted, Duration::from_millis(100)),
-    // Publishing a copy is given up soon, so that a broker that blocks publishers does not keep tasks from running.
+    // The worker soon gives up publishing a copy of a task, so that tasks still run if the broker blocks publishers.
     (Copying, Duration::from_secs(2)),
     (Withdrawing, Duration::from_secs(2)),
-    // After this time a task no longer counts towards the prefetch, so that a slow publish leaves no slot idle. The
-    // first message to a new quorum queue takes over a second.
+    // A task whose message is still unconfirmed after this time stops counting towards the prefetch, so that no slot
+    // stays idle. Such delays do occur: the first message to a new quorum queue takes over a second.
     (Publishing, Duration::from_millis(250)),
     // Results are batched to save the broker's CPU time. With `new_task --wait` and `echo`, RabbitMQ 4.3.6 spends 0.9
     // ms per task without batching, 0.42 ms with batches of 20 ms, and 0.21 ms with batches of 80 ms.
     (ResultPending, Duration::from_millis(80)),
-    // Acknowledgements are batched for 20 ms: with the command `true` the broker then spends 35 µs per task, against 65
-    // µs with batches of 5 ms. The price is that a killed worker leaves this much finished work to be repeated.
+    // Acknowledgements are batched for 20 ms to save the broker's CPU time: with the command `true` it spends 35 µs per
+    // task, against 65 µs with 5 ms. The price is that up to 20 ms of finished work is repeated if the worker is
+    // killed.
     (AckPending, Duration::from_millis(20)),
 ];
 
@@ -96,8 +98,8 @@ pub(super) struct Held {
     pub is_probe: bool,
     /// Whether the worker has decided to run the task itself, instead of leaving it for another worker or a later time.
     pub is_placed: bool,
-    /// Whether the task must be the only task in the worker, because it has used half of its redeliveries and may be
-    /// killing its workers.
+    /// Whether the task must be the only task in the worker. This is set once the task has used half of its allowed
+    /// redeliveries, which suggests that it kills the workers that run it.
     pub runs_alone: bool,
     pub settlement: Settlement,
 }
@@ -125,13 +127,13 @@ pub(super) struct Tasks {
     stages: [VecDeque<Held>; Stage::COUNT],
     /// Whether each slot has a task. Grows as slots are first used.
     occupied: Vec<bool>,
-    /// The extra time that the worker allows for publishing its first message, because of the distance to the broker.
+    /// The extra time that the worker allows for publishing its first message, for which it must connect to the broker.
     first_message_time: Duration,
 }
 
 impl Tasks {
-    /// Estimates how long publishing the first message takes, from the `time` that opening a connection takes. The
-    /// estimate is three times as long, because the publisher must connect, declare and publish.
+    /// Sets the estimate of how long publishing the worker's first message takes: three times the `time` needed to open
+    /// a connection, because the publisher must connect, declare a queue and publish.
     pub fn set_connect_time(&mut self, time: Duration) {
         self.first_message_time = 3 * time;
     }
@@ -148,8 +150,8 @@ impl Tasks {
             }
             self.occupied[slot] = true;
         }
-        // The flag is set here because the task may be a copy that a worker published to count a redelivery. To the
-        // broker such a copy is a new message, without the flag.
+        // The `redelivered` flag is set here because the broker may not have set it. A worker counts a redelivery by
+        // publishing a copy of the task, and the broker treats that copy as a new message.
         held.job.redelivered |= stage == Redelivered;
         held.since = now;
         self.stages[stage as usize].push_back(held);
@@ -160,8 +162,8 @@ impl Tasks {
         self.stages[Redelivered as usize].push_front(held);
     }
 
-    /// Removes and returns one task. Calls `find` on the tasks of each of `stages` in turn, until it returns a
-    /// position.
+    /// Removes and returns the first task that `find` selects. `find` is called with the tasks of each of `stages` in
+    /// turn, and returns the index of the task to remove, if any.
     fn take(
         &mut self,
         stages: &[Stage],
@@ -212,8 +214,8 @@ impl Tasks {
         self.stages[*stage as usize].front_mut()
     }
 
-    /// Returns the tasks of which a new delivery may be a duplicate: those in all stages except `Ready` and
-    /// `AckPending`.
+    /// Returns the tasks in all stages except `Ready` and `AckPending`. These are the tasks that a new delivery is
+    /// compared with, to detect a duplicate.
     pub fn in_progress(&mut self) -> impl Iterator<Item = &mut Held> {
         Stage::VARIANTS
             .iter()

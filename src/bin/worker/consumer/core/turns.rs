@@ -1,9 +1,9 @@
 //! Ensures that under `--rate` a task starts as soon as it gets its permit (its turn) from the rate limiter.
 //!
-//! If a task got its permit and then had to wait, it would start together with other tasks that have waited. A task can
-//! wait for a persistent command to load, or for a command that cannot be started yet. So a permit is requested only
-//! once a slot is ready, and each new try to start a command needs a new permit. A task whose file under `--output` is
-//! up to date starts no process, and needs no permit.
+//! A task that had to wait after getting its permit could start together with later tasks, and exceed the rate. Such a
+//! wait occurs while a persistent command loads, or while a command cannot be started. So a permit is requested only
+//! once a slot is ready, and each new try to start a command needs a new permit. A task whose `--output` file is up to
+//! date starts no process, and needs no permit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +50,8 @@ impl PreparedSlots {
         Some(slot)
     }
 
-    /// Forgets slot `first` and all later slots, because their persistent commands may be closed.
+    /// Marks slot `first` and all higher slots as not ready for a task, because their persistent commands may be
+    /// closed.
     pub fn forget_from(&mut self, first: usize) {
         self.0.retain(|slot, _| *slot < first);
     }

@@ -4,7 +4,7 @@ use crate::consumer::core::ConsumeOn;
 use work_queue::amqp::AckToken;
 
 /// The maximum number of stalled tasks that the worker may hold in addition to its prefetch count. A task is stalled if
-/// it is postponed, or if publishing a message for it is slow.
+/// it was set aside to be tried later, or if the broker is slow to confirm a message for it, such as its retry.
 pub(super) const MAX_STALLED: usize = 256;
 
 /// The life cycle of the consumer.
@@ -32,8 +32,8 @@ pub struct Consumer {
     pub(super) phase: Phase,
     /// The prefetch count of the current consumer.
     pub(super) limit: usize,
-    /// How many tasks `--prefetch auto` wanted beyond the running ones when the current consumer's prefetch count was
-    /// chosen.
+    /// The number of tasks that `--prefetch auto` wanted to prefetch, beyond the running tasks, when the current
+    /// consumer was started.
     pub(super) sized_for: usize,
     /// Whether the consumer must be replaced, because a setting that determines its prefetch count has changed.
     pub(super) needs_resize: bool,
@@ -63,8 +63,9 @@ impl Consumer {
         self.is_counting = is_counting;
     }
 
-    /// Whether the queue's tasks and consumers may be counted now. No other count may be pending, and the consumer may
-    /// not be starting or being cancelled, since it would then be unclear whether the count includes it.
+    /// Whether the worker may now ask the broker to count the queue's tasks and consumers. It may not while an earlier
+    /// count is pending. Nor may it while its own consumer is starting or being cancelled, since it would not know
+    /// whether the count includes that consumer.
     pub fn may_count(&self) -> bool {
         matches!(self.phase, Phase::Consuming | Phase::Stopped) && !self.is_counting
     }
@@ -78,8 +79,9 @@ impl Consumer {
         self.limit.saturating_sub(unsettled)
     }
 
-    /// Whether the consumer's prefetch count is used up, although the worker holds fewer tasks than `wanted` or than
-    /// that count. The `stalled` tasks, which are postponed or wait for a slow publish, do not count as held.
+    /// Whether the broker will deliver no more to the current consumer although the worker should hold more tasks:
+    /// `wanted` or the prefetch count, whichever is higher. `stalled` is the number of tasks that do not count as held,
+    /// because they were set aside for later or wait for a slow publish.
     pub(super) fn is_starved(&self, stalled: usize, wanted: usize) -> bool {
         let unsettled: usize = self.deliveries.iter().map(|each| each.unsettled).sum();
         self.credit() == 0 && unsettled < wanted.max(self.limit) + stalled && stalled < MAX_STALLED

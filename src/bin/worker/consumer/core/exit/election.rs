@@ -2,19 +2,19 @@
 //! when the watcher reports that it is.
 //!
 //! Watching means sending requests to all workers, so only one worker watches. The watcher announces itself to the
-//! other workers every [`WATCH_INTERVAL`]. An idle worker that receives no announcements takes over, after a delay that
-//! follows from the random part of its ID. Of two watchers, the watcher with the higher ID stops watching, because it
-//! is younger and has less evidence from before an outage.
+//! other workers every [`WATCH_INTERVAL`]. An idle worker that receives no announcements takes over after a random
+//! delay. If two workers watch, the newer one (with the higher ID) stops, because the older one is more likely to have
+//! counted the delay queues before a broker outage.
 //!
-//! A worker that becomes idle before any announcement counts the consumers. If there are few, it watches at once, since
-//! a second watcher costs less than waiting for an announcement.
+//! A worker that becomes idle before it has received any announcement counts the queue's consumers. If there are few,
+//! it starts to watch at once, since a second watcher costs less than waiting for an announcement.
 //!
 //! A watcher needs two connections, so a busy worker becomes the first watcher in only two cases. Either the job has
 //! delay queues, which must have been counted before any restart of the broker. Or the worker is distant from the
 //! broker, so that connecting only when it is idle would delay the end of the job.
 //!
-//! A nearby watcher sees the end many seconds before a distant watcher, so a nearby worker does not rely on a distant
-//! watcher. Neither watcher stops for the other, since each may have evidence from before an outage.
+//! A watcher near the broker sees the end of the job many seconds before a distant watcher, so a nearby worker watches
+//! even if a distant one already does. Both then continue, since each may have counts from before a broker outage.
 //!
 //! The election only saves work: the report of any watcher is valid.
 
@@ -28,20 +28,21 @@ use std::time::{Duration, Instant};
 /// How long a worker must have no task to count as idle. A shorter time is only a gap between two deliveries.
 const MIN_IDLE_TIME: Duration = Duration::from_millis(100);
 
-/// The worker that watches for the end of the job announces itself periodically. This is how late an announcement may
-/// be before another worker takes over.
+/// How late the periodic announcement of the watcher (the worker that checks whether the job is finished) may be before
+/// another worker takes over that role.
 const MAX_LATENESS: Duration = Duration::from_secs(2);
 
-/// How many round trips to the broker are added to the time that a worker waits for the next announcement of the
-/// watcher (the worker that checks for the end of the job). A distant watcher takes longer for each check.
+/// Extra time, in round trips to the broker, before a worker replaces a watcher (the worker that checks whether the job
+/// is finished) that has stopped announcing itself. It allows for a distant watcher, whose checks take longer.
 const LATE_ROUND_TRIPS: u32 = 32;
 
-/// The round-trip time from which a worker counts as distant from the broker. A distant worker watches for the end of
-/// the job from the start, because connecting only at the end would delay the exit noticeably.
+/// The round-trip time from which a worker counts as distant from the broker. Under `--until-done`, a distant worker
+/// starts checking for the end of the job while it is still busy. The check needs extra connections, and opening them
+/// only when the worker is idle would delay its exit noticeably.
 pub const DISTANT: Duration = Duration::from_millis(20);
 
-/// The bit that is set in the ID of a watcher (a worker that checks for the end of the job) if the watcher is far from
-/// the broker. In the IDs of earlier releases this bit is random.
+/// The bit of a watcher ID that says that the watcher (a worker that checks whether the job is finished) is far from
+/// the broker. Workers of earlier releases set this bit at random.
 const DISTANT_BIT: u64 = 1 << 63;
 
 /// The number of random low bits in a watcher ID, which ranks a worker in the election for `--until-done`.
@@ -51,12 +52,13 @@ const RANDOM_BITS: u32 = 20;
 /// together from all starting at once.
 const SPREAD: Duration = Duration::from_millis(1500);
 
-/// If the queue has few workers, an idle worker starts to watch for the end of the job after a random delay of up to
-/// this time per other worker. Workers that become idle together then do not all start at once.
+/// The longest random delay, per other worker, before an idle worker of a queue with few workers starts to check
+/// whether the job is finished. The delay keeps workers that become idle together from all starting at once.
 const SPREAD_PER_WORKER: Duration = Duration::from_millis(40);
 
-/// How much longer, per worker of the queue, a worker waits before it replaces a silent watcher (the worker that checks
-/// for the end of the job). Querying many workers takes seconds, and more watchers would only slow that down.
+/// Extra time, per worker of the queue, before a worker replaces a watcher (the worker that checks whether the job is
+/// finished) that has stopped announcing itself. A watcher needs seconds to query many workers, and a second watcher
+/// would only slow it down.
 const TIME_PER_WORKER: Duration = Duration::from_millis(100);
 
 /// How long a new worker waits to learn whether another worker already watches for the end of the job, before it may
@@ -83,17 +85,17 @@ enum Others {
 pub(super) struct Election {
     /// This worker's ID in the election: its [`watcher_id`], plus the [`DISTANT_BIT`] if it is far from the broker.
     id: u64,
-    /// The state of this worker (busy or idle) that was last sent to its thread that watches for the end of the job;
-    /// `None` while this worker does not watch.
+    /// Whether this worker was busy or idle when it last updated its thread that checks for the end of the job; `None`
+    /// while this worker is not the one that checks.
     watching: Option<Occupation>,
     /// Whether the worker is connected and not stopping.
     is_working: bool,
-    /// Whether a worker has hit a broker limit, for example on connections. This worker then watches for the end of the
-    /// job only while it is idle.
+    /// Whether some worker has hit a broker limit, for example on connections. If so, this worker checks for the end of
+    /// the job only while it is idle, because the check needs extra connections.
     is_limited: bool,
     has_delay_queues: bool,
     consumers: Others,
-    /// Whether the queue's consumers can be counted now, with this worker's own consumer among them.
+    /// Whether the worker may now ask the broker for the queue's consumer count: it consumes, and no count is pending.
     may_count: bool,
     round_trip: Duration,
     idle_since: Option<Instant>,
@@ -126,8 +128,9 @@ impl Election {
         self.dead
     }
 
-    /// Decides the worker's next step in the election: count the queue's consumers, start or stop watching for the end
-    /// of the job, or tell its watching thread that the worker has become busy or idle.
+    /// Returns the worker's next step in the election of the watcher (the worker that checks whether the job is
+    /// finished). The step is to count the queue's consumers, to start or stop watching, or to tell the watching thread
+    /// that the worker has become busy or idle.
     pub fn step(&mut self, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         if situation.has_consumed {
@@ -176,9 +179,9 @@ impl Election {
         self.idle_at().filter(|_| is_due)
     }
 
-    /// Returns when this worker starts to watch for the end of the job, unless another worker announces first that it
-    /// watches. A busy worker never replaces a watcher that has fallen silent, because a broker alarm stops all
-    /// announcements, and every worker would then take over.
+    /// Returns when this worker becomes the watcher (the worker that checks whether the job is finished), unless
+    /// another watcher announces itself first. Only an idle worker replaces a watcher whose announcements have stopped:
+    /// a broker alarm blocks all announcements, and every busy worker would otherwise take over.
     fn takes_over_at(&self) -> Option<Instant> {
         let ranks = 1 << RANDOM_BITS;
         let rank = (self.id % ranks) as f64 / ranks as f64;
@@ -202,9 +205,9 @@ impl Election {
         Some(earliest + SPREAD.mul_f64(rank))
     }
 
-    /// After a reconnect, restarts the wait for the next announcement of the worker that watches for the end of the
-    /// job. That worker needs time to reconnect too, and is worth keeping: it may have observations from before the
-    /// outage.
+    /// Records a reconnect, and gives the watcher (the worker that checks whether the job is finished) the full time
+    /// again to announce itself before this worker replaces it. The watcher must reconnect too, and is worth keeping
+    /// because it may have counted the delay queues before the outage.
     pub fn on_connected(&mut self, now: Instant) {
         self.announced_at = self.announced_at.map(|_| now);
     }
@@ -247,8 +250,8 @@ impl Election {
         }
         self.others.insert(watcher);
         self.workers = workers;
-        // A watcher near the broker and a distant one normally both keep watching. Under a broker limit they compete
-        // like any other two, because there is no room for a second watcher.
+        // Of two workers that check for the end of the job, the one with the higher ID stops if both are near the
+        // broker or both are distant. Otherwise both continue, unless a broker limit leaves no room for two.
         let is_alike = (watcher ^ self.id) & DISTANT_BIT == 0 || self.is_limited;
         if is_alike || watcher & DISTANT_BIT == 0 {
             self.announced_at = Some(now);
@@ -256,9 +259,9 @@ impl Election {
         (is_alike && watcher < self.id).then(|| self.stop_watching())?
     }
 
-    /// Handles the report of the worker `watcher` that the job is finished. The report is ignored if that worker's
-    /// announcement, which precedes its checks, was never received here: the report may then concern an earlier job
-    /// that ended before this worker started.
+    /// Handles the report from the worker `watcher` that the job is finished. A worker announces itself before it
+    /// checks the job, so the report is ignored if no announcement from `watcher` has arrived here. Such a report may
+    /// concern an earlier job that ended before this worker started.
     pub fn on_verdict(
         &mut self,
         watcher: u64,
@@ -267,15 +270,15 @@ impl Election {
     ) -> Vec<Decision> {
         let is_known = watcher == self.id || self.others.contains(&watcher);
         if !is_known {
-            // The workers that were known to watch for the end of the job exit on this report, so this worker stops
-            // waiting for their announcements.
+            // This worker ignores the report that the job is finished, but the other workers that were checking for the
+            // job's end will exit on it. So this worker stops waiting for their periodic announcements.
             self.announced_at = None;
         }
         if !is_known || situation.is_stopping {
             return Vec::new();
         }
-        // Watching ends once the job is reported as finished. Only an idle worker exits: a worker that already has a
-        // task of the next job stays for that job.
+        // The job is reported as finished, so this worker stops checking for its end. The worker exits only if it is
+        // idle. If it has a task, that task belongs to the next job, and the worker stays for that job.
         let mut decisions = Vec::from_iter(self.stop_watching());
         if situation.is_idle {
             self.dead = dead;

@@ -1,8 +1,8 @@
 //! Confirms that nothing is left for this worker (`--exit-when-empty`).
 //!
 //! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore cancels its
-//! consumer and counts a second time before it exits. That count is repeated while it may hide tasks: while a quorum
-//! queue elects its leader, or while a lost connection may still hold deliveries.
+//! consumer and counts the tasks a second time before it exits. It keeps counting while a count of zero cannot be
+//! trusted: while a quorum queue elects its leader, or while the broker may still hold tasks for a lost connection.
 
 use super::retries::Retries;
 use super::{Decision, Situation};
@@ -15,8 +15,8 @@ use work_queue::amqp::ELECTION_TIME;
 /// ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often the worker counts the tasks in the queue while it is paused, or waits for the tasks of a lost connection.
-/// Either may last minutes.
+/// How often the worker counts the tasks in the queue while it is paused, or waits for the broker to requeue the tasks
+/// of a lost connection. The interval is longer than usual because both states may last minutes.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -97,8 +97,8 @@ impl EmptyCheck {
         match self.progress {
             Progress::FirstCount if is_empty => {
                 self.progress = Progress::Cancelling;
-                // A quorum queue that is electing a leader reports only zeros. Zero consumers may mean that, so the
-                // final count waits until an election would be over.
+                // A quorum queue that is electing a leader reports zero tasks and zero consumers. If this count may be
+                // such a report, the count that confirms the empty queue is delayed until an election would be over.
                 if counts.includes_cancelled && counts.consumers == 0 {
                     self.final_count_at = Some(situation.now + ELECTION_TIME);
                 }
@@ -128,7 +128,8 @@ impl EmptyCheck {
     }
 
     /// Schedules another count of the empty queue, because the broker may still requeue the tasks of a lost connection.
-    /// The worker stays without a consumer meanwhile, so that several workers in this state do not wait for each other.
+    /// The worker does not consume meanwhile: other workers in this state would take its consumer for that of their own
+    /// lost connection, and they would all wait for each other.
     fn await_redeliveries(&mut self, now: Instant) -> Option<Decision> {
         self.progress = Progress::Cancelling;
         self.final_count_at = Some(now + SLOW_POLL_INTERVAL);

@@ -1,15 +1,16 @@
 //! Remembers that deliveries may still be held for a connection that this worker has lost.
 //!
-//! The broker's counts do not include these deliveries until it requeues them, so an empty queue proves nothing.
-//! The broker requeues all deliveries of a connection at once, and counts that connection's consumer until then.
+//! Until the broker notices the loss, it keeps those tasks out of the queue's task count, so an empty queue does not
+//! prove that no task is left. It also keeps the lost connection's consumer in the consumer count. When it notices the
+//! loss, it requeues all those tasks at once.
 
 use crate::consumer::core::recently_finished::fingerprint;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use work_queue::task::Task;
 
-/// How long the deliveries of a frozen or cut-off cluster node can stay out of the queue. The cluster notices the
-/// failure after up to 75 s, and RabbitMQ 4.3 requeues the deliveries a minute later.
+/// How long the broker may take to requeue the tasks that were delivered through a frozen or cut-off cluster node. The
+/// cluster notices the failure after up to 75 s, and RabbitMQ 4.3 requeues the tasks a minute later.
 const SILENT_NODE_TIME: Duration = Duration::from_secs(150);
 
 #[derive(Debug, Default)]
@@ -35,8 +36,9 @@ impl LostDeliveries {
         });
     }
 
-    /// Gives the broker `time` from now to requeue the deliveries of lost connections. This is called only after a
-    /// reconnect, because the broker's own timers may not have run while it was unreachable.
+    /// Sets the deadline, `time` from now, by which the broker is assumed to have requeued the tasks of lost
+    /// connections. The time counts from the reconnect, not the loss, because the broker's timers may not have run
+    /// during an outage.
     pub fn start_timers(&mut self, mut time: Duration, requeue_is_free: bool, now: Instant) {
         // `requeue_is_free` identifies a quorum queue of RabbitMQ 4.3 or later. Such a queue keeps the deliveries of a
         // lost node for an extra minute, so the wait is longer.
@@ -48,8 +50,8 @@ impl LostDeliveries {
         }
     }
 
-    /// If `task` was delivered over a lost connection before, stops waiting for that connection's other tasks: the
-    /// broker requeues all deliveries of a connection at once.
+    /// Records a delivery. If `task` was unacknowledged on a lost connection, the worker stops waiting for the broker
+    /// to requeue that connection's other tasks, because the broker requeues them all at once.
     pub fn on_delivery(&mut self, task: &Task, redelivered: bool) {
         if !self.0.is_empty() && (redelivered || task.has_generated_id()) {
             let task = fingerprint(task);

@@ -52,11 +52,11 @@ pub(super) struct Situation {
     pub has_consumed: bool,
     pub is_stopping: bool,
     pub is_paused: bool,
-    /// Whether the worker would notice the end of the job. True if it consumes, or lacks a consumer only because of
-    /// `worker pause`, the circuit breaker, or an unreadable stream of cancellations.
+    /// Whether `--exit-when-empty` may check the queue now. True if the worker consumes, or has no consumer only
+    /// because of `worker pause`, an open circuit breaker, or the wait to read the queue's cancellations.
     pub follows_queue: bool,
-    /// Whether the queue's tasks and consumers may be counted now: no other count is pending, and it is clear whether
-    /// the count would include this worker's consumer.
+    /// Whether the worker may now ask the broker to count the queue's tasks and consumers. False while an earlier count
+    /// is pending, and while the worker is disconnected or its consumer is starting or being cancelled.
     pub may_count: bool,
 }
 
@@ -123,7 +123,8 @@ impl ExitWatch {
         self.idle_since = Some(now);
     }
 
-    /// Starts the check of `--exit-when-empty` over, because its counts are not valid after the consumer has changed.
+    /// Restarts the check for an empty queue (`--exit-when-empty`). Called when the worker's consumer changes, which
+    /// invalidates the task counts that the check has collected.
     pub fn restart_check(&mut self) {
         if let Some(check) = &mut self.empty_check {
             check.restart();
@@ -207,8 +208,9 @@ impl ExitWatch {
         }
     }
 
-    /// Records that a new channel is open, which starts the wait for the broker to requeue the tasks of lost
-    /// connections. The broker notices such a loss within `loss_detection_time`.
+    /// Records that a new channel is open. If an earlier connection was lost with unacknowledged tasks, this starts the
+    /// wait for the broker to requeue them. `loss_detection_time` is how long the broker may take to notice such a
+    /// loss.
     pub fn on_opened(
         &mut self,
         loss_detection_time: Duration,
@@ -245,8 +247,8 @@ impl ExitWatch {
         }
     }
 
-    /// Records that the worker with the ID `watcher` has announced that it watches for the end of the job, on behalf of
-    /// `workers` workers.
+    /// Records an announcement by the worker with the ID `watcher` that it is checking whether the job is finished
+    /// (`--until-done`). `workers` is the number of workers that it has seen.
     pub fn on_watched(&mut self, watcher: u64, workers: u16, marker: Option<u64>, now: Instant) {
         self.connections.on_marker(marker);
         if let Some(election) = &mut self.election {
@@ -266,8 +268,8 @@ impl ExitWatch {
         self.is_complete = true;
     }
 
-    /// Decides whether an idle worker exits: because its `worker run` is complete, or under `--idle-timeout` or
-    /// `--exit-when-empty`.
+    /// Decides whether an idle worker exits. It does if the `worker run` that started it has an outcome for every
+    /// input, if `--idle-timeout` has expired, or if `--exit-when-empty` has found the queue empty.
     pub fn check_idle(&mut self, situation: Situation) {
         let timeout = self.idle_timeout_at(situation);
         if self.is_complete && situation.phase != Phase::Disconnected {

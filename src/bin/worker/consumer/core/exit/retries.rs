@@ -7,12 +7,12 @@ use work_queue::task::Task;
 /// A generous upper bound on the time that a retry needs to move from its delay queue to the work queue once it is due.
 const TRANSIT_TIME: Duration = Duration::from_millis(200);
 
-/// How long after its due time a retry is assumed to have left its delay queue. Any tasks that are still in that queue
-/// then belong to other workers.
+/// How long after its due time a retry of this worker is assumed to have left its delay queue. From then on the worker
+/// does not wait for that queue to empty, since any tasks in it are other workers' retries.
 const OVERDUE: Duration = Duration::from_secs(5);
 
-/// How much earlier than expected a retry can arrive. The worker counts the delay from the confirm, which comes
-/// after the broker has started the delay.
+/// How much earlier than its computed due time a retry can be delivered. The worker measures the retry's delay from the
+/// broker's confirm, but the broker starts the delay before it confirms.
 const MAX_CONFIRM_TIME: Duration = Duration::from_secs(1);
 
 /// The last retry that this worker has put into each delay queue.
@@ -48,16 +48,17 @@ impl Retries {
         self.last_due().is_some_and(|due| now < due + TRANSIT_TIME)
     }
 
-    /// Records the first delivery of `task`. If it is the last retry that this worker put into a delay queue, that
-    /// queue is no longer tracked: a delay queue keeps its order, so all earlier retries are back too.
+    /// Records that `task` was delivered, other than as a redelivery. If it is the last retry that this worker put into
+    /// some delay queue, the worker stops waiting for that queue: the queue keeps its order, so the worker's earlier
+    /// retries have left it too.
     pub fn on_arrival(&mut self, task: &Task, now: Instant) {
         self.0.retain(|_, last| {
             last.id.as_deref() != Some(task.id()) || now + MAX_CONFIRM_TIME < last.due
         });
     }
 
-    /// Forgets the retries that were already overdue at `alive`, a time at which the broker is known to have been
-    /// running. The current time would not do, because an outage may be noticed late.
+    /// Stops waiting for the retries that were already overdue at `alive`, a time at which the broker is known to have
+    /// been running. The current time is not used, because an unnoticed broker outage may be holding retries back.
     pub fn on_broker_activity(&mut self, alive: Instant) {
         self.forget_older_than(OVERDUE, alive);
     }
@@ -66,12 +67,13 @@ impl Retries {
         self.forget_older_than(TRANSIT_TIME, now);
     }
 
-    /// Postpones all expected retries to `held_until`, because a restarted broker may hold them back until then.
+    /// Handles a broker outage: expects no retry before `held_until`, since a restarted broker may delay retries that
+    /// long.
     pub fn on_outage(&mut self, held_until: Instant) {
         for retry in self.0.values_mut() {
             retry.due = held_until.max(retry.due);
-            // The retry's ID is forgotten, because its arrival no longer proves that all earlier retries are back:
-            // later tasks overtake those that the restarted broker holds back.
+            // The ID is cleared so that this retry's arrival is not taken as proof that all earlier retries have
+            // arrived. After a broker restart, later tasks can overtake the ones that the broker holds back.
             retry.id = None;
         }
     }

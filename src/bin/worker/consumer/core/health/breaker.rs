@@ -1,11 +1,11 @@
 //! The circuit breaker: keeps a worker whose tasks all fail from dead-lettering the whole job.
 //!
-//! After several different tasks fail in a row, the worker checks its peers. If one is healthy, the
-//! fault is probably this host's, and the breaker opens: the worker runs only single probe tasks,
-//! at a falling `pace`, until one succeeds or runs far longer than the failures did.
+//! After several different tasks fail in a row, the worker asks the other workers (its peers) for their status. If one
+//! is healthy, the fault is probably this host's, and the breaker opens. The worker then runs only single trial tasks
+//! (probes) at growing intervals, until one succeeds or runs far longer than the failed tasks did.
 //!
-//! Workers never wait for each other in a circle. A worker with an open breaker is not a healthy
-//! peer, and each failed probe repeats the check.
+//! Workers cannot all back off in favour of each other: a worker with an open breaker does not count as healthy, and
+//! each worker checks its peers again after every failed probe.
 
 use super::Attempt;
 use super::pace::Pace;
@@ -105,8 +105,8 @@ impl Breaker {
         self.streak.last_error()
     }
 
-    /// Whether the breaker stays open only because the workers on which tasks succeeded have left. Failures here then
-    /// use up retries, since the tasks may simply be bad.
+    /// Whether the circuit breaker stays open although no other worker is healthy, because tasks have succeeded only on
+    /// workers that have left. In this state failures use up retries, since the tasks may simply be bad.
     pub fn is_stranded(&self) -> bool {
         self.checks.is_stranded
     }
@@ -157,8 +157,8 @@ impl Breaker {
     pub fn allow_probe_if_due(&mut self, now: Instant) -> bool {
         let is_due = match self.state {
             State::BackingOff { until } => until <= now,
-            // The last trial task ended without showing whether this host works, so the next one is due at once. That
-            // task was cancelled, or was itself at fault.
+            // The previous trial task was cancelled or failed through its own fault, so it did not show whether this
+            // host works. The next trial task is therefore due at once.
             State::Probing { .. } => true,
             _ => false,
         };

@@ -13,13 +13,13 @@ use std::time::Duration;
 use work_queue::task::Task;
 use work_queue::task::headers::{self, Place, has_failed_on};
 
-/// How long a task's last attempt is left to a more promising worker that completes no task meanwhile. The DUR of
-/// `--circuit-breaker` replaces this default.
+/// How long a task's last attempt waits for another worker on which it is more likely to succeed, if that worker
+/// completes no task meanwhile. `--circuit-breaker DUR` replaces this default.
 const DEFERRAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How many times a task whose last attempt is left to another worker is put back in the queue without a delay. The
-/// broker delivers round-robin, so a few immediate copies reach any worker that has a free slot. After that the others
-/// are evidently busy, and later copies wait as long as a first retry.
+/// How many times a task is put back in the queue without a delay, so that another worker can make its last attempt.
+/// The broker delivers round-robin, so this many tries reach any worker with a free slot. If they do not, the other
+/// workers are busy, and each further try is delayed like a first retry.
 pub const IMMEDIATE_DEFERRALS: u64 = 10;
 
 /// Another worker whose running tasks have all run for longer than this is not expected to have a free slot soon.
@@ -49,8 +49,8 @@ impl<'a> Candidate<'a> {
     fn prospect(&self, task: &Task) -> Prospect {
         let is_new_worker = !has_failed_on(task, Place::Worker(self.id));
         Prospect {
-            // A task that has failed on this worker has also failed on its host. Both are checked, because release
-            // 0.2.0 records only the worker in the task.
+            // The task's headers are checked for a failure on this worker as well as on its host, because release 0.2.0
+            // records only the worker. A failure on the worker implies one on its host.
             is_new_host: is_new_worker && !has_failed_on(task, Place::Host(self.host)),
             is_new_worker,
             has_succeeded: self.done > 0,
@@ -93,9 +93,9 @@ pub(super) enum Wait {
 }
 
 impl Wait {
-    /// Chooses how long a task's last attempt waits for a better worker, if no sender is blocked on the result.
-    /// `is_patient` means that no task has succeeded on this worker, and that it is not expected to exit before the
-    /// others.
+    /// Chooses how long a task's last attempt waits for a worker on which it is more likely to succeed. Used only if no
+    /// sender is waiting for the result. `is_patient` says that no task has ever succeeded on this worker, and that
+    /// this worker is not expected to exit before the others.
     pub fn of(mode: BreakerMode, is_patient: bool) -> Self {
         match mode {
             _ if is_patient => Self::WhileItWorks,
@@ -104,8 +104,7 @@ impl Wait {
         }
     }
 
-    /// Whether the last attempt of `task` should keep waiting for the worker `peer`, which may still start it soon
-    /// enough.
+    /// Whether it is still worth waiting for the worker `peer` to make the last attempt of `task`.
     fn lasts(self, peer: &Peer, task: &Task, now: Moment) -> bool {
         let (stalled_since, timeout) = match self {
             Self::Briefly if !peer.has_had_room_within(SHORT_TASK) => return false,
@@ -115,8 +114,8 @@ impl Wait {
         };
         stalled_since.is_none_or(|since| peer.seen_at.saturating_duration_since(since) < timeout)
             || messages::deferred_for(task, now.wall) < timeout
-            // A task that was put back only a few times keeps waiting even after the timeout, because it may have spent
-            // that time behind a hanging command.
+            // Even after the timeout, the task keeps waiting for the other worker until it has been put back in the
+            // queue several times. It may have spent the whole time prefetched behind a hanging command.
             || headers::count(task, headers::DEFERRALS) < IMMEDIATE_DEFERRALS
     }
 }

@@ -51,8 +51,8 @@ impl MissingProgram {
             );
             self.fault = Some(Fault::new(Kind::Config, text));
         }
-        // Only a task's first such failure here is excused. If the task comes back, other workers have had their chance
-        // to run it.
+        // The attempt goes uncounted only the first time that this task fails here as if a program were missing. If the
+        // task is delivered here again, other workers have had their chance to run it, so the failure counts.
         is_new
     }
 

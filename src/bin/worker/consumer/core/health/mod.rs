@@ -1,4 +1,5 @@
-//! The health of this host: may a task start here, does a failure count, and is a survey due?
+//! Judges the health of this host: whether a task may start here, whether a failure counts against the task, and when
+//! to ask the other workers for their status.
 //!
 //! [`HostHealth`] receives the results of attempts and the replies of the other workers, and returns
 //! [`Decision`]s. Its rules apply in this order:
@@ -32,9 +33,8 @@ use work_queue::queues::ReplyPolicy;
 use work_queue::task::Task;
 use work_queue::task::headers::{self, Place};
 
-/// How long a task with a priority that has failed here is delayed while the circuit breaker waits for a trial task.
-/// Such a task returns to the front of the queue, and would otherwise be chosen for every trial. The value is one of
-/// the default retry delays.
+/// How long a task is delayed if it has a priority, has failed here, and would be the open circuit breaker's next trial
+/// task. Without a delay, its priority would make it every trial task. The value is one of the default retry delays.
 const PRIORITY_DEFERRAL: Duration = Duration::from_secs(4);
 
 /// Whether a task for which a slot is free runs here, or is left for another worker or a later time.
@@ -103,8 +103,9 @@ pub(super) struct HostHealth {
     missing_program: MissingProgram,
     done: u64,
     failed: u64,
-    /// Whether the worker can publish copies of tasks. It needs copies to retry a task without counting the attempt,
-    /// and to leave a task to another worker, because a quorum queue discards a task that is requeued too often.
+    /// Whether the worker can publish copies of tasks. It uses copies to retry a task without counting the attempt, and
+    /// to leave a task to another worker. Requeueing would not do: a quorum queue discards a task that is requeued too
+    /// often.
     can_copy: bool,
     decisions: VecDeque<Decision>,
 }
@@ -181,8 +182,8 @@ impl HostHealth {
         self.breaker.on_start(slot)
     }
 
-    /// Records the end of the pause that began at `paused_at`. The pause counts neither as part of an outage, nor as
-    /// time in which the other workers made no progress.
+    /// Records that the worker resumes after a pause that began at `paused_at`. The paused time is excluded from the
+    /// length of an outage (`--circuit-breaker DUR`), and from the time for which other workers have made no progress.
     pub fn on_resume(&mut self, paused_at: Instant, now: Instant) {
         self.breaker.on_resume(paused_at, now);
         self.peers.restart_clocks(now);
@@ -192,9 +193,9 @@ impl HostHealth {
         self.breaker.on_peer_recovered(now);
     }
 
-    /// Returns whether this host may lack a program that the command runs, in which case the attempt does not count.
-    /// `has_failed_earlier` means that the input failed in an earlier invocation of its `worker run`, so its failure is
-    /// no evidence against the host.
+    /// Returns whether `outcome` suggests that this host lacks a program that the command runs. If so, the attempt does
+    /// not count. `has_failed_earlier` says that the task also failed in an earlier invocation of `worker run`, in
+    /// which case the task is blamed instead of the host.
     pub fn may_lack_program(
         &mut self,
         task: &Task,
@@ -205,8 +206,8 @@ impl HostHealth {
             return false;
         }
         let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
-        // Only a worker that exits with the job gives up on a command that keeps exiting before it reads a task. Any
-        // other worker keeps trying, since a service that the command needs may still be starting.
+        // If a persistent command keeps exiting before it reads a task, the worker gives up only if it is meant to exit
+        // when the job ends. Other workers keep trying, since a service that the command needs may still be starting.
         let may_give_up =
             self.rules.ends_with_job && !matches!(self.rules.mode, BreakerMode::Outage(_));
         let is_suspected = if outcome.is_unread && may_give_up {
@@ -247,8 +248,8 @@ impl HostHealth {
 
     /// Whether this failed attempt uses up none of the task's retries, because the circuit breaker suspects the host.
     fn is_failure_free(&self, attempt: &Attempt) -> bool {
-        // If the user allows no retries, the task may not be safe to run twice. It is then repeated only if
-        // `--circuit-breaker DUR` asks for that.
+        // A task is repeated without using a retry only if the user accepts repeats, by allowing retries or by giving
+        // `--circuit-breaker DUR`. Otherwise the task may not be safe to run twice.
         let may_repeat =
             self.rules.policy.repeats_tasks() || matches!(self.rules.mode, BreakerMode::Outage(_));
         (self.breaker.is_open() || attempt.is_probe)
@@ -261,8 +262,8 @@ impl HostHealth {
         let is_fresh = self.peers.is_fresh(now);
         self.breaker.on_failure(attempt, is_fresh);
         if self.breaker.awaits_survey() {
-            // An open breaker reuses the recent status of the other workers, because requesting it again takes longer
-            // than the gap between the first trial tasks.
+            // While the circuit breaker is open, recent status replies of the other workers are reused. A new request
+            // would take longer than the short wait between the breaker's first trial tasks, and so delay them.
             if is_fresh && self.breaker.is_open() {
                 self.decide_breaker(now);
             } else {
@@ -378,8 +379,8 @@ impl HostHealth {
             && headers::has_failed_on(task, Place::Worker(&self.rules.worker_id))
     }
 
-    /// Whether no task has ever succeeded here, and the workers on which tasks did succeed have left. This host then
-    /// stays suspect, although no healthy worker is left to compare it with.
+    /// Whether no task has ever succeeded on this worker, and the workers on which tasks did succeed have left. The
+    /// circuit breaker then keeps suspecting this host, although no healthy worker is left for comparison.
     fn is_left_behind(&self) -> bool {
         self.done == 0 && self.peers.have_successful_ones_left()
     }

@@ -1,8 +1,8 @@
 //! How long a worker with an open circuit breaker waits between two probes (single tasks that test the host).
 //!
-//! While a healthy worker does the work, the gap doubles after each probe. Otherwise the whole job is waiting and the
-//! next task may well succeed, so the gap grows slowly: 100 probes take 16 s, and the gap stays at 2 % of the time that
-//! the failures have lasted.
+//! If another worker is healthy and does the work, the wait doubles after each probe. Otherwise the whole job is held
+//! up and the next task may well succeed, so the wait grows slowly: 100 probes take 16 s, and each wait is about 2 % of
+//! the time that the failures have lasted.
 
 use std::time::Duration;
 use work_queue::base::Backoff;
@@ -15,7 +15,8 @@ const MAX_GAP: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(super) struct Pace {
     steep: Backoff,
-    /// The slowly growing gap between two trial tasks, across all workers together. Used while no worker is healthy.
+    /// The time between two trial tasks of an open circuit breaker while no worker is healthy. It grows slowly, and
+    /// applies to all workers together, not to each.
     gentle: Duration,
 }
 
@@ -34,7 +35,8 @@ impl Pace {
     }
 
     /// Returns how long this worker waits before its next trial task, if `workers` workers have an open circuit
-    /// breaker. Together they try as often as a single worker would.
+    /// breaker. The wait grows with their number, so that together they run trial tasks as often as a single worker
+    /// would.
     pub fn shared_by(&mut self, workers: usize) -> Duration {
         let mut gap = Duration::ZERO;
         for _ in 0..workers {

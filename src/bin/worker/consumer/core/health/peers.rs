@@ -13,29 +13,29 @@ use std::time::{Duration, Instant};
 /// The minimum time for which the other workers' replies to a status request are reused.
 const MIN_LIFETIME: Duration = Duration::from_millis(500);
 
-/// The replies to a status request are reused for at least this time per worker that replied. This makes requests rarer
-/// if there are many workers, since every worker must answer every request.
+/// The minimum time, per worker that replied, for which the replies to a status request are reused. Requests thus get
+/// rarer as the number of workers grows, which matters because every worker must answer every request.
 const LIFETIME_PER_PEER: Duration = Duration::from_millis(100);
 
-/// The replies to a status request are reused for at least this many times as long as collecting them took, since tasks
-/// have to wait during each request.
+/// The other workers' replies to a status request are reused for at least this many times as long as they took to
+/// collect. This limits the share of time in which tasks are held up by such requests.
 const LIFETIME_FACTOR: u32 = 4;
 
-/// How many status requests with missing replies another worker may leave unanswered before it is forgotten. A slow
-/// broker must not make a broken host believe that it is alone, but workers that never reply must not block the job
-/// either.
+/// How many status requests in a row another worker may leave unanswered before it is assumed to be gone. (It is
+/// dropped at once if all of the queue's consumers have replied.) A few misses are tolerated because the broker may be
+/// slow, and a broken host must not conclude that it is alone. The limit keeps a silent worker from blocking the job.
 const MAX_MISSED_SURVEYS: u32 = 3;
 
 /// Another worker of the same queue that runs a command, as opposed to simulating work.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub status: WorkerStatus,
-    /// When the request that returned `status` was started. Nothing is known about the other worker after this time.
+    /// When the status request that returned `status` was sent. The status may not reflect anything after this time.
     pub seen_at: Instant,
     /// Since when the other worker has completed no task, as far as its status replies show.
     pub unchanged_since: Instant,
-    /// Since when the other worker has been idle without receiving a task; `None` if it is not idle. It may stay idle
-    /// for long: the broker may keep it on standby for a single active consumer, or its host may stay busy.
+    /// Since when the other worker has been idle without receiving a task; `None` if it is not idle. An idle worker may
+    /// never get a task: the queue may serve only one consumer at a time, or the worker's host may stay overloaded.
     pub idle_since: Option<Instant>,
     missed_surveys: u32,
 }
@@ -64,8 +64,8 @@ impl Peer {
     pub fn has_had_room_within(&self, time: Duration) -> bool {
         let status = &self.status;
         let is_recent = |task: &RunningTask| Duration::from_millis(task.age_ms) < time;
-        // A status lists only the oldest running tasks if there are many. Such a short list passes the first test too,
-        // which is intended, because the omitted tasks may have started recently.
+        // The length check is also true for a full worker with many tasks, because its status lists only the oldest
+        // ones. That is intended: the omitted tasks may have started recently.
         (status.tasks.len() as u64) < status.slots || status.tasks.iter().any(is_recent)
     }
 
@@ -91,8 +91,8 @@ pub(super) struct Peers {
     /// When the pending status request to the other workers was started; `None` if no request is pending.
     asked_at: Option<Instant>,
     fresh_until: Option<Instant>,
-    /// Whether other workers have been seen on which tasks succeeded, and at least one of them was not failing
-    /// repeatedly when they were last seen.
+    /// Whether another worker was seen to work: when workers with successful tasks last replied to a status request, at
+    /// least one of them was not failing repeatedly.
     has_seen_success: bool,
 }
 

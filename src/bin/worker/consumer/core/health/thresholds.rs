@@ -9,13 +9,13 @@ use work_queue::task::{Task, headers};
 /// How many first attempts must fail in a row before the circuit breaker suspects the host, if tasks normally succeed.
 pub const FIRST_ATTEMPTS_TO_TRIP: usize = 5;
 
-/// How many different tasks must fail in a row, retries included, before the circuit breaker suspects the host. This is
-/// more than for first attempts alone, because the retries of bad tasks gather at the end of a job.
+/// How many different tasks must fail in a row, retries included, before the circuit breaker suspects the host. The
+/// number is high because the retries of bad tasks gather at the end of a job, and fail in a row on any host.
 const TASKS_TO_TRIP: usize = 20;
 
-/// The circuit breaker's thresholds for failures in a row rise by this many times the usual number of failures between
-/// two successes. Whatever share of the tasks is bad, chance then reaches the thresholds less than once in 100,000
-/// series of failures.
+/// The circuit breaker tolerates extra failures in a row if failures are common in the job: this factor times the
+/// average number of failures between two successes. With this value, bad tasks alone trip the breaker in fewer than 1
+/// of 100,000 series of failures, whatever share of the tasks is bad.
 const ALLOWANCE_FACTOR: usize = 12;
 
 const MAX_ALLOWANCE: usize = 1000;
@@ -54,8 +54,8 @@ impl Streak {
     }
 
     pub fn record_success(&mut self) {
-        // The number of failures is capped before it enters the average, so that one outage does not look like a high
-        // share of bad tasks.
+        // The length of this series of failures is capped before it enters the average length. Otherwise one long
+        // outage would make failures look common, and the circuit breaker would tolerate too many.
         let length = self.len().min(FIRST_ATTEMPTS_TO_TRIP + self.allowance());
         self.usual_length =
             (self.usual_length * (AVERAGE_SPAN - 1) + length * AVERAGE_SCALE) / AVERAGE_SPAN;
@@ -75,9 +75,9 @@ impl Streak {
         self.last_error = outcome.summary();
     }
 
-    /// Whether so many tasks have failed in a row that the host or a service may be at fault. Tasks that are
-    /// `still_running` raise the threshold: failures are often fast, so with many slots bad tasks finish before any
-    /// good one.
+    /// Whether so many tasks have failed in a row that the host or a service may be at fault. The threshold rises by
+    /// the number of tasks that are `still_running`: bad tasks often fail fast, so with many slots several can fail
+    /// before the first good task has had time to succeed.
     pub fn is_suspicious(&self, still_running: usize) -> bool {
         self.first_attempts >= FIRST_ATTEMPTS_TO_TRIP + self.allowance() + still_running
             || self.tasks.len() >= TASKS_TO_TRIP + self.allowance()

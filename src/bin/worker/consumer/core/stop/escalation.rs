@@ -10,25 +10,28 @@ use work_queue::base::counted;
 /// kernel.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How far the worker has escalated against running commands.
+/// How far a stopping worker has gone in forcing its running commands to end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Escalation {
     #[default]
     None,
-    /// `--grace` expired while no command was running. Nothing is terminated, but the wait for the broker is limited.
+    /// `--grace` expired while no command was running, so there is nothing to terminate. A timer limits how much longer
+    /// the worker waits for the broker to confirm that the consumer is cancelled.
     Idle,
     Term,
     Kill,
-    /// The worker no longer waits for commands that have survived KILL, nor for the broker.
+    /// The worker has given up waiting for commands that survived KILL, and for the broker to cancel its consumer.
     Abandoned,
 }
 
 impl Worker {
-    /// Handles the expiry of `--grace`, or of the time that the latest escalation has allowed.
+    /// Takes the next step of a shutdown when its timer expires. The timer is `--grace` at first, and afterwards the
+    /// time that the previous step allowed, such as the wait between TERM and KILL.
     pub(super) fn on_escalation_due(&mut self) {
         match self.stop.escalation {
             Escalation::None if self.running() == 0 => {
-                // The broker gets as much time as it would get while commands are terminated and killed.
+                // No command is running, so the stopping worker is only waiting for the broker to cancel its consumer.
+                // It waits as long as sending TERM and then KILL to running commands could have taken.
                 let kill_after = self.settings.exit.kill_after.unwrap_or_default();
                 self.stop.forbid_starts();
                 self.stop.escalation = Escalation::Idle;
@@ -43,8 +46,8 @@ impl Worker {
         }
     }
 
-    /// Takes the next step against running commands. A task is requeued only after its command has
-    /// exited, so that it does not run twice at once.
+    /// Takes the next step to end the running commands: TERM, then KILL, then giving up on them. Their tasks are not
+    /// requeued when a signal is sent but when the command exits, so that no task runs twice at once.
     pub(super) fn escalate(&mut self) {
         self.stop.forbid_starts();
         match self.stop.escalation {
@@ -63,7 +66,7 @@ impl Worker {
         }
     }
 
-    /// Stops waiting for running commands and for the broker.
+    /// Stops waiting for running commands to exit, and for the broker to cancel the worker's consumer.
     fn abandon(&mut self) {
         self.stop.escalation = Escalation::Abandoned;
         self.stop.escalates_at = None;

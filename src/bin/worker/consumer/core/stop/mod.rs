@@ -1,5 +1,5 @@
-//! Shuts the worker down. Consuming stops, prefetched tasks are released, and running tasks finish
-//! unless further signals or `--grace` terminate them.
+//! Shuts the worker down. Consuming stops, prefetched tasks go back to the queue, and running tasks finish unless
+//! further signals or `--grace` terminate them.
 
 mod escalation;
 
@@ -11,24 +11,25 @@ use escalation::Escalation;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, counted};
 
-/// How long a drained worker waits for outstanding confirms. Except with `--ack auto`, their tasks
-/// are not acknowledged yet, so giving up loses nothing.
+/// How long a stopping worker waits for the broker to confirm its last messages (retries, dead letters, results).
+/// Giving up loses no task, because the broker still has the unacknowledged originals, except with `--ack auto`.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a draining worker keeps starting prefetched tasks, which are usually 40 ms of work.
+/// How long a stopping worker keeps starting the tasks that it has prefetched. These usually amount to 40 ms of work.
 const START_WINDOW: Duration = Duration::from_secs(1);
 
-/// A draining worker starts no more tasks after a task took longer than this, since the next task may be long too.
+/// If a task that took longer than this finishes while the worker is stopping, the worker starts no further prefetched
+/// task, since that task may be long too.
 const SHORT_TASK: Duration = Duration::from_millis(250);
 
-/// How long prefetched tasks wait for a free slot during a shutdown with `--ack auto`, where they cannot be
-/// requeued. The value stays below the ten seconds after which `docker stop` kills the worker.
+/// How long a stopping worker with `--ack auto` waits for a free slot to run its prefetched tasks, which it cannot
+/// requeue. The value stays below the ten seconds after which `docker stop` kills the worker.
 const AUTO_ACK_SLOT_WAIT: Duration = Duration::from_secs(5);
 
 /// The progress of the shutdown.
 #[derive(Debug, Default)]
 pub(super) struct Stop {
-    /// `None` until the shutdown starts.
+    /// Why the worker is stopping; `None` until the shutdown starts.
     reason: Option<StopReason>,
     /// The first error, before or during the shutdown.
     fault: Option<Fault>,
@@ -38,10 +39,10 @@ pub(super) struct Stop {
     signals: u32,
     escalation: Escalation,
     escalates_at: Option<Instant>,
-    /// Prefetched tasks may start until this time.
+    /// Until when the stopping worker may still start prefetched tasks; `None` if it may not, or is not stopping.
     starts_until: Option<Instant>,
     confirm_deadline: Option<Instant>,
-    /// [`Action::Exit`] has been queued.
+    /// Whether [`Action::Exit`] has been queued.
     has_exited: bool,
 }
 
@@ -50,7 +51,7 @@ impl Stop {
         self.reason.is_none() || self.starts_until.is_some()
     }
 
-    /// Keeps a draining worker from starting further prefetched tasks.
+    /// Keeps a stopping worker from starting further prefetched tasks.
     pub fn forbid_starts(&mut self) {
         self.starts_until = None;
     }
@@ -60,7 +61,7 @@ impl Stop {
         self.starts_until = self.starts_until.map(|until| until.min(now + START_WINDOW));
     }
 
-    /// Gives the outstanding confirms the full timeout again.
+    /// Restarts the time limit for which a stopping worker waits for the broker to confirm its published messages.
     pub fn restart_confirm_timeout(&mut self) {
         self.confirm_deadline = None;
     }
@@ -78,7 +79,8 @@ impl Stop {
         self.has_exited
     }
 
-    /// Whether the broker is usable and there is time to publish copies of unfinished tasks.
+    /// Whether the worker is stopping in a way that lets it publish copies of its unfinished tasks: no error suggests
+    /// that the broker is unusable, and no second signal demands a quick exit.
     fn is_orderly(&self) -> bool {
         let is_local = |fault: &Fault| fault.kind == Kind::Config;
         self.reason.is_some() && self.fault.as_ref().is_none_or(is_local) && self.signals < 2
@@ -100,12 +102,12 @@ impl Worker {
         self.stop.signals > 0
     }
 
-    /// Whether the core has been informed that stdout can no longer be written.
+    /// Whether the worker has learned that stdout can no longer be written.
     pub fn has_lost_output(&self) -> bool {
         self.stop.has_lost_output
     }
 
-    /// Starts the shutdown, unless it has started.
+    /// Starts the worker's shutdown, unless it is already stopping.
     pub(super) fn stop(&mut self, reason: StopReason) {
         if self.is_stopping() {
             return;
@@ -123,7 +125,7 @@ impl Worker {
             _ if reason != StopReason::Signal => None,
             Ack::After => Some(self.now + START_WINDOW),
             Ack::Auto => Some(self.now + AUTO_ACK_SLOT_WAIT),
-            // The tasks are redelivered whether they run or not.
+            // With `--ack never` the prefetched tasks are redelivered anyway, so running them first gains nothing.
             Ack::Never => None,
         };
         if !self.stop.is_forced() {
@@ -135,7 +137,7 @@ impl Worker {
             });
         }
         self.send_results();
-        // Cancel before settling anything, or the broker would deliver replacements.
+        // The consumer is cancelled before any task is acknowledged or requeued, or the broker would deliver new tasks.
         self.cancel_consumer();
     }
 
@@ -145,8 +147,8 @@ impl Worker {
         self.stop(StopReason::Failed);
     }
 
-    /// Handles a stop signal. The first signal drains the worker, the second terminates commands, and the third
-    /// kills them.
+    /// Handles a stop signal. After the first signal the worker finishes its running tasks and exits. The second signal
+    /// terminates the running commands, and the third kills them.
     pub(super) fn on_signal(&mut self) {
         self.stop.signals += 1;
         match self.stop.escalation {
@@ -178,23 +180,24 @@ impl Worker {
         }
     }
 
-    /// Forbids further starts in a draining worker if the attempt that has just finished took longer than
-    /// [`SHORT_TASK`].
+    /// Keeps a stopping worker from starting further prefetched tasks if the attempt that has just finished, which
+    /// began at `started`, took longer than [`SHORT_TASK`].
     pub(super) fn stop_starts_after_long_task(&mut self, started: Instant) {
         if self.settings.ack == Ack::After && self.now > started + SHORT_TASK {
             self.stop.forbid_starts();
         }
     }
 
-    /// Stops because stdout failed. A task is acknowledged only after its outcome is written, so
-    /// running commands would work in vain. Tasks that wait for a confirm were reported earlier.
+    /// Stops the worker because stdout can no longer be written. Running commands are normally terminated: a task is
+    /// acknowledged only after its outcome is printed, so their work would be in vain. Tasks that only wait for the
+    /// broker's confirm are not affected, because their outcomes were printed earlier.
     pub(super) fn on_output_lost(&mut self, fault: Fault) {
         self.stop.has_lost_output = true;
         self.stop.forbid_starts();
         // Ctrl+C on `worker … | tee log` stops both programs, which is not an error.
         if !self.was_signalled() {
             self.discard_pending_acks();
-            // With `--ack auto`, no other worker would run a terminated task.
+            // With `--ack auto` the commands are left running, because no other worker would run a terminated task.
             if self.settings.ack != Ack::Auto && !self.stop.is_forced() {
                 if self.running() > 0 {
                     self.report(Event::Note("stdout is no longer writable".to_owned()));
@@ -248,7 +251,8 @@ impl Worker {
             self.requeue_waiting();
         }
         self.send_acks();
-        // After the last escalation, an unresponsive broker is not waited for either.
+        // A worker that has given up waiting for its commands does not wait for the broker to cancel its consumer
+        // either.
         let has_stopped = self.stop.escalation == Escalation::Abandoned
             || matches!(self.phase(), Phase::Stopped | Phase::Disconnected);
         if has_stopped && self.running() == 0 && !self.keep_waiting_for_confirms() {
@@ -256,8 +260,8 @@ impl Worker {
         }
     }
 
-    /// Returns a task that had a slot to the queue. An orderly stop is no sign that the task kills workers, so it
-    /// does not count as a redelivery.
+    /// Returns a task to the queue whose attempt was cut short by the worker's shutdown. If the shutdown is orderly,
+    /// this is done without counting a redelivery, since that count is meant for tasks that kill their workers.
     pub(super) fn interrupt(&mut self, held: Held) {
         if self.settings.ack == Ack::Auto {
             self.republish(held);
@@ -284,10 +288,12 @@ impl Worker {
         }
     }
 
-    /// Returns whether outstanding confirms are worth waiting for, and starts their timeout.
+    /// Returns whether the stopping worker should keep waiting for the broker to confirm its published messages. Starts
+    /// the time limit for that wait if it is not running yet.
     fn keep_waiting_for_confirms(&mut self) -> bool {
         let is_hurried = self.stop.signals >= 2 && !self.stop.has_lost_output;
-        // With `--ack auto` no acknowledgement follows, so the publisher's connection is enough.
+        // A confirm is useful only if the task can then be acknowledged, which needs the consuming connection. With
+        // `--ack auto` nothing is acknowledged, so the separate connection for publishing is enough.
         let can_settle = self.is_connected() || self.settings.ack == Ack::Auto;
         if !self.tasks.has(SETTLING) || !can_settle || is_hurried {
             return false;
@@ -299,7 +305,8 @@ impl Worker {
         self.now < *deadline
     }
 
-    /// Withdraws a queued clean exit, because an action before it has failed.
+    /// Takes back a queued `Action::Exit` that reports no error. Called when an earlier action (an acknowledgement or a
+    /// write to stdout) has failed, so that the worker can exit with that error instead.
     pub(super) fn retract_exit(&mut self) {
         let is_clean =
             matches!(self.actions.back(), Some(Action::Exit(exit)) if exit.fault.is_none());
