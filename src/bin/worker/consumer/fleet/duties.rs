@@ -10,8 +10,9 @@ use work_queue::queues::QueueType;
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// After a failed attempt at a duty, the listener thread waits at least this many times the attempt's duration before
-/// it retries. The reason is that control requests go unanswered during each attempt.
+/// When an operation of the listener thread (such as declaring a control queue) fails, the thread waits at least this
+/// many times as long as the attempt took before it retries. It cannot receive control requests during an attempt, so
+/// attempts must take only a small share of its time.
 const SLOW_FAILURE_FACTOR: u32 = 20;
 
 /// A broker call that has hung for this long when the connection is lost is taken to be the cause of the loss. A
@@ -23,8 +24,9 @@ const INTERNAL_ERROR: u16 = 541;
 
 pub struct Schedule {
     created: Instant,
-    /// Whether the work queue is a quorum queue, which needs a majority of the cluster. While there is no majority, the
-    /// worker then cannot work anyway, so a call that costs it the connection does no harm.
+    /// Whether the work queue is a quorum queue, which needs a majority of the cluster's nodes. If so, the listener
+    /// need not avoid calls that lose the connection while there is no majority, since no task can be consumed then
+    /// anyway.
     needs_majority: bool,
     assigned: BTreeSet<Duty>,
     /// The duties that cannot succeed on this connection, for lack of permission or because a queue name is too long.
@@ -78,8 +80,8 @@ impl Schedule {
         self.assigned
             .difference(&self.impossible)
             .filter(|duty| !is_running(**duty))
-            // The worker joins the roster (the queue that counts the workers that reply) only once it receives
-            // requests, because clients expect a reply from every worker on it.
+            // `Duty::Roster` adds this worker to the count of workers from which clients expect replies. It must
+            // therefore wait until the worker can receive their requests.
             .filter(|duty| **duty != Duty::Roster || is_running(Duty::Requests))
             .map(|duty| (*self.not_before.get(duty).unwrap_or(&self.created), *duty))
             .min()
@@ -124,19 +126,19 @@ impl Schedule {
         }
     }
 
-    /// Records that the connection was lost during an attempt at `duty` that began at `started`. If the attempt
-    /// seems to be the cause, the duty is postponed, so that the worker can work on its next connection.
+    /// Records that the connection was lost during an attempt at `duty` that began at `started`. If the attempt seems
+    /// to have caused the loss, the duty is postponed, so that it does not break the next connection too.
     pub fn lost_connection(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
         let has_stalled = now >= started + STALL;
-        // In these cases the duty is not postponed, so that the worker replies to requests as soon as the cluster works
-        // again.
+        // The duty is not postponed if the cluster itself is failing: a consumer could not be started, or a call hung
+        // while the work queue needs a majority. The worker should reply to requests as soon as the cluster recovers.
         if fault.reply().is_some_and(refusal::is_failed_consumer)
             || (has_stalled && self.needs_majority && duty == Duty::Requests)
         {
             return;
         }
-        // A crashed channel does not postpone the check for the stream of cancellations (`Duty::Probe`), because
-        // cancelled tasks may run until that check is made. Only a hanging call justifies that.
+        // A channel crash postpones every duty except `Duty::Probe`, the check whether the stream of cancellations
+        // exists. That check is postponed only if it hung, because cancelled tasks may run until it is made.
         let has_crashed_channel = duty != Duty::Probe
             && fault
                 .reply()

@@ -1,8 +1,9 @@
 //! The thread that receives control requests, and checks periodically whether the stream of cancellations and pauses
 //! exists.
 //!
-//! The listener uses one channel of the worker's consuming connection. It never publishes, so a memory or disk alarm of
-//! the broker cannot block that connection. In a cluster with a frozen node any call here may take minutes.
+//! The listener uses one channel of the connection on which the worker consumes tasks. It never publishes, because the
+//! broker blocks publishing connections during a memory or disk alarm. It is a thread of its own because any of its
+//! broker calls may take minutes if a cluster node is frozen.
 
 use super::Notify;
 use super::core::{Duty, Notice, ReplyAddress, StreamEvent};
@@ -22,8 +23,8 @@ use work_queue::queues::{Auxiliary, QueueName, QueueType};
 /// alive.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a new worker waits before it declares its control queues. Declaring them costs the broker several disk
-/// writes, which a worker that exits sooner avoids. Clients cope with the delay by repeating their requests.
+/// How long a new worker waits before it declares the queues for control requests such as `worker status`. A worker
+/// that exits sooner saves the broker several disk writes. No request is missed, because clients repeat them.
 const JOIN_DELAY: Duration = Duration::from_millis(100);
 
 /// How many request IDs are kept to recognize repeated requests.
@@ -31,13 +32,14 @@ const REMEMBERED_REQUESTS: usize = 64;
 
 /// An instruction to the listener thread.
 pub enum ListenerRequest {
-    /// Switch to this handle to the worker's new connection.
+    /// The worker has a new connection to the broker, which the listener must use from here on.
     Connection {
         connection: Box<Connection>,
         queue_type: Option<QueueType>,
     },
-    /// Perform exactly these duties. Tag findings about the stream of cancellations with `generation`, so that outdated
-    /// ones can be ignored.
+    /// Replace the listener's duties (such as receiving control requests) with `duties`. The listener attaches
+    /// `generation` to its reports on whether the stream of cancellations exists, so that outdated reports can be
+    /// ignored.
     Duties {
         duties: BTreeSet<Duty>,
         generation: u64,
@@ -135,8 +137,9 @@ impl Listener {
                     self.report(StreamEvent::Unknown);
                 }
                 if duties.contains(&Duty::PausedMark) {
-                    // A paused worker starts receiving requests without delay. It does not consume from the work queue,
-                    // so until then clients would not know that they must wait for its reply.
+                    // A paused worker skips the usual delay before it receives control requests. It is not a consumer
+                    // of the work queue, so during that delay clients would not know that it exists, and would not wait
+                    // for its reply.
                     self.schedule.expedite(Duty::Requests);
                 }
                 self.schedule.assign(duties);
@@ -273,9 +276,9 @@ impl Listener {
         (self.notify)(Notice::Request { request, reply_to });
     }
 
-    /// Performs `duty` while the consumer of control requests is cancelled, so that the requests wait in their queue.
-    /// The reason is that the broker closes the channel if it refuses the duty. RabbitMQ 4.3 may still deliver on the
-    /// closed channel, and the AMQP client amiquip would then drop the whole connection.
+    /// Performs `duty` with the consumer of control requests cancelled, and restarts that consumer afterwards. This
+    /// protects the connection: if the broker refuses the duty, it closes the channel. RabbitMQ 4.3 may still deliver a
+    /// request on the closed channel, and the AMQP library (amiquip) then drops the whole connection.
     fn perform_undisturbed<'a>(
         &mut self,
         duty: Duty,
@@ -312,8 +315,8 @@ impl Listener {
         consumers.insert(duty, consumer);
         self.schedule.succeeded(duty);
         if duty == Duty::Requests {
-            // Check again whether the stream of cancellations and pauses exists. The pause that created it may have
-            // been announced before this worker could receive requests.
+            // Check again whether the stream of cancellations and pauses exists. A `worker pause` may have created the
+            // stream just before this worker could receive requests, so that the worker missed the notification.
             self.schedule.expedite(Duty::Probe);
         }
         Ok(())

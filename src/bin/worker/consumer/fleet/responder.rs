@@ -17,14 +17,14 @@ use work_queue::queues::{Auxiliary, QueueName};
 /// `worker status --watch`, whose requests therefore reuse the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How many round trips to the broker are added to the time that the connection for replies stays open while unused.
-/// With a distant broker, status requests come further apart.
+/// Extra time, in round trips to the broker, for which the unused connection for replies stays open. With a distant
+/// broker, repeated status requests arrive further apart, and should still find the connection open.
 const IDLE_ROUND_TRIPS: u32 = 20;
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum number of attempts to publish one message. The first attempts may fail at a broker limit, until other
-/// threads have given up their optional connections or channels.
+/// The maximum number of attempts to publish one message. Retrying helps if the broker's limit on connections or
+/// channels is reached, because other threads then close the ones that they can do without.
 const ATTEMPTS: usize = 3;
 
 /// The maximum number of replies and other messages that wait to be published. Further messages are dropped, and the

@@ -99,8 +99,8 @@ impl Threads {
         Ok(())
     }
 
-    /// Passes `message` to the thread that publishes replies. If that fails for the acknowledgement of `worker stop`,
-    /// returns the notice that lets the worker stop anyway.
+    /// Passes `message` to the thread that publishes replies. Returns a notice only if `message` is `AcknowledgeStop`
+    /// and could not be passed on. The worker waits for that notice before it obeys `worker stop`.
     fn send(&mut self, message: Outbound) -> Option<Notice> {
         if self.responder.is_none() {
             self.responder =

@@ -67,8 +67,8 @@ impl Topology {
         consume(connection, channel, &self.request_queue)
     }
 
-    /// Declares the empty queue `list`, whose consumer count tells clients a number of workers, and adds this worker to
-    /// the count by consuming from it.
+    /// Declares the queue `list` and consumes from it. The queue holds no messages: clients read its consumer count to
+    /// learn how many workers are in some state (such as paused), and consuming adds this worker to that count.
     pub fn join<'a>(
         &mut self,
         list: Auxiliary,
@@ -88,9 +88,9 @@ impl Topology {
             consume(connection, channel, &name)
         };
         if may_be_elsewhere {
-            // A timeout is needed because the channel would hang for good if the queue's node has frozen since the
-            // check. Without a reconnect the worker would send no more replies, and `worker wait` would consider it
-            // lost.
+            // The queue may be on another cluster node. If that node has frozen since `check_node`, the call would hang
+            // forever without a timeout. The worker would then send no more replies until it reconnects, and
+            // `worker wait` would consider it lost.
             channel.with_usual_timeout(join)
         } else {
             // No timeout applies here, because creating a queue may have to wait until the cluster has given up on a
@@ -100,7 +100,8 @@ impl Topology {
     }
 
     /// Returns whether `queue` already exists and may be on another node of a cluster. Fails if the queue's node is
-    /// down. The check uses a separate connection, because declaring such a queue would hang the listener's channel.
+    /// down. The check uses a separate connection, because a call about a queue on a dead node would hang the
+    /// listener's channel.
     fn check_node(&self, queue: &str) -> Result<bool, Fault> {
         if !self.may_be_clustered {
             return Ok(false);

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use work_queue::base::Fault;
 use work_queue::control::stream::{Pause, StreamRecord};
 
-/// An input of the state machine for control requests, cancellations and pauses. It comes from one of that component's
-/// threads, or from the event loop.
+/// An input of `Fleet`, the state machine that handles control requests, cancellations and pauses. It comes from the
+/// event loop, or from one of the threads that talk to the broker for `Fleet`.
 #[derive(Clone, Debug)]
 pub enum Notice {
     /// The worker has connected and declared the work queue. The actions that follow from this notice must be executed
@@ -30,7 +30,8 @@ pub enum Notice {
     NoThread(Fault),
     /// The worker's reply to `worker stop` has been sent, or cannot be sent. Either way, the worker may now stop.
     StopAcknowledged,
-    /// The worker's status, as requested by [`Action::QueryStatus`], together with the reply that it completes.
+    /// The answer to [`Action::QueryStatus`]: the reply that is waiting to be sent, and the worker's status to put in
+    /// it.
     Status(PendingReply, Box<WorkerStatus>),
     /// The worker is paused, for whatever cause.
     Paused,
@@ -102,8 +103,9 @@ pub enum Action {
 pub enum Command {
     /// Give the worker's new connection to the listener thread, which receives control requests.
     Listen,
-    /// Make the listener thread perform exactly these duties. It tags its findings about the stream of cancellations
-    /// with `generation`, so that outdated ones can be ignored.
+    /// Replace the listener thread's duties (such as receiving control requests) with `duties`. The thread attaches
+    /// `generation` to its reports on whether the stream of cancellations exists, so that outdated reports can be
+    /// ignored.
     Assign {
         duties: BTreeSet<Duty>,
         generation: u64,
@@ -131,16 +133,16 @@ pub enum Duty {
     Roster,
     /// Consume from the empty queue whose consumer count tells clients how many workers are paused.
     PausedMark,
-    /// Consume from a special empty queue, so that clients can count this worker while it takes no tasks. Needed only
-    /// if the broker has refused [`Duty::Requests`].
+    /// Consume from an empty queue whose consumer count shows clients that this worker exists while it takes no tasks.
+    /// Needed only if the broker does not let the worker receive control requests ([`Duty::Requests`]).
     UnlistedMark,
 }
 
 /// Which connection the worker uses to read the stream of cancellations and pauses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Read the stream over a connection of its own. This is the default, since RabbitMQ 4.3 closes the whole
-    /// connection of a client that reads a stream too soon after a restart.
+    /// Read the stream over a separate connection. This is the default, to protect the connection that consumes tasks:
+    /// RabbitMQ 4.3 closes a connection that reads a stream too soon after a broker restart.
     Dedicated,
     /// Read the stream over the connection that consumes tasks. Used after the broker's connection limit was hit.
     Shared,

@@ -1,4 +1,4 @@
-//! The fleet's decisions: requests and stream records in, holds and replies out.
+//! Decides how a worker reacts to control requests (such as `worker stop`), cancellations and pauses.
 //!
 //! [`Fleet`] is a state machine without I/O, threads or clock, like the worker's core. The event loop
 //! passes it each [`Notice`] with the current time, and executes the resulting [`Action`]s.
@@ -133,8 +133,8 @@ impl Fleet {
         }
     }
 
-    /// Announces to all workers that this worker's circuit breaker has closed, unless some worker has made such an
-    /// announcement recently. Workers that recover because of an announcement therefore do not repeat it.
+    /// Announces to all workers that this worker's circuit breaker has closed, unless some worker has announced the
+    /// same recently. The exception keeps the workers that recover in response from each announcing it again.
     fn announce_recovery(&mut self) {
         if self
             .recovered_at
@@ -169,8 +169,8 @@ impl Fleet {
         true
     }
 
-    /// Changes what the control threads use, after the broker's limit on `resource` was hit or is assumed to have
-    /// eased.
+    /// Adapts the control threads' use of `resource` (connections, channels or queues). Called when the broker's limit
+    /// on it is hit, and again when the worker may try to use more of it.
     fn adapt_to(&mut self, resource: Limit) {
         match resource {
             Limit::Queues => self.assign_duties(),

@@ -14,8 +14,8 @@ pub(super) struct Receipts {
     records: VecDeque<(String, Outcome)>,
     /// Terminated tasks, each with the timestamp of its cancellation.
     terminated: VecDeque<(u64, TerminatedTask)>,
-    /// The requests that are answered once the worker has read a certain cancellation, pause or resume: the ID of that
-    /// record, and the reply address.
+    /// The requests whose reply must wait until the worker has read a certain cancellation, pause or resume from the
+    /// stream. Each entry is the ID of the awaited cancellation, pause or resume, and the address to reply to.
     waiting: VecDeque<(String, ReplyAddress)>,
 }
 
@@ -32,8 +32,8 @@ impl Receipts {
         push_bounded(&mut self.waiting, (record, reply_to));
     }
 
-    /// Removes a request that was waiting for a cancellation, pause or resume which has been read by now. Returns the
-    /// request's reply address, and what the worker did about that record.
+    /// Removes one waiting request that can be answered, because the worker has read the cancellation, pause or resume
+    /// that it asks about. Returns the address to reply to, and whether and how the worker applied that change.
     pub fn pop_satisfied(&mut self) -> Option<(ReplyAddress, Outcome)> {
         let (index, outcome) =
             self.waiting

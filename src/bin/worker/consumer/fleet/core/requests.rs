@@ -19,8 +19,8 @@ impl Fleet {
                 marker,
                 ..
             } => {
-                // At the end of the job all workers are asked for their status. If there are only a few workers, each
-                // opens the connection for its reply in advance.
+                // This request comes from the worker that checks for the end of the job, which will ask all workers for
+                // their status. If there are only a few workers, each opens the connection for that reply in advance.
                 if (1..=SMALL_FLEET).contains(&workers)
                     && !self.scarcity.contains(Limit::Connections)
                 {
@@ -81,12 +81,13 @@ impl Fleet {
         if let Some(to) = reply_to {
             self.receipts.add_waiting(record, to);
         }
-        // The request is refused only after a second failure to read the stream. The first failure is often harmless,
-        // because the replicas of a new stream take a moment to start.
+        // If the next attempt to read the stream of cancellations fails, this request is refused only if an earlier
+        // attempt has failed too. One failure is often harmless: the replicas of a new stream take a moment to start.
         self.stream.is_last_attempt = self.stream.error.is_some();
         match self.stream.state {
             StreamState::UpToDate if !self.stream.is_mid_read => self.answer_refreshes(),
-            // Reading restarts at once, because the reading thread's backoff may last longer than the requester waits.
+            // The stream is read again at once. The reading thread would retry by itself after its failure, but
+            // possibly later than the sender of this request waits for a reply.
             state @ StreamState::Reading { .. } if self.stream.is_last_attempt => {
                 self.restart_stream(state);
             }
@@ -95,8 +96,8 @@ impl Fleet {
         }
     }
 
-    /// Replies to each request that was waiting for the worker to read a certain cancellation, pause or resume, if that
-    /// record has been read.
+    /// Replies to the waiting requests whose stream record the worker has read by now. A command such as
+    /// `worker cancel` sends such a request to learn that the worker has applied its cancellation, pause or resume.
     pub(super) fn answer_refreshes(&mut self) {
         while let Some((to, outcome)) = self.receipts.pop_satisfied() {
             self.queue_reply(to, outcome);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use work_queue::base::{Backoff, Limit};
 
-/// How long the worker at first does without its optional connections, channels or queues after hitting the broker's
-/// limit on them. The time doubles whenever the limit is hit again, since exceeding a channel limit costs the worker
-/// its connection.
+/// How long the worker does without its optional connections, channels or queues after it first hits the broker's limit
+/// on them. The time doubles with each further hit, because trying again is costly: exceeding a channel limit closes
+/// the worker's connection.
 const MIN_RELEASE: Duration = Duration::from_secs(5 * 60);
 const MAX_RELEASE: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -49,8 +49,8 @@ impl Scarcity {
     }
 }
 
-/// Returns the warning that a worker prints when it hits the broker's limit on `resource`, and gives up its optional
-/// uses.
+/// Returns the warning that the broker's limit on `resource` is reached, and that the worker is giving up the
+/// connections, channels or queues that it can do without.
 pub fn warning(resource: Limit) -> String {
     let name = match resource {
         Limit::Connections => "connection",

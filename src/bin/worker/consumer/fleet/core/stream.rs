@@ -16,20 +16,20 @@ const UNREADABLE: &str = "cannot read which tasks are cancelled or whether the q
 pub(super) struct Stream {
     pub state: StreamState,
     pub has_follower: bool,
-    /// A number that increases whenever the reading of the stream stops. Events that carry an earlier number are
-    /// ignored.
+    /// A number that increases whenever the worker stops or restarts reading the stream. The threads attach it to their
+    /// events, so that events from an earlier reading can be ignored.
     pub generation: u64,
-    /// Whether records have arrived since the last [`StreamEvent::UpToDate`]. A pause among them has not been applied
-    /// yet.
+    /// Whether the worker has received stream records since the last [`StreamEvent::UpToDate`]. If so, a pause among
+    /// those records is not in force yet, because pauses are applied only at that event.
     pub is_mid_read: bool,
     is_paused: bool,
     /// Whether the user has been warned about the current failure to read the stream.
     has_warned: bool,
-    /// Why the stream of cancellations and pauses cannot be read. A deleted stream is not an error: it only means that
-    /// nothing is cancelled or paused.
+    /// Why the stream of cancellations and pauses cannot be read; `None` if there is no error. A deleted stream does
+    /// not count as an error, since it only means that nothing is cancelled or paused.
     pub error: Option<String>,
-    /// Whether the requests that wait for the stream to be read are refused if the next attempt to read it fails. Set
-    /// when such a request arrives after an attempt has already failed.
+    /// Whether one more failure to read the stream makes the worker refuse the requests that wait for it, such as that
+    /// of `worker cancel`. Set when such a request arrives after a read has already failed.
     pub is_last_attempt: bool,
 }
 
@@ -39,8 +39,8 @@ pub fn is_permanent(fault: &Fault) -> bool {
     is_deleted(fault) || matches!(fault.kind, Kind::Refused | Kind::Config)
 }
 
-/// Whether `fault` means that the stream was deleted. A stream that is still recovering also causes a 404, but that
-/// error is transient.
+/// Whether `fault` means that the stream was deleted: a 404 reply that is not transient. A transient 404 comes from a
+/// stream that is still recovering.
 fn is_deleted(fault: &Fault) -> bool {
     !fault.is_transient() && fault.reply().is_some_and(|reply| reply.code == 404)
 }
@@ -128,8 +128,8 @@ impl Fleet {
         if is_permanent(fault) {
             self.set_stream(StreamState::Unavailable);
         } else if lacks_channel && self.stream.state == StreamState::UpToDate {
-            // Tasks do not wait for the stream here. The worker needs the last allowed channel to consume tasks, so
-            // waiting would not free a channel for the stream.
+            // The stream of cancellations cannot be read because of the broker's channel limit, so tasks run without
+            // it. Waiting would not help, since the worker needs the last allowed channel to consume tasks.
             self.set_stream(StreamState::Unavailable);
         } else {
             self.set_stream(self.stream.state.after_failure(self.now));
@@ -152,8 +152,8 @@ impl Fleet {
         }
     }
 
-    /// Restarts the reading of cancellations and pauses in `state`. Reads the stream if it is known to exist, and
-    /// otherwise checks whether it exists.
+    /// Sets the stream's state to `state`, and starts over with the stream of cancellations and pauses: reads it if it
+    /// is known to exist, and otherwise checks whether it exists.
     pub(super) fn restart_stream(&mut self, state: StreamState) {
         if !self.is_connected {
             return;

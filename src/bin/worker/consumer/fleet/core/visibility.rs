@@ -1,8 +1,8 @@
-//! Keeps a worker countable for `worker wait`, `stop` and `delete`, or warns that it is not.
+//! Makes sure that `worker wait`, `stop` and `delete` can tell that this worker exists, or warns that they cannot.
 //!
-//! A worker is normally on the roster, a queue whose consumers are the workers that reply to requests. A worker
-//! that lacks the permission for that is counted as a consumer of the work queue. While it does not consume tasks,
-//! it is counted as a consumer of `Auxiliary::Unlisted`.
+//! These commands count the consumers of certain queues. A worker normally consumes from the roster, an empty queue
+//! that counts the workers that reply to requests. A worker without the permission for that is counted as a consumer of
+//! the work queue, or of the empty queue `Auxiliary::Unlisted` while it takes no tasks.
 
 use super::Fleet;
 use work_queue::base::Limit;
