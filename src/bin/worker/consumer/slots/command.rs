@@ -190,8 +190,8 @@ impl TaskCommand {
         self.is_for_run && self.arguments.have_value_as_option(input(0, Some(job)))
     }
 
-    /// Returns a would-be placeholder in the command, such as `{1}`, that stays literal but would have received a part
-    /// of `body` if the user had given `--fields` or `--colsep`.
+    /// Returns text in the command that looks like a placeholder, such as `{1}`, but is passed literally. Such text is
+    /// returned only if it would have been filled from `body` had the user given `--fields` or `--colsep`.
     pub(super) fn unfilled_placeholder(&self, body: &[u8]) -> Option<Unfilled> {
         self.suspects.unfilled(body)
     }

@@ -87,8 +87,8 @@ impl Environment {
     }
 }
 
-/// Whether `name` is one of the environment variables that describe a task. If a task starts another worker, that
-/// worker does not pass the inherited values on to its own commands.
+/// Whether `name` is one of the environment variables that describe a task. Commands never inherit these from the
+/// worker, which has them set if it was itself started by a task.
 pub fn is_task_variable(name: &str) -> bool {
     name.starts_with(HEADER_PREFIX)
         || ["TASK_ID", "TASK_QUEUE", "WORKER_SLOT"].contains(&name)

@@ -38,8 +38,8 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         None if Path::new(name).is_file() => {
             format!("not found in PATH; for the one in this folder, write ./{shown}")
         }
-        // `worker -S` has started this worker over ssh. The user reads the message on the machine where `worker -S`
-        // runs, so "this machine" means that machine.
+        // This worker runs on an SSH host of `worker -S`. The message is shown on the user's own machine, so "this
+        // machine" in it means the user's machine, not the SSH host.
         None if env::var_os(MARK_VARIABLE).is_some() => {
             format!(
                 "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"

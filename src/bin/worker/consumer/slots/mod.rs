@@ -92,8 +92,8 @@ impl Slots {
         Ok(slots)
     }
 
-    /// Prepares for running `count` tasks at once. If there are more slots, the extra slots close their persistent
-    /// commands but keep their threads.
+    /// Prepares for running `count` tasks at once. If there are already more than `count` slots, the surplus slots
+    /// close their persistent commands but keep their threads.
     pub fn resize(&mut self, count: usize) -> Result<(), Fault> {
         self.grow(count)?;
         self.retire_from(count);
@@ -186,8 +186,9 @@ impl Slots {
         self.shared.output.logs()?.file_in(slot)
     }
 
-    /// Offers the tasks `jobs` to the slots, which take them on their own as they become free. Does nothing if the
-    /// worker must print a line before each task starts. Returns whether any task is on offer.
+    /// Puts the prefetched tasks `jobs` in a queue from which each slot takes its next task without waiting for the
+    /// event loop. Does nothing if the worker must print a line before each task starts. Returns whether that queue
+    /// holds any task.
     pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a DeliveredTask>) -> bool {
         !self.shared.output.needs_announcement_first() && self.shared.ready.offer(jobs)
     }
@@ -197,14 +198,15 @@ impl Slots {
         self.shared.ready.wait(limit);
     }
 
-    /// Withdraws the offered tasks that no slot has taken. Returns, in order, the result of each task after which a
-    /// slot took an offered task on its own.
+    /// Empties the queue of prefetched tasks from which slots take their next task without waiting for the event loop.
+    /// Returns, in order, the results that the event loop has not seen because their slots went straight on to a task
+    /// from that queue.
     pub fn reclaim(&self) -> Vec<(usize, Moment, RunOutput)> {
         self.shared.ready.reclaim()
     }
 
-    /// Records that the worker has printed the start lines of the tasks that slots took on their own, so that the
-    /// output of these tasks may be printed.
+    /// Records that the worker has printed the "Received" line of every task that a slot has started without waiting
+    /// for the event loop. The output of these tasks is held back until this call.
     pub fn mark_announced(&self) {
         self.shared.ready.mark_announced();
     }

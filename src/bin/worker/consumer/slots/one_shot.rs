@@ -16,13 +16,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 
-/// How long after the start of a command its output is first read. A short command ends before then, which saves time:
-/// a read takes the CPU from the command for about 40 µs of the 1 ms that `cat` needs, and a timer that expires soon
-/// costs another 20 µs.
+/// How long after the start of a command its output is first read. The delay lets a short command finish without being
+/// slowed down: an early read would take about 40 µs of CPU time from it (a whole `cat` needs 1 ms), and a shorter
+/// timer would cost another 20 µs.
 const READ_DELAY: Duration = Duration::from_millis(10);
 
-/// Replaces `READ_DELAY` if the previous command wrote at least [`LARGE_OUTPUT`] bytes. The output is then read sooner,
-/// because the next command may fill its pipe and block.
+/// How long after the start of a command its output is first read, if the previous command wrote at least
+/// [`LARGE_OUTPUT`] bytes. It is shorter than the usual delay, because this command too may write enough to fill its
+/// pipe and block.
 const SHORT_READ_DELAY: Duration = Duration::from_millis(2);
 
 /// If a command writes at least this many bytes, the next command is expected to write enough to fill its pipe.
@@ -170,8 +171,8 @@ fn run(
     let status = child.reap(slot.control());
     read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
-    // Apply `--ok-exit`, unless the terminal was closed under the command. The exit code may then mean a failed write,
-    // and not what it usually means.
+    // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the
+    // exit code may only mean that the command could not write its output.
     if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
         run.outcome.status = ExitStatus::Exit(0);
     }
@@ -184,8 +185,8 @@ fn run(
     Ok(run)
 }
 
-/// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`. The worker must stop,
-/// because it would consume every other task in the same way.
+/// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`, so that its placeholders
+/// were not filled. The error stops the worker, which would otherwise use up all other tasks in the same way.
 fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(), CannotRun> {
     if slot.command_has_read_stdin() || slot.control().is_interrupted() {
         return Ok(());
@@ -197,8 +198,8 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
     else {
         return Ok(());
     };
-    // A failure counts as evidence only if stderr quotes the placeholder. A correct command may also fail before it
-    // reads stdin, as `ssh HOST jq '{name}'` does when the host is down.
+    // If the command has failed, blame the unfilled placeholder only if stderr quotes it. A correct command may also
+    // fail before it reads stdin, as `ssh HOST jq '{name}'` does when the host is down.
     let is_mistake = match outcome.status {
         ExitStatus::Exit(0) => true,
         ExitStatus::Exit(_) => memmem::find(&outcome.stderr, placeholder.as_bytes()).is_some(),
@@ -208,8 +209,8 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
         return Ok(());
     }
     let Some(option) = option else {
-        // The braces are inside a script, so only warn. A correct script may succeed without reading stdin, as
-        // `test -e out || jq '{name}'` does.
+        // The apparent placeholder is inside a script, where the braces may be meant literally, so only warn. A correct
+        // script may succeed without reading stdin, as `test -e out || jq '{name}'` does.
         slot.warn_always_once(BRACES_IN_SCRIPT);
         return Ok(());
     };
@@ -238,8 +239,8 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
             has_output = true;
             read_output(&mut child, buffer, capture);
         }
-        // Cap the time that one iteration adds. An iteration takes longer only if the worker was suspended together
-        // with the background processes, and that time must not count.
+        // Count at most twice the poll timeout as time waited. An iteration takes longer only if the worker and the
+        // command's background processes were suspended, and a suspension must not use up the time limit.
         waited += start.elapsed().min(2 * SPAWN_TIME);
     }
     if !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2 {

@@ -32,14 +32,14 @@ pub(super) struct ReadyQueue {
 #[derive(Default)]
 struct State {
     jobs: VecDeque<DeliveredTask>,
-    /// The results that the event loop has yet to collect, in order, each with its slot and time. A result is put here
-    /// if its slot went straight on to a task from this queue.
+    /// The task results that the event loop has yet to collect, in order, each with its slot and finish time. A slot
+    /// puts a result here, instead of sending it as a message, if it goes straight on to its next task.
     continued: Vec<(usize, Moment, RunOutput)>,
     /// The number of tasks that have finished since the event loop last called `reclaim`.
     finished: usize,
     should_wake: bool,
-    /// Whether the event loop's last `offer` had any tasks. If so, a slot that finds the queue empty waits briefly for
-    /// more.
+    /// Whether the event loop had any tasks to add the last time that it refilled this queue. If so, a slot that finds
+    /// the queue empty waits briefly for the next refill.
     expects_offer: bool,
     /// Whether a slot has taken a task whose start line the event loop has not printed yet.
     has_unannounced: bool,
@@ -78,8 +78,8 @@ impl ReadyQueue {
         woken.is_ok_and(|(state, _)| state.should_wake)
     }
 
-    /// Removes the tasks that no slot has taken. Returns the result of each task after which a slot took its next task
-    /// from this queue.
+    /// Removes the tasks that no slot has taken from this queue. Returns the results that the event loop has not seen
+    /// yet because their slots went straight on to a task from this queue.
     pub fn reclaim(&self) -> Vec<(usize, Moment, RunOutput)> {
         let mut state = lock(&self.state);
         state.jobs.clear();
@@ -96,8 +96,9 @@ impl ReadyQueue {
         lock(&self.state).has_unannounced
     }
 
-    /// Waits briefly if the event loop is about to refill the queue. Otherwise a task of a few microseconds would
-    /// always finish between two offers, and every task would go through the loop.
+    /// Waits briefly if this queue of prefetched tasks is empty and the event loop is about to refill it. Without the
+    /// wait, a slot whose tasks take microseconds would always find the queue empty, and would have to get each task
+    /// from the event loop.
     fn await_offer<'a>(&self, state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
         let is_pending = |state: &mut State| state.expects_offer && state.jobs.is_empty();
         let woken = self
@@ -133,8 +134,8 @@ impl ReadyQueue {
                 state.continued.push((slot, Moment::now(), run));
                 state.has_unannounced = true;
                 if state.continued.len() == 1 {
-                    // Send a message too, because after `MAX_SLEEP` the event loop waits for messages and no longer on
-                    // this queue.
+                    // Also wake the event loop with a message. It watches this queue for at most `MAX_SLEEP`, and after
+                    // that it notices only messages.
                     self.outbox.input(Input::Time);
                 }
             }

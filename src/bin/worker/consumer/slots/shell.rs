@@ -39,8 +39,8 @@ impl Shell {
     }
 
     fn check_syntax(&self, script: &[u8]) -> Result<(), Fault> {
-        // Enable `extglob` for the check. The script may enable it before using such patterns, but `-n` executes
-        // nothing.
+        // Enable bash's extended patterns (`extglob`) for the syntax check. The script may turn them on itself before
+        // using them, but that has no effect here, because `-n` only parses the script.
         let options: &[_] = if self.is_bash {
             &["-O", "extglob", "-n"]
         } else {

@@ -190,8 +190,8 @@ impl Slot {
         self.shared.output.relays_stdout() && self.shared.ready.has_unannounced()
     }
 
-    /// Whether a stop signal was sent to all processes, including the command. Its exit code then does not show whether
-    /// it finished its work.
+    /// Whether a stop signal was sent to all processes, including the command. If so, the command's exit code does not
+    /// show whether the command finished its work.
     pub fn was_signalled_with_worker(&self) -> bool {
         let witness = self.shared.witness.as_deref();
         witness.is_some_and(Witness::has_seen_signal_to_all)

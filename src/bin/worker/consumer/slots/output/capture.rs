@@ -17,8 +17,8 @@ use work_queue::output::Tagger;
 /// The maximum number of bytes from the end of a command's stderr that are stored in its result or dead letter.
 const KEPT: usize = 2 * 1024;
 
-/// How many bytes from the end of stderr are searched for the error message. The message may be followed by a Java
-/// stack trace, which has about 100 bytes per frame.
+/// How many bytes from the end of a command's stderr are searched for its error message. The number is large because
+/// the message may be followed by a long Java stack trace, at about 100 bytes per line.
 const TAIL: usize = 32 * 1024;
 
 const CUT_MARK: &str = "[beginning cut] ";
@@ -46,8 +46,8 @@ impl Relay {
         text.into()
     }
 
-    /// Splits `bytes` into a part to print now and a part to buffer. If buffering becomes necessary
-    /// during a task, because the worker gained a slot, the current line is completed first.
+    /// Splits a command's output `bytes` into a part to print now and a part to buffer. If `should_buffer` becomes true
+    /// during a task, because the worker has gained a slot, the rest of the current line is still printed now.
     fn split<'b>(&mut self, bytes: &'b [u8], should_buffer: bool) -> (&'b [u8], &'b [u8]) {
         if self.is_buffered {
             return (&[], bytes);

@@ -10,8 +10,9 @@ use crossbeam_channel::bounded;
 use std::time::{Duration, Instant};
 use work_queue::output::SpillBuffer;
 
-/// How much of each wait for a line to be printed counts toward the command's `--timeout`. The rest is blamed on a slow
-/// reader. If nothing counted, `--timeout` might never end a command that prints forever.
+/// A command is held up while the worker prints its lines. This is how much of each such wait counts toward the
+/// command's `--timeout`; anything longer is blamed on a slow reader of the worker's output. If no waiting counted, a
+/// command that prints forever might never time out.
 const USUAL_WAIT: Duration = Duration::from_millis(20);
 
 /// If one read of a command's output returns at least this many bytes, the output is not taken for a progress meter,
@@ -53,8 +54,9 @@ impl LiveOutput<'_> {
     }
 }
 
-/// Returns how many of `bytes` belong to whole lines. A carriage return ends a line, as in a progress meter. The
-/// exception is a carriage return at the very end of ordinary data, which may be the first half of a CRLF.
+/// Returns how many of `bytes` belong to whole lines. A carriage return also ends a line, because progress meters use
+/// it. But if `bytes` look like ordinary data and not like a meter, a carriage return at their very end does not count,
+/// since it may be the first half of a CRLF.
 fn end_of_lines(bytes: &[u8]) -> usize {
     let is_data = || bytes.len() >= BULK_SIZE || memchr::memmem::find(bytes, b"\r\n").is_some();
     let known = bytes.strip_suffix(b"\r").filter(|_| is_data());

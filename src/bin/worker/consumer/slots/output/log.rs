@@ -164,8 +164,8 @@ impl Drop for AttemptLog<'_> {
         if self.is_closed {
             return;
         }
-        // The log was not finished, as when the command could not be started. The worker keeps retrying such a command,
-        // so remove an empty file instead of leaving one per try.
+        // The log is dropped without a call of `finish`, for example because the command could not be started. The
+        // worker keeps retrying such a command, so an empty log file is removed. Otherwise each try would leave one.
         self.close_with(if self.is_empty {
             Operation::Remove
         } else {

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 use work_queue::base::{Fault, spawn};
 
-/// How long one disk operation may take before the disk counts as stalled. Until that operation returns, the slot runs
-/// commands without waiting for their logs to be written.
+/// How long one operation on a log file may take before the disk counts as stalled. While the disk is stalled, commands
+/// run without waiting for their logs to be written.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a slot that waits for its log to be written checks whether it must stop waiting.

@@ -26,8 +26,7 @@ pub struct OutputPlan {
     /// Whether the worker has, or has had, more than one slot.
     is_concurrent: AtomicBool,
     logs: Option<LogDir>,
-    /// Whether each whole line of a command's output is printed as soon as it arrives. Only `worker run` sets this
-    /// field and `tag`.
+    /// Whether each whole line of a command's output is printed as soon as it arrives. Only `worker run` turns this on.
     is_live: bool,
     tag: Option<TagTemplate>,
     /// The IDs of the job's batches of tasks. `None` unless `worker run` has started the worker.
@@ -134,9 +133,9 @@ impl OutputPlan {
         self.is_persistent || self.is_concurrent()
     }
 
-    /// Whether a command may write directly to the worker's stream, without a pipe. Among other cases, it may not if
-    /// the worker prints its own lines to a file or pipe, because the worker must then see whether the command's last
-    /// line is complete.
+    /// Whether a command may inherit the worker's output stream as its stdout, instead of getting a pipe. One case that
+    /// needs a pipe is a worker that prints its own lines to a file or pipe: it has to see whether the command's output
+    /// ends with a newline.
     pub(super) fn inherits_stdout(&self) -> bool {
         !self.buffers_stdout()
             && self.logs.is_none()
@@ -149,9 +148,9 @@ impl OutputPlan {
         !self.buffers_stdout() && !self.inherits_stdout()
     }
 
-    /// Whether the worker must print a task's start line before it starts the command. That is so if the command's
-    /// output cannot be held back: it goes straight to the terminal, or to a log in which a delay would lose the order
-    /// of stdout and stderr.
+    /// Whether the worker must print a task's "Received" line before it starts the command, because the command's
+    /// output cannot be held back until that line is printed. Output cannot be held back if it goes straight to the
+    /// terminal, or also goes to a log file, where a delay would lose the order of stdout and stderr.
     pub fn needs_announcement_first(&self) -> bool {
         self.shares_terminal() || (self.logs.is_some() && self.relays_stdout())
     }

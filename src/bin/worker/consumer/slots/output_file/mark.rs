@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 #[derive(Clone, Copy)]
 pub(super) enum Mark {
-    /// The attempt has started. Holds how many of the files that its input names existed then. If fewer exist later,
-    /// the command may have moved an input file into the directory.
+    /// An attempt at the task has started in this directory. The number is how many of the task's input files existed
+    /// at that time. If fewer exist later, the command may have moved an input file into the directory.
     Started(usize),
-    /// Like `Started`, but an input file has disappeared, and the user was told that this directory may hold it. Only
-    /// the user may empty the directory.
+    /// One of the task's input files has disappeared, and the user was told that this directory may hold it, so only
+    /// the user may empty the directory. The number is how many input files existed when the attempt started.
     Kept(usize),
-    /// The command has failed after writing directly to the output file instead of to `{out}`, so the file may be
-    /// incomplete. The stamp identifies that version of the file.
+    /// The command wrote directly to the output file instead of to the temporary path `{out}`, and then failed, so the
+    /// file may be incomplete. The `Stamp` is the modification time of that version of the file.
     Stray(Stamp),
 }
 

@@ -25,8 +25,8 @@ use work_queue::task::{Task, headers};
 const IN_PLACE: &str = "an input is skipped because it is its own output, which exists; --output \
     cannot edit a file in place, so give the result another name or directory";
 
-/// Makes the output file of `task` unless it is up to date. `run` runs the command, and takes the value of `{out}` as
-/// its argument.
+/// Creates the `--output` file of `task`, unless the file is up to date. The closure `run` runs the command, and is
+/// given the temporary path to which the command must write (the placeholder `{out}`).
 pub(super) fn make(
     slot: &Slot,
     template: &OutputTemplate,
@@ -76,8 +76,8 @@ pub(super) fn make(
             *status = ExitStatus::Refused(reason);
         }
     }
-    // Count a failure as success if a concurrent attempt at the same task has completed the output. That attempt has
-    // removed this attempt's directory, which can make the command fail with any error.
+    // Count a failure as success if a concurrent attempt at the same task has completed the output file. The other
+    // attempt has then removed this attempt's temporary directory, which can make the command fail with any error.
     if *status != ExitStatus::Exit(0) && staging.is_evicted() && target.is_up_to_date() {
         *status = ExitStatus::Exit(0);
     }
@@ -90,8 +90,8 @@ pub(super) fn make(
     Ok(run)
 }
 
-/// Returns why `task` must not run, if `worker run --output` has marked it as having the same output file as another
-/// input. This check is for workers that have no `--output` themselves.
+/// Returns an error message if `task` must not run because `worker run --output` has found that it would write the same
+/// file as another input. This function is for workers that were started without `--output`.
 pub(super) fn conflict(task: &Task) -> Option<String> {
     let position = headers::count(task, headers::SAME_OUTPUT_AS);
     (position > 0)
@@ -113,8 +113,8 @@ fn describe_leftover(target: &Target<'_>, sources: usize) -> Option<String> {
     })
 }
 
-/// Tells the event loop whether `task` would start a process, or be skipped under `--output`. Only a task that starts a
-/// process counts toward `--rate`.
+/// Tells the event loop whether `task` would start a process, or be skipped because its `--output` file is up to date.
+/// The event loop needs to know because a skipped task does not count toward `--rate`.
 pub(super) fn report_check(slot: &Slot, task: Arc<Task>) {
     let needs_process = slot.command().output().is_none_or(|template| {
         target_of(template, &task).is_ok_and(|target| !target.is_up_to_date())

@@ -53,8 +53,8 @@ pub(super) enum Leftover {
 pub(super) struct Staging {
     output: PathBuf,
     directory: PathBuf,
-    /// The open `directory`. This holds the lock that shows that the attempt is running, and keeps the inode number
-    /// from being reused.
+    /// The open handle of the temporary directory. It holds a file lock that shows other attempts at the task that this
+    /// attempt is still running. It also keeps the directory's inode number from being reused.
     handle: File,
     path: PathBuf,
     /// How many of the files that the task's input names existed before the command ran.
@@ -96,8 +96,8 @@ impl Staging {
         self.sources_after = sources;
     }
 
-    /// Whether the temporary directory has been removed, as by another attempt at the same task. This is also true if
-    /// the command has since created it again, because the earlier content is lost.
+    /// Whether this attempt's temporary directory has been removed, for example by another attempt at the same task. A
+    /// directory that the command has since recreated still counts as removed, because its earlier content is lost.
     pub fn is_evicted(&self) -> bool {
         let inode = |metadata: io::Result<fs::Metadata>| metadata.ok().map(|it| it.ino());
         let current = inode(self.directory.symlink_metadata());
@@ -118,8 +118,8 @@ impl Staging {
         }
         tree::sync_all(&self.path)?;
         match tree::replace(&self.path, &self.output) {
-            // The rename has failed because another attempt has already stored a directory as the output. That is a
-            // success, since an output directory always counts as up to date.
+            // Another attempt at the same task has already put a directory at the output path. The failed rename counts
+            // as a success, since an output that is a directory always counts as up to date.
             Err(_) if self.output.is_dir() => {}
             replaced => replaced?,
         }
@@ -138,8 +138,9 @@ impl Drop for Staging {
             return;
         }
         let _ = flock(&self.handle, FlockOperation::Unlock);
-        // If the output file has changed, this command may have written to it directly, so the directory is marked. If
-        // another attempt changed the file instead, no harm is done: that attempt removes this directory with its mark.
+        // If the output file has changed, the command may have written to it directly and left it incomplete. Record
+        // that in the name of the temporary directory, for later attempts to see. If it was another attempt that
+        // changed the file, the record does no harm, because that attempt removes this directory.
         let stray = Stamp::of(&self.output).filter(|it| Some(*it) != self.older_output);
         let may_mark = !self.is_evicted() && !is_precious(&self.directory, self.sources_after);
         let mark = |stamp| fs::rename(&self.directory, Mark::Stray(stamp).on(&self.directory));
@@ -174,7 +175,8 @@ pub(super) fn remove_all_attempts(output: &Path, sources: usize) {
     evict(&attempts_of(output), sources, |_| true);
 }
 
-/// Removes an attempt's `directory`, and the directories of earlier attempts that were killed.
+/// Removes an attempt's temporary `directory`, and those of earlier attempts that were killed. A directory that may
+/// hold the only copy of an input file is kept.
 fn remove_own(directory: &Path, sources: usize) {
     if !is_precious(directory, sources) {
         tree::remove(directory);

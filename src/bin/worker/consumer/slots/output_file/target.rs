@@ -37,7 +37,7 @@ impl<'a> Target<'a> {
         &self.path
     }
 
-    /// Whether the output is a directory, or a file that is not older than any file that the input names.
+    /// Whether the output is up to date: it is a directory, or a file that is at least as new as every input file.
     ///
     /// The times of input directories are ignored, because writing the output into such a directory changes its time.
     pub fn is_up_to_date(&self) -> bool {
@@ -94,8 +94,9 @@ fn modified(file: &Metadata) -> Time {
     (file.mtime(), file.mtime_nsec())
 }
 
-/// Whether the time `output` is before the time `source`, compared at the precision of `output`. A tool that copies
-/// its input's time may drop the nanoseconds or the whole fraction of a second, and so may a file system.
+/// Whether the modification time `output` is before `source`. Both are compared at the precision of `output`, because a
+/// file system, or a tool that copies its input's time to its output, may cut the time to whole microseconds or
+/// seconds.
 fn is_older(output: Time, source: Time) -> bool {
     let mut units = [1_000_000_000, 1000].into_iter();
     let unit = units.find(|unit| output.1 % unit == 0).unwrap_or(1);

@@ -20,12 +20,13 @@ const READ_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// task.
 const FIRST_REPLY_DELAY: Duration = Duration::from_millis(5);
 
-/// How long to wait for a process to exit after it has written an unexpected line. If it fails within this time, the
-/// line was a crash message and not a protocol violation.
+/// How long to wait for a persistent command to exit after it has written an unexpected line. If the command exits with
+/// a failure within this time, the line is taken for a crash message, and not for a protocol violation.
 const CRASH_DELAY: Duration = Duration::from_millis(50);
 
-/// Replaces `CRASH_DELAY`, the wait for an exit after an unexpected line, before the first reply of a process. It is
-/// longer because taking a crash for a protocol violation at that point can stop the worker.
+/// How long to wait for a persistent command to exit after it has written an unexpected line, if it has not replied to
+/// any task yet. The wait is long because mistaking a crash message for a protocol violation at this stage can stop the
+/// whole worker.
 const FIRST_CRASH_DELAY: Duration = Duration::from_millis(500);
 
 const SKIPPED_REPLY: &str = "COMMAND waits for more input without having replied; it must reply to every \
@@ -162,8 +163,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         let limits = self.slot.command().limits();
         let mut deadline = Deadline::for_task(limits, self.slot.control());
         let mut is_unread = limits.timeout.is_some();
-        // Set a deadline for reading the request, but only after the first reply: a new process may take any time to
-        // load.
+        // Set a deadline by which the command must read the request. A process that has not replied yet gets no
+        // deadline, because it may take any time to load.
         let read_by = deadline.due().filter(|_| program.replies() > 0);
         let mut read_by = read_by.and_then(|due| due.checked_add(limits.kill_after));
         loop {
@@ -266,8 +267,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         }
         let may_resend = matches!(problem, Problem::Disconnected | Problem::StoppedReading);
         if may_resend && !is_first_task && !self.was_read(&mut program) {
-            // Wait for the exit before closing stdin. The program could still read the request, and the worker can see
-            // that only while the pipe is open.
+            // Wait for the program to exit before closing its stdin. It might still read the request, and the worker
+            // can check whether it has done so only while the pipe is open.
             program.await_exit(self.slot, self);
         }
         let exited_by_itself = program.child().has_exited();
@@ -288,8 +289,9 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             }
             Problem::Stray(_) | Problem::Disconnected | Problem::Interrupted => {}
         }
-        // Under `--lines`, a line followed by a failing exit is taken for a crash message and not for a reply, unless
-        // it starts with the NAK byte that marks a failure reply.
+        // Under `--lines`, if the program writes a line and then exits with a failure, the line is taken for a crash
+        // message and not for a reply. The exception is a line that starts with the NAK byte, which marks a deliberate
+        // failure reply.
         let is_credible = was_read && (succeeded || self.decoder.is_refusal());
         if is_credible || !self.decoder.is_positional() {
             if let Some(reply) = self.decoder.take_reply() {

@@ -22,7 +22,8 @@ struct Request<'a> {
 #[derive(Deserialize)]
 struct Response<'a> {
     id: String,
-    /// The `output` field. `null` counts as present, because a function without a return value produces it.
+    /// The task's output in the command's reply. JSON `null` gives `Some`, not `None`, because a command whose function
+    /// has no return value replies with `null`.
     #[serde(borrow, default, deserialize_with = "present")]
     output: Option<&'a RawValue>,
     output_base64: Option<&'a RawValue>,

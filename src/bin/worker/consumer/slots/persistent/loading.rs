@@ -1,5 +1,5 @@
-//! Waits until a persistent command has loaded and can take a task. Under `--rate`, a task that is allowed to start
-//! then really starts at once.
+//! Waits until a persistent command has loaded and can take a task. `--rate` needs this, so that the loading time does
+//! not delay a task after its turn to start has come.
 
 use super::idle_output::IdleOutput;
 use super::program::Program;
@@ -15,8 +15,8 @@ const MAX_INTERVAL: Duration = Duration::from_millis(50);
 
 const WARN_AFTER: Duration = Duration::from_secs(8);
 
-/// The longest wait for a program to become ready. A limit is needed because a program that polls its stdin without
-/// blocking is never seen to wait.
+/// The longest wait for a persistent command to be seen blocking on its stdin, which shows that it is ready. A limit is
+/// needed because a program that polls its stdin never blocks.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 const NOT_WAITING: &str = "COMMAND is not yet waiting for a task after 8s. Unless it is still loading, check that \

@@ -10,20 +10,22 @@ use rustix::process::Signal;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long to wait, after a program's reply, for the program to wait for its next task. After this time, the reply is
-/// accepted even though the program is still running.
+/// The longest time that the worker waits, after a persistent command has replied, for the command to become idle (to
+/// block on its input). After this time, the reply is accepted even though the command is still busy.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// If a program stays blocked for this long in a system call that is not a known way to wait for input, it is assumed
 /// to be waiting for input anyway.
 const BLOCKED_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// If a program keeps running for `SETTLE_TIMEOUT` after this many replies in a row, it is assumed to poll for input.
-/// Its later replies are then accepted without waiting.
+/// After each reply of a persistent command, the worker waits for the command to become idle. If that wait times out
+/// this many times in a row, the command is assumed to poll for input, and its later replies are accepted without
+/// waiting.
 const MAX_SETTLE_TIMEOUTS: u8 = 3;
 
-/// How many times to yield the CPU, before sleeping, while waiting for a program to become idle. A reply often wakes
-/// the slot's thread on the program's own CPU, microseconds before the program would block.
+/// How many times the slot's thread yields the CPU, before it resorts to sleeping, while it waits for a program to
+/// become idle after a reply. Yielding helps because the reply often wakes the thread on the program's own CPU,
+/// microseconds before the program would block.
 const YIELDS: usize = 3;
 
 /// The minimum sleep between two checks on whether a running program has become idle.
@@ -106,7 +108,8 @@ impl Program {
         }
     }
 
-    /// Collects output, after a reply, until the program waits for its next task or exits.
+    /// After the program has written a line that looks like a reply, collects its output until it waits for its next
+    /// task or exits.
     ///
     /// This shows whether the line was a real reply: after a crash message or a log line, a program exits or prints
     /// more before it waits.
@@ -127,8 +130,9 @@ impl Program {
         self.wait_until(|state| state == State::Idle, sink)
     }
 
-    /// Collects output until the program has finished starting, which shows in a blocked read. A read of any descriptor
-    /// counts, because a program that reopens stdin would otherwise be delayed at every start.
+    /// Collects output until the program has finished starting, which is assumed once it blocks in a read. The read may
+    /// be on any descriptor, because a program that reopens stdin under another number would otherwise be delayed at
+    /// every start.
     pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
         if !self.is_loaded {
             let (pid, stdin) = (self.child.pid(), self.child.stdin_inode());

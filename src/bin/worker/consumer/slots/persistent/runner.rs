@@ -84,7 +84,8 @@ pub(in crate::consumer::slots) fn serve(
     let faults = [closed.err(), runner.deferred_fault, second_reply]
         .into_iter()
         .flatten();
-    // Report only one fault, and prefer one that affects the exit code. `Kind::Other` is a mere warning.
+    // Report only one fault. Prefer any kind to `Kind::Other`, which is a mere warning and does not affect the exit
+    // code.
     let fault = faults.min_by_key(|fault| fault.kind == Kind::Other);
     slot.outbox()
         .send(Incoming::CommandClosed(fault.map_or(Ok(()), Err)));
@@ -97,14 +98,15 @@ struct Runner<'a> {
     idle_calls: IdleCalls,
     backoff: Backoff,
     restart_at: Instant,
-    /// Since when every process of the command has exited without reading its task.
+    /// The start of the current series of processes that have all exited without reading their task; `None` if the
+    /// latest task was read.
     unread_since: Option<Instant>,
     /// The duration of the slowest task so far. The first task of a process does not count, as it includes loading.
     slowest_reply: Duration,
     /// How many processes in a row wrote an unexpected line to stdout after exactly one reply.
     early_shifts: u8,
-    /// Whether a new process was never seen to wait for a task. If so, the slot does not wait for later processes to
-    /// become ready.
+    /// Whether the command's readiness cannot be detected: a new process of it was not seen to wait for a task within
+    /// the time limit. If so, the slot does not wait for later processes to become ready.
     hides_readiness: bool,
     second_replies: Rc<SecondReplyDetector>,
     accepted: AcceptedReplies,
@@ -113,8 +115,8 @@ struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Gets a process ready for the next task. If a new process fails here, nothing is reported: the next task starts
-    /// another process, and reports the problem.
+    /// Starts the persistent command if necessary, and waits until it is ready for the next task. If a new process
+    /// fails here, nothing is reported, because the next task starts the command again and reports the problem.
     fn prepare(&mut self, requests: &Receiver<Request>) {
         self.wait_for_restart(|| loading::has_request(requests));
         while !self.hides_readiness && !loading::has_request(requests) {
@@ -156,8 +158,9 @@ impl Runner<'_> {
         self.register(Entry::Idle);
     }
 
-    /// Sets [`Outcome::unread_for`], the time for which processes have kept exiting without reading a task. Also
-    /// keeps the backoff from delaying the next start beyond `Outcome::STARTUP_GRACE`.
+    /// Sets [`Outcome::unread_for`] to how long the command's processes have kept exiting without reading a task. Also
+    /// brings the next restart forward if needed, so that it comes no later than `Outcome::STARTUP_GRACE` after the
+    /// first of those exits.
     fn time_unread_exits(&mut self, outcome: &mut Outcome) {
         if !outcome.is_unread {
             self.unread_since = None;
@@ -240,8 +243,8 @@ impl Runner<'_> {
                     return Ok(status);
                 }
                 Conclusion::Stray(stray) => return self.handle_stray(stray, earlier_replies),
-                // The process was terminated while it may still have been saving the work of its last reply, so
-                // `--fail` must report that.
+                // The worker terminated the process because it did not read this task. The process may still have been
+                // saving the work of its previous task, so `--fail` must report a failure.
                 Conclusion::Restarted => {
                     self.deferred_fault = Some(Fault::new(Kind::NotAccepted, STOPPED_READING));
                 }
@@ -281,8 +284,8 @@ impl Runner<'_> {
             self.slowest_reply = self.slowest_reply.max(elapsed);
             self.early_shifts = 0;
         }
-        // Check for threads after replies 1, 2, 4, 8 and so on. Threads may start at any time, but a check costs more
-        // than a short task.
+        // Check whether the command has threads only after replies 1, 2, 4, 8 and so on. The check is repeated because
+        // threads may start at any time, but rarely, because it costs more than a short task.
         let is_due =
             self.protocol != Protocol::JsonLines && (earlier_replies + 1).is_power_of_two();
         if is_due && self.program.as_ref().is_some_and(Program::has_threads) {

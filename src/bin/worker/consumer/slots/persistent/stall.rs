@@ -68,8 +68,8 @@ impl StallDetector {
         WARN_AFTER.max(self.slowest_reply * SLOWNESS_FACTOR)
     }
 
-    /// Warns if the command is slow to read its task or to reply. Returns whether the command has skipped the reply,
-    /// which shows in its waiting for more input.
+    /// Warns if the command is slow to read its task or to reply. Returns whether the command has skipped the reply: it
+    /// has read the task and now waits for more input.
     pub fn check(&mut self, slot: &Slot, child: &Child) -> bool {
         let now = Instant::now();
         if now < self.next_check {
@@ -85,8 +85,8 @@ impl StallDetector {
         }
         let waited = now - self.waiting_since;
         if !slot.command_has_replied() {
-            // Only warn before the command's first reply. It may merely buffer its output, and failing the task would
-            // then fail every task in the queue.
+            // If the command has never replied, warn but do not fail the task. The command may merely buffer its
+            // output, in which case every task in the queue would be failed in turn.
             if waited >= WARN_AFTER {
                 slot.warn_once(NOT_REPLYING);
             }

@@ -12,8 +12,8 @@ use std::rc::Rc;
 /// such as `timeout` and a shell.
 const MAX_PROCESSES: usize = 3;
 
-/// The system calls that show that a program waits for its next task, provided that their first argument is stdin. On
-/// another descriptor, a program more likely waits for a subprocess or the network.
+/// The system calls that show that a program waits for its next task, provided that they read stdin. A program that
+/// reads another descriptor is more likely waiting for a subprocess or the network.
 const READ_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_read,
@@ -54,8 +54,8 @@ impl State {
 
 /// Samples the state of a command and its nearest descendants.
 pub struct Activity {
-    /// The `/proc` state file of each observed process. Children are read before their parents: a child that exits
-    /// wakes its parent, so in this order one of the two is always seen running.
+    /// The `/proc` state file of each observed process, with children before their parents. A child that exits wakes
+    /// its parent, so reading in this order cannot miss both and take a busy command for idle.
     probes: Vec<Probe>,
     pids: Vec<String>,
     idle_calls: IdleCalls,

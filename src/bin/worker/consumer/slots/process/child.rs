@@ -25,8 +25,8 @@ const MAX_READS: usize = 64;
 /// How often to check whether the command has exited, on a system that has no pidfd to wait on.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long a pipe may stay open after its command has exited, because a process that another slot is spawning holds a
-/// copy of the pipe until it calls `exec`.
+/// How long a command's pipe may still be open after the command has exited, even without background processes. A
+/// process that another slot is spawning holds a copy of the pipe until it calls `exec`.
 pub const SPAWN_TIME: Duration = Duration::from_millis(20);
 
 /// The source of a command's stdin.
@@ -161,8 +161,8 @@ impl Child {
             limit = Some(limit.map_or(interval, |limit| limit.min(interval)));
         }
         let mut fds = Vec::with_capacity(4);
-        // The pidfd comes first in the list, so that `poll` checks it first. If it reports the exit, it then also
-        // reports all output that was written before the exit.
+        // The descriptor that signals the process's exit (the pidfd) comes first, so that `poll` checks it before the
+        // pipes. A `poll` that reports the exit then also reports all output that was written before the exit.
         let exit = watch(&mut fds, self.pidfd.as_ref(), PollFlags::IN);
         watch(&mut fds, self.stdin.as_ref(), interest & PollFlags::OUT);
         let stdout = watch(&mut fds, self.stdout.as_ref(), interest & PollFlags::IN);

@@ -24,8 +24,8 @@ pub struct Control {
 #[derive(Default)]
 struct State {
     task: Weak<Task>,
-    /// The ID of the command's first process, which leads a Unix session of its own. A process ID can be reused once
-    /// the process is reaped, so this field is cleared under the lock that is held while reaping.
+    /// The ID of the command's first process, which leads a Unix session of its own. The field is cleared and the
+    /// process is reaped under the same lock, so that no signal can go to another process that reuses the ID.
     leader: Option<Pid>,
     /// The last signal that was requested for the current task. It is stored because the command may not have started
     /// yet.
@@ -162,9 +162,9 @@ impl Control {
     }
 }
 
-/// Whether the exited but unreaped process `leader` died of a signal such as KILL or SEGV. Its children must then be
-/// killed, or they would run beside the next attempt. A stop signal such as TERM does not count, because the children
-/// may have received it too and be saving their work.
+/// Whether the exited but unreaped process `leader` died of a signal such as KILL or SEGV. The caller must then kill
+/// its children, or they would still run during the task's next attempt. A stop signal such as TERM is not a crash,
+/// because the children may have received it too and be saving their work.
 fn has_crashed(leader: Pid) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     let status = waitid(WaitId::Pid(leader), options).ok().flatten();

@@ -17,8 +17,8 @@ impl InputWait {
     /// Takes a snapshot of the processes in the Unix session of `leader`. Returns `None` unless one process is reading
     /// the stdin pipe, and all others wait for a pipe or a child.
     pub fn observe(leader: Pid, stdin_inode: u64) -> Option<Self> {
-        // Check the command's first process on its own. It is usually not blocked, which saves the scan of all
-        // processes.
+        // Check the command's first process before the others. Usually it is not blocked, and the scan of all processes
+        // can then be skipped.
         BlockedProcess::observe(leader)?;
         let leaders = HashSet::from([leader]);
         let processes: Vec<_> = session::members(&leaders)

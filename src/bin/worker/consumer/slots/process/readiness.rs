@@ -16,8 +16,8 @@ const READ_CALLS: &[c_long] = &[
     nix::libc::SYS_splice,
 ];
 
-/// The system calls that wait for a set of descriptors. `/proc` does not show that set, but a first argument of 0 means
-/// that the call watches no descriptor and only sleeps.
+/// The system calls that wait for a set of descriptors. `/proc` shows only their arguments, not which descriptors are
+/// in the set. A first argument of 0 means that the set is empty, so that the call only sleeps.
 const POLL_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_ppoll,

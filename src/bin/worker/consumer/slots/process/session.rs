@@ -12,8 +12,9 @@ use std::{fs, thread};
 /// groups that were created during the previous scan.
 const KILL_ROUNDS: usize = 8;
 
-/// How long to wait for a `worker run` that a command has started to suspend itself. It needs 750 ms if it uses remote
-/// hosts, and it never suspends itself if it has not started any commands yet.
+/// If a task's command has itself started a `worker run`, this is how long to wait for that nested run to suspend
+/// itself after TSTP. A run that uses SSH hosts needs 750 ms. The wait must be limited, because a run that has not
+/// started any commands yet never suspends itself.
 const RUN_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 

@@ -37,8 +37,8 @@ const ENTRY_SIZE: u64 = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry {
     Empty,
-    /// The command is being spawned, and may already run although the worker does not know its process ID. The inode of
-    /// its stderr pipe identifies it meanwhile.
+    /// The command is being spawned, and may already run although the worker does not know its process ID yet. Until
+    /// the ID is known, the process can be found by the inode of its stderr pipe.
     Starting {
         stderr_inode: u64,
     },
@@ -131,8 +131,9 @@ impl Watchdog {
         Arc::clone(&self.witness)
     }
 
-    /// Returns the handle with which `slot` records its command for the watchdog. Returns `None` if the slot's offset
-    /// in the file is beyond `ulimit -f`, where a write would kill the worker.
+    /// Returns the handle with which `slot` records its command in the file that the watchdog process reads if the
+    /// worker dies. Returns `None` if the slot's entry would lie beyond the file size limit (`ulimit -f`), because
+    /// writing the entry would then kill the worker.
     pub fn register(&self, slot: usize) -> Option<Registration> {
         let offset = slot as u64 * ENTRY_SIZE;
         let size_limit = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
@@ -171,8 +172,8 @@ fn watch() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_name(NAME);
     let table = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    // If this thread cannot start, the only loss is that the worker takes a stop signal that was sent to all processes
-    // for a signal to itself alone.
+    // A failure to start this thread is tolerated. The only effect is that the worker cannot tell a stop signal that
+    // was sent to all processes from a signal that was sent to the worker alone.
     let _ = thread::Builder::new().spawn(report_stop_signal);
     io::copy(&mut io::stdin(), &mut io::sink())?;
 

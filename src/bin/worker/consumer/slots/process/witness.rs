@@ -21,9 +21,9 @@ pub const STOP_SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// When a command with a TERM handler exits, the worker waits for the command's run time divided by this number, to see
-/// whether a stop signal arrives. A batch scheduler may signal the command a moment before the worker. A wait shorter
-/// than [`MIN_WAIT`] is skipped.
+/// After a command with a TERM handler has exited, the worker waits briefly for a stop signal, because a batch
+/// scheduler may signal the command a moment before the worker. The length of the wait is the command's run time
+/// divided by this number. A wait shorter than [`MIN_WAIT`] is skipped.
 const WAIT_DIVISOR: u32 = 20;
 const MIN_WAIT: Duration = Duration::from_millis(2);
 const MAX_WAIT: Duration = Duration::from_millis(100);
@@ -33,7 +33,8 @@ pub struct Witness {
     /// or dies of such a signal while starting.
     watchdog: OwnedFd,
     is_worker_signalled: Arc<AtomicBool>,
-    /// When a stop signal was first seen to have reached only one of the worker and its watchdog process.
+    /// When it was first noticed that a stop signal had reached either the worker or its watchdog process, but not
+    /// both.
     first_sign: OnceLock<Instant>,
 }
 
@@ -47,8 +48,9 @@ impl Witness {
         }
     }
 
-    /// Whether a stop signal was sent to all processes, which shows in both the worker and its watchdog process having
-    /// received it. If it has just reached only one of them, this waits a moment for it to reach the other.
+    /// Whether a stop signal was sent to all processes, and not just to the worker. That is assumed if both the worker
+    /// and its helper process (the watchdog) have received one. If only one of the two has just been signalled, this
+    /// function waits a moment for the other.
     pub fn has_seen_signal_to_all(&self) -> bool {
         deliver_pending_signals();
         loop {
@@ -63,9 +65,10 @@ impl Witness {
         }
     }
 
-    /// Waits briefly for a stop signal to reach the watchdog process, in case a signal to all processes made `command`
-    /// exit. The command has run for `elapsed`, and must not be reaped yet. There is no wait unless it has a handler
-    /// for TERM, because the signal would otherwise show in its exit status.
+    /// Waits briefly for a stop signal to reach the worker's helper process (the watchdog), which would show that
+    /// `command` has exited because all processes were signalled. The command has run for `elapsed`, and must not be
+    /// reaped yet. If the command has no handler for TERM, there is no wait, because its exit status would show the
+    /// signal.
     pub fn await_signal_after(&self, command: Pid, elapsed: Duration) {
         let wait = (elapsed / WAIT_DIVISOR).min(MAX_WAIT);
         if wait >= MIN_WAIT && handles_term(command) {
@@ -90,9 +93,9 @@ impl Witness {
     }
 }
 
-/// Runs the handlers of pending stop signals on this thread. On a busy machine, the thread that the kernel has chosen
-/// for a signal may still be waiting for a CPU after the same signal has made a command exit. Unblocking a pending
-/// signal delivers it before the call returns.
+/// Makes this thread run the handlers of any pending stop signals, by blocking the signals and unblocking them, which
+/// delivers them at once. On a busy machine, the thread that the kernel has chosen for a signal may still be waiting
+/// for a CPU when the same signal has already made a command exit.
 fn deliver_pending_signals() {
     if let Ok(mask) = (SIGHUP | SIGINT | SIGTERM).thread_swap_mask(SigmaskHow::SIG_BLOCK) {
         let _ = mask.thread_set_mask();
