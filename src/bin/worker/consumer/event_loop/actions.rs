@@ -14,11 +14,12 @@ use work_queue::amqp::AckToken;
 use work_queue::base::Fault;
 use work_queue::queues::Destination;
 
-/// How long the worker waits for a signal after a write to stdout has failed. Ctrl+C also terminates the process that
-/// reads stdout, and may reach the worker a little later.
+/// How long the worker waits for a signal after a write to stdout has failed. The cause may be Ctrl+C, which can
+/// terminate the process that reads stdout a moment before the signal reaches the worker.
 const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
-/// An action that ends the current consumer's loop, so that one of the outer loops must execute it.
+/// An action that cannot be executed while the current consumer runs: reconnecting, starting another consumer, or
+/// exiting. It is returned to the code that owns the connection.
 pub(super) enum Transition {
     Connect,
     Consume(ConsumeOn),
@@ -99,8 +100,8 @@ impl EventLoop<'_> {
             (Action::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
             (Action::CancelConsumer, Some(subscription)) => self.cancel_consumer(subscription)?,
             (Action::Count(queues), Some(subscription)) => self.count(&queues, subscription)?,
-            // In a `worker run`, acknowledgements without a connection are simply dropped: a resumed run skips the
-            // inputs that it has recorded as finished.
+            // In a `worker run`, an acknowledgement is simply dropped while there is no connection. The run records
+            // finished inputs itself, and skips them when it is resumed.
             (Action::Acknowledge(_), None) if self.outcomes.is_some() => {}
             (Action::Acknowledge(tokens), None) => self.input(Input::NotAcknowledged(tokens.len())),
             (Action::Requeue(_) | Action::CancelConsumer | Action::Count(_), None) => {}
@@ -124,7 +125,7 @@ impl EventLoop<'_> {
     fn publish(&mut self, outgoing: Outgoing) {
         self.flush_and_detect_loss();
         // If Ctrl+C has closed stdout, results are still published, so that a finished task stays finished. Retries and
-        // dead letters are not, since the closed pipe may be why the task failed.
+        // dead letters are not published then, since the closed pipe may be why the task failed.
         let is_result = matches!(outgoing.to, Destination::Reply(_) | Destination::Results(_));
         // With `--ack auto` the message is the only copy of a task that has not run, so it is published even if stdout
         // has failed.

@@ -138,9 +138,9 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Reads which delay queues exist just after a broker outage, before this worker can create any. Delay queues that
-    /// are created later hold no tasks from before the outage. An error is ignored, because its only effect is that
-    /// `worker wait` takes longer.
+    /// Tells the worker's state machine which delay queues (where retries wait) exist just after a broker outage, since
+    /// only those can hold tasks from before the outage. Call this before the worker can create more of them. An error
+    /// is ignored, because its only effect is that `worker wait` takes longer.
     fn read_index(&mut self, connection: &mut Connection) {
         if let Ok(entries) = Index::Delays.read(connection, &self.config.queue.name) {
             let delays = entries.iter().flatten().flat_map(|entry| entry.parse());
@@ -183,7 +183,8 @@ impl EventLoop<'_> {
             if let Some(transition) = self.execute_actions(Some(&mut subscription))? {
                 return Ok(transition);
             }
-            // The core's events may have changed the listener's duties.
+            // The actions above may have changed the state of the worker, so update the thread that listens for control
+            // requests (such as `worker status`).
             self.update_visibility();
             self.execute_fleet_actions();
             self.update_queue_length(&subscription)?;
@@ -203,8 +204,8 @@ impl EventLoop<'_> {
     /// Offers the next prefetched tasks to the slots, which can then start them without a trip through the event loop.
     /// Sleeps briefly while the slots work through those tasks.
     fn offer_ready_tasks(&self) {
-        // No tasks are offered to the slots if an outcome may halt the job, because each task must then wait until the
-        // previous outcome is recorded.
+        // If the outcome of a task may halt the whole job, slots must not start prefetched tasks on their own: each
+        // task has to wait until the previous task's outcome is recorded.
         let may_halt = self.outcomes.as_ref().is_some_and(Outcomes::may_halt);
         if let Some(slots) = self.executor.slots().filter(|_| !may_halt) {
             if slots.offer(self.core.next_tasks()) {
@@ -213,8 +214,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Takes back the tasks that were offered to the slots, and tells the worker's state machine which tasks the slots
-    /// have finished and started by themselves meanwhile.
+    /// Takes back the prefetched tasks that the slots were allowed to start on their own but have not started. Tells
+    /// the worker's state machine which tasks the slots have finished and started in the meantime.
     fn collect_continued_tasks(&mut self) {
         let Some(slots) = self.executor.slots() else {
             return;
@@ -275,8 +276,9 @@ impl EventLoop<'_> {
     /// Closes the connection. The broker's reply proves that it has read all acknowledgements.
     fn close(&mut self, mut connection: Connection, reason: StopReason) {
         let closed = if reason == StopReason::Done {
-            // The history is written while the connection closes. The thread that watched for the end of the job has
-            // closed its connections, so even under a broker limit there is room for the history's connection.
+            // The last `--history` records are written, over a connection of their own, while this connection closes.
+            // That fits even under a connection limit of the broker, because the thread that watched for the end of the
+            // job has already closed its connections.
             concurrently(move || connection.close(), || self.close_history(reason)).0
         } else {
             connection.close()

@@ -17,15 +17,16 @@ use std::{process, thread};
 use work_queue::base::{Fault, Kind, spawn};
 use work_queue::output::marked::Tag;
 
-/// How often a worker that `worker -S` has dismissed (told to leave) checks whether its commands are suspended.
+/// How often a worker on an SSH host checks whether its commands are suspended, after `worker -S` has told it to leave.
+/// Once they are, the worker kills itself.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns a function that checks each notice for a dismissal: a request from `worker -S` that this worker leave. The
-/// function runs outside the event loop, which may be blocked in a write to a dead SSH session.
+/// Returns a callback that handles a dismissal: a request from `worker -S`, which started this worker over SSH, that
+/// the worker leave. The callback runs outside the event loop, which may be blocked in a write to a dead SSH session.
 ///
-/// The agent (the process that supervises the worker on its host) either terminates the commands in an orderly way, or
-/// suspends them once it has heard nothing from `worker -S` for too long. Only in the second case must the worker kill
-/// itself, so that its tasks are requeued.
+/// A dismissed worker kills itself as soon as its commands are suspended, so that its tasks are requeued. The process
+/// that supervises the worker on its host suspends them if it loses contact with `worker -S`. If that process
+/// terminates the commands in an orderly way instead, the callback has nothing to do.
 pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&Notice) + use<> {
     let (host, alias) = (
         config.core.host.clone(),
@@ -52,9 +53,9 @@ pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&N
     }
 }
 
-/// Returns a flag that is set by the signal URG, which the supervising process of a `-S` worker sends while its SSH
-/// session stalls. A message to the event loop would not do: it could arrive after the reply that the loop has been
-/// waiting for.
+/// Returns a flag that shows that the SSH session of a `-S` worker has stalled. The flag is set by the signal URG,
+/// which the worker's supervising process sends. It is a flag because a message to the event loop could be handled too
+/// late: after a reply that the stall has delayed.
 pub(super) fn stall_flag(config: &Config) -> Arc<AtomicBool> {
     let flag = Arc::default();
     if config.hosted.is_some() {
@@ -103,8 +104,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Terminates this worker if the connection was lost while its commands were suspended, and their tasks will not
-    /// come back here: other hosts get those tasks, or this worker will not connect again.
+    /// Terminates this worker if it lost the broker connection while its commands were suspended, and cannot expect to
+    /// get their tasks again. That is so if other hosts can take the tasks, or if this worker is stopping.
     pub(super) fn check_lost_tasks(&self) {
         let has_peers = self.config.hosted.as_ref().is_some_and(|it| it.has_peers);
         if (has_peers || self.core.is_stopping()) && self.held_suspension().is_some() {
@@ -112,8 +113,9 @@ impl EventLoop<'_> {
         }
     }
 
-    /// If the connection was lost while the commands were suspended, checks whether other workers may have taken over
-    /// their tasks. Even if `-S` names only this host, the queue may have workers that were started in another way.
+    /// If the broker connection was lost while the commands were suspended, checks whether the queue has other workers,
+    /// which may have taken over the suspended tasks. Such workers can exist even if `-S` names only this host, because
+    /// they may have been started separately.
     pub(super) fn look_for_takers(&self) {
         if self.held_suspension().is_some() {
             self.peers.check();
@@ -139,7 +141,7 @@ impl EventLoop<'_> {
     fn give_up(&self) {
         let reason = "it lost the broker while its tasks were suspended";
         self.reporter.tell_launcher(Tag::Error, reason);
-        // `worker -S` restarts a worker that was killed, but not a worker that exits. So a stopping worker exits.
+        // A worker that is stopping exits instead of killing itself, because `worker -S` would restart a killed worker.
         if self.core.is_stopping() {
             process::exit(Fault::new(Kind::Lost, reason).exit_code().0.into());
         }

@@ -62,9 +62,9 @@ impl EventLoop<'_> {
         Ok(())
     }
 
-    /// Waits until the `worker run` has recorded the last outcomes, and acknowledges their tasks. The wait ends early
-    /// if the SSH session of `-S` ends or a signal arrives. That is safe, because a resumed job skips inputs that were
-    /// recorded but not acknowledged.
+    /// Waits until the `worker run` has recorded the last outcomes, and acknowledges their tasks. A signal, or the end
+    /// of the SSH session of `-S`, cuts the wait short. No recorded task runs twice because of that, since a resumed
+    /// job skips recorded inputs even if they were not acknowledged.
     pub(super) fn acknowledge_last(&mut self, subscription: &mut Subscription) {
         loop {
             self.obey_ledger();

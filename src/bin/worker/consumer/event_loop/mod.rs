@@ -1,4 +1,4 @@
-//! The event loop: passes inputs to the core and executes its actions.
+//! The event loop: passes inputs to the worker's state machine (`core`) and executes its actions.
 //!
 //! One thread owns the consuming connection and all components, and only it acknowledges. Other
 //! threads write to its inbox.
@@ -6,7 +6,7 @@
 //! - `consume` holds the nested loops over connections, channels and consumers.
 //! - `actions` executes what the core decides.
 //! - `steering` applies control requests, cancellations and pauses.
-//! - `hosted` has the rules for a worker that `-S` has suspended.
+//! - `hosted` has the rules for a worker on an SSH host (`-S`) whose commands are suspended.
 //! - `ledger` records outcomes for `worker run`, and obeys its notices.
 //! - `observe` feeds the reporter, monitoring and `worker status`.
 //! - `preflight` and `shutdown` run before the first task and after the last.

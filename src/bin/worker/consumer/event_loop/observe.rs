@@ -160,8 +160,8 @@ impl EventLoop<'_> {
     }
 
     pub(super) fn count_delivery(&mut self, job: &DeliveredTask) {
-        // A quorum queue sets the redelivered flag even after a deliberate requeue, so its delivery count is used
-        // instead, which leaves such requeues out.
+        // On a quorum queue, redeliveries are detected by the delivery count, which ignores a deliberate requeue. The
+        // `redelivered` flag would be set after such a requeue too.
         let is_redelivery = if self.is_quorum() {
             headers::count(&job.task, headers::DELIVERY_COUNT) > 0
         } else {
@@ -218,8 +218,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Counts the tasks in the queue for the status line on the terminal. A stopping worker skips this, because after a
-    /// second signal any request to the broker would close the connection.
+    /// Counts the tasks in the queue for the status line on the terminal. A stopping worker skips this: once a second
+    /// signal (such as Ctrl+C) has arrived, any request to the broker would close the connection.
     pub(super) fn update_queue_length(&mut self, subscription: &Subscription) -> Result<(), Fault> {
         let is_shown = self.reporter.shows_progress() && !self.core.is_stopping();
         let is_stale = |length: QueueLength| length.counted_at.elapsed() >= QUEUE_LENGTH_INTERVAL;

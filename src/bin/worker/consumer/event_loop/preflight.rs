@@ -42,14 +42,16 @@ impl EventLoop<'_> {
         Ok(())
     }
 
-    /// Tells the worker's state machine if the job has delay queues, because `--until-done` must watch such a job from
-    /// the start. A worker that is far from the broker skips the check, since it watches from the start anyway.
+    /// Tells the worker's state machine if the job has delay queues (which hold retries and delayed tasks). If so,
+    /// `--until-done` must begin checking for the job's end right at startup. A worker with a long round trip to the
+    /// broker always begins at startup, so this function does nothing there.
     fn look_for_delay_queues(&mut self, connection: &mut Connection) {
         if connection.round_trip() >= DISTANT {
             return;
         }
         let index = Auxiliary::DelayIndex.name(&self.config.queue.name);
-        // The spare channel is closed first, because a broker limit may allow only one channel.
+        // The connection's cached idle channel is closed before another is opened, because the broker may allow only
+        // one channel.
         connection.spare = None;
         if matches!(inspect_briefly(connection, &index), Ok(Some(_))) {
             self.input(Input::HasDelayQueues);

@@ -57,9 +57,9 @@ impl EventLoop<'_> {
         }
 
         if self.config.is_embedded {
-            // In a `worker run`, the run decides whether the tasks succeeded, so failed tasks do not affect this exit
-            // code. The run cannot know that a persistent command may have given wrong replies, so the code reports
-            // that.
+            // In a `worker run`, failed tasks do not affect this exit code, because the run judges them itself. The
+            // exit code is `FAILURE` only to tell the run that a persistent command may have given wrong replies, which
+            // the run cannot know otherwise.
             return fault.map_or(
                 Ok(match exit.reason {
                     StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
@@ -78,8 +78,8 @@ impl EventLoop<'_> {
         if let Some(fault) = fault.or(self.reporter.write_error()) {
             return Err(fault);
         }
-        // With `--until-done` this worker's own count of dead letters is ignored, because a replay may have fixed them.
-        // Only the dead letters that are still in their queue count.
+        // With `--until-done`, only the dead letters that are still in their queue count as failures. This worker's own
+        // count is ignored, because the user may since have resent those tasks successfully.
         let own = match exit.reason {
             StopReason::Done => Counters {
                 dead_lettered: 0,
@@ -97,8 +97,8 @@ impl EventLoop<'_> {
         Ok(ExitCode::DONE)
     }
 
-    /// Returns the error with which a worker with `--until-done` exits: the job is not known to be finished, or it has
-    /// dead letters and `--fail` is given. Returns `None` otherwise.
+    /// Returns the error with which a worker with `--until-done` exits, if any. It is an error to stop before the job
+    /// is known to be finished. With `--fail`, it is also an error if the finished job has dead letters.
     fn judge_job(&self, reason: StopReason) -> Option<Fault> {
         let queue = &self.config.queue.name;
         if reason != StopReason::Done {

@@ -31,8 +31,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Tells the `Fleet` state machine when this worker starts or stops being invisible to others: holding tasks
-    /// without appearing in the broker's consumer count.
+    /// Tells `Fleet` (the state machine for control requests) whether this worker holds tasks without appearing in the
+    /// broker's consumer count, if that has changed.
     pub(super) fn update_visibility(&mut self) {
         let is_uncounted = self.core.is_uncounted(self.is_quorum());
         if is_uncounted != self.fleet.is_uncounted() {
@@ -41,7 +41,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Lets the `Fleet` state machine handle its timers. Usually it has none, and reading the clock is then skipped.
+    /// Lets `Fleet` (the state machine for control requests) handle its timers. Usually no timer is set, and the clock
+    /// is then not even read.
     pub(super) fn tick_fleet(&mut self) {
         if self.fleet.wakes_at().is_some() {
             self.steer(Notice::Time);
