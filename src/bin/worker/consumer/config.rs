@@ -16,16 +16,16 @@ pub struct Config {
     pub dot: Duration,
     /// Whether the user may have forgotten the command, because neither a command nor `--dot` was given.
     pub may_lack_command: bool,
-    /// Whether the command gets its task on stdin only by default: the command has no placeholder, and no option asks
-    /// for stdin.
+    /// Whether the command gets its task on stdin although the user did not ask for that. This is the fallback for a
+    /// command without a placeholder such as `{}`.
     pub defaults_to_stdin: bool,
     /// Whether the worker exits with 1 if a task has failed permanently (`--fail`).
     pub fail: bool,
     /// Whether the worker is part of a `worker run`. The run, not the worker, then prints the output of tasks and
     /// decides whether the job succeeded.
     pub is_embedded: bool,
-    /// Whether this worker's outcomes go to the ledger of a `worker run` (the run's record of finished inputs). False
-    /// for a worker that has only joined the job.
+    /// Whether this worker reports to the `worker run` that keeps the job's ledger (the record of finished inputs).
+    /// False for an extra worker that was added to an existing job.
     pub has_ledger: bool,
     /// The settings that `worker -S` has passed to this worker when it started the worker over SSH; `None` for any
     /// other worker.

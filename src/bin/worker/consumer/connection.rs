@@ -1,4 +1,5 @@
-//! The consuming connection: declares the work queue, starts consumers and settles deliveries.
+//! The connection on which the worker receives tasks. It declares the work queue, starts consumers, and acknowledges or
+//! requeues deliveries.
 
 use super::core::{Ack, Counts, Input};
 use crossbeam_channel::Receiver;
@@ -25,8 +26,8 @@ pub struct QueueConnection<'a> {
     queue_type: Option<QueueType>,
     /// Earlier channels, which have no consumer but stay open until their deliveries are acknowledged or requeued.
     retired: Vec<Channel>,
-    /// Whether the broker's previous message and consumer counts for the queue were not all zero. That proves that the
-    /// quorum queue had a leader then, since a queue without a leader reports only zeros.
+    /// Whether the queue is known to have had a leader (the node that serves a quorum queue) when it was last counted.
+    /// Any message or consumer count above zero proves this, since a queue without a leader reports only zeros.
     had_leader: Cell<bool>,
 }
 
@@ -119,8 +120,9 @@ impl<'a> QueueConnection<'a> {
         self.queue_type == Some(QueueType::Quorum)
     }
 
-    /// Returns `counts` after making sure that they are real: a quorum queue without a leader falsely reports zeros.
-    /// The check ([`verify_zeros`]) needs an extra channel, so it is skipped if the previous counts were not all zero.
+    /// Returns the queue's message and consumer `counts`, after checking that they are not the false zeros that a
+    /// quorum queue reports while it has no leader node. The check ([`verify_zeros`]) needs an extra channel, so it is
+    /// skipped if the previous counts were not all zero.
     fn verified(&self, counts: Declared) -> Result<Declared, Fault> {
         let had_leader = self.had_leader.replace(!counts.is_blank());
         if self.is_quorum() && !had_leader {
@@ -130,7 +132,7 @@ impl<'a> QueueConnection<'a> {
     }
 
     /// Turns the error for a missing work queue into the error for a lost connection, so that the worker reconnects and
-    /// declares the queue again. Returns any other error unchanged, and all errors with `--no-declare`.
+    /// declares the queue again. Any other error is returned unchanged. With `--no-declare`, no error is changed.
     fn explain_missing(&self, fault: Fault, when: &str) -> Fault {
         let name = &self.queue.name;
         let is_missing = |reply| refusal::is_missing(reply, name.as_str());
@@ -174,8 +176,9 @@ impl Subscription<'_, '_> {
         self.on_each_channel(|channel| channel.requeue(token))
     }
 
-    /// Calls `settle` on the current channel and on all earlier ones that are still open, even after an error. This is
-    /// safe because a channel ignores the acknowledgement tokens of other channels.
+    /// Calls `settle`, which acknowledges or requeues deliveries, on the current channel and on all earlier channels
+    /// that are still open, even if a call fails. Trying every channel is safe, because a channel ignores the
+    /// deliveries of other channels.
     fn on_each_channel(&self, settle: impl Fn(&Channel) -> Result<(), Fault>) -> Result<(), Fault> {
         let channels = self.owner.retired.iter().chain([self.consumer.channel()]);
         channels.map(settle).fold(Ok(()), Result::and)
@@ -210,8 +213,9 @@ impl Subscription<'_, '_> {
         })
     }
 
-    /// Counts the tasks in a delay queue. Uses the consumer's channel, because the broker's `max-channels` may not
-    /// allow another. If the queue was deleted, the broker closes that channel and the idle worker reconnects.
+    /// Counts the tasks in a delay queue (where retries wait), using the consumer's channel because the broker's
+    /// `max-channels` may not allow a second channel. If the queue was deleted, the broker closes the channel. That is
+    /// reported as a lost connection, so that the worker reconnects.
     fn count_delayed(&self, queue: &str) -> Result<u32, Fault> {
         match self.consumer.channel().count(queue) {
             Ok(found) => Ok(found.ready),

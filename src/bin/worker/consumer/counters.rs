@@ -52,8 +52,8 @@ impl Counters {
 /// The shortest time between two samples of the throughput.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of samples that the throughput is based on. The samples span about this many seconds if tasks are
-/// short, and this many tasks if tasks are long.
+/// The maximum number of samples from which the throughput is computed. A sample is taken when a task starts, but at
+/// most once a second, so the samples cover about 30 seconds of short tasks, or 30 long tasks.
 const MAX_SAMPLES: usize = 30;
 
 #[derive(Clone, Copy)]

@@ -63,7 +63,7 @@ impl Executor {
         }
     }
 
-    /// Closes persistent commands as they become idle, which frees their memory.
+    /// Closes each persistent command (a process that serves many tasks) once it is idle, to free its memory.
     pub fn retire_persistent(&self) {
         if let Self::Commands(slots) = self {
             slots.retire_from(0);

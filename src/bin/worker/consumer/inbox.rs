@@ -13,8 +13,8 @@ pub enum Incoming {
     Warning(String),
     /// A warning that is shown even with `--quiet`.
     UrgentWarning(String),
-    /// A warning that some consumer of the queue does not reply to status requests. It is a variant of its own because
-    /// `worker -S` may know to which host that consumer belongs.
+    /// A warning that some consumer of the queue does not reply to status requests. It is separate from other warnings
+    /// so that it can be passed to `worker -S`, which may know on which SSH host that consumer runs.
     SilentConsumer(String),
     /// The attempt in this slot finished or could not start.
     Ended {
@@ -22,8 +22,8 @@ pub enum Incoming {
         run: Result<RunOutput, CannotRun>,
     },
     Lines(Box<Lines>),
-    /// The inputs of a `worker run` at these positions have succeeded, but the persistent command's replies to them may
-    /// be wrong.
+    /// The positions, in the input list of a `worker run`, of inputs that were reported as successful although the
+    /// command's replies to them may be wrong.
     Suspect(Vec<u64>),
     /// A slot has closed its persistent command at shutdown.
     CommandClosed(Result<(), Fault>),

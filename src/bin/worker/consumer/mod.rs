@@ -77,7 +77,7 @@ pub fn run_job(
     sink: &dyn OutcomeSink,
     report: &mut Report,
 ) -> anyhow::Result<JobEnd> {
-    // The result is derived from an exit code, because the workers of `-S` can report it only in that way.
+    // How the job ended is encoded in an exit code, because workers on SSH hosts (`-S`) have no other way to report it.
     Ok(match run_with(args, Some(sink), report)? {
         ExitCode::DONE => JobEnd::Finished,
         ExitCode::FAILURE => JobEnd::Doubtful,
@@ -100,8 +100,8 @@ fn run_with(
     if let Some(config) = args.remote_config() {
         return ssh::run(&config, sink, report);
     }
-    // `is_for_run` enables the warning about an input that the command would take as an option. Only `worker run` wants
-    // it, because its inputs are mostly file names. An ordinary task's body may be meant as an option.
+    // `is_for_run` enables the warning about an input that the command would take as an option. Only `worker run`
+    // warns, because its inputs are mostly file names, whereas the body of any other task may be meant as an option.
     let config = args
         .command
         .config(&args.common)?

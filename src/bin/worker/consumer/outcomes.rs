@@ -31,12 +31,12 @@ pub struct Outcomes<'a> {
     is_live: bool,
     exited: HashMap<usize, Exited>,
     has_seen_added_task: bool,
-    /// How many outcomes the `worker run` could not record immediately. `recorded` counts how many of them it has
-    /// recorded since.
+    /// The total number of task outcomes that the `worker run` accepted but could not record immediately. The field
+    /// `recorded` counts how many of these outcomes have been recorded by now.
     pending: u64,
     recorded: u64,
-    /// The acknowledgements that wait until the `worker run` has recorded their tasks' outcomes. Each group has the
-    /// value that `recorded` must reach before the group is sent.
+    /// The groups of acknowledgements that wait until the `worker run` has recorded their tasks' outcomes. The number
+    /// with each group is how many outcomes must be recorded (the field `recorded`) before the group is sent.
     held: VecDeque<(u64, Vec<AckToken>)>,
     is_closed: bool,
 }
@@ -133,8 +133,8 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Reports `event` to the `worker run`, including the task's final outcome if no further attempt follows. The
-    /// stdout of any other attempt is printed only if output is shown live.
+    /// Reports a task's `event` to the `worker run`, with the task's final outcome if no further attempt follows. If
+    /// the task will be retried, the failed attempt's stdout is dropped, unless output is printed as it arrives.
     pub fn on_event(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
@@ -216,8 +216,8 @@ impl<'a> Outcomes<'a> {
         is_recorded.then(|| self.held.pop_front().map(|(_, tokens)| tokens))?
     }
 
-    /// Whether acknowledgements still wait for the `worker run` to record their tasks' outcomes, and the run can still
-    /// report that.
+    /// Whether some acknowledgements still wait for the `worker run` to confirm that it has recorded their tasks'
+    /// outcomes. False once the channel from the run is closed, since no confirmation can arrive then.
     pub fn awaits_receipt(&self) -> bool {
         !self.held.is_empty() && !self.is_closed
     }

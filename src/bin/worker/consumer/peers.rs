@@ -1,5 +1,5 @@
-//! Requests the status of the queue's other workers. The worker needs it for its circuit breaker, and to decide where a
-//! task's last attempt runs.
+//! Requests the status of the queue's other workers. The worker uses the replies to decide whether to back off when its
+//! tasks keep failing, and whether to leave a task's last attempt to another worker.
 
 use super::core::{Input, PeerSurvey};
 use super::inbox::Outbox;
@@ -12,9 +12,9 @@ use work_queue::queues::QueueName;
 /// How long to wait for the other workers to reply to a status request.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The time limit for getting the status of the other workers, including connecting. Tasks may be waiting meanwhile,
-/// but the limit must be generous: a frozen node delays the request by seconds, and without replies a broken host would
-/// use up the last attempts of tasks.
+/// The time limit for getting the status of the other workers, including connecting. It is generous, although tasks may
+/// wait meanwhile, because a frozen broker node delays the request by seconds. Without the replies, a worker on a
+/// broken host would not leave a task's last attempt to a healthy worker.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How many round trips are added to the time limit for getting the status of the other workers, to allow for a distant

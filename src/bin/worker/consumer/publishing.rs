@@ -33,8 +33,8 @@ const WINDOW: usize = 256;
 /// events.
 const MAX_GROUPS_PER_TURN: usize = 16;
 
-/// How many times in a row the publishing connection must be lost before a warning is printed. A single loss needs
-/// none, because the worker already reports an ordinary outage.
+/// How many times in a row the publishing connection must be lost before a warning is printed. A single loss needs no
+/// warning, because the worker already reports an ordinary outage of the broker.
 const LOSSES_BEFORE_WARNING: u32 = 5;
 
 type Requests = Vec<Input<Payload>>;
@@ -50,7 +50,8 @@ pub struct Publishing {
     /// The requests that go to the publisher thread as one group at the next flush. Publishing messages one by one
     /// would cost the broker several times as much.
     buffered: Requests,
-    /// The retry delays that are shorter than the time it takes to create a delay queue; `None` outside a `worker run`.
+    /// The retry delays that are shorter than the time it takes to create the broker queue in which such a retry waits.
+    /// The queues for these delays are created in advance. `None` outside a `worker run`.
     short_delays: Option<Vec<Duration>>,
 }
 
@@ -72,8 +73,8 @@ impl Publishing {
         }
     }
 
-    /// Buffers a message until [`Publishing::flush`]. The first call starts the publisher thread, and is the only one
-    /// that uses `queue_type`, the work queue's type if known.
+    /// Buffers a message until [`Publishing::flush`]. The first call starts the publisher thread and passes it
+    /// `queue_type`, the work queue's type if known. Later calls ignore `queue_type`.
     ///
     /// Fails if the thread cannot be started.
     pub(super) fn publish(
@@ -156,8 +157,8 @@ struct Relay {
     is_closed: bool,
     outbox: Outbox,
     declare: Declare,
-    /// The retry delays whose queues are still to be declared. They are all declared along with the first delay queue
-    /// that is needed, so that the waits for the new queues overlap.
+    /// The retry delays whose queues (one per delay) have not been declared yet. Creating a queue is slow, so all of
+    /// them are declared together as soon as any delay queue is needed.
     unprepared: Vec<Duration>,
     /// How many connections were lost since the broker last confirmed a message.
     losses: u32,

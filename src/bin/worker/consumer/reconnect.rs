@@ -59,8 +59,9 @@ impl Reconnector {
             .connect_on_thread(self.address.clone(), self.delay)
     }
 
-    /// Returns the error to exit with, if the worker has not managed to consume again within `--retry-for`. Merely
-    /// connecting does not count, because that can succeed while the queue's node is down.
+    /// Returns the error to exit with if the worker has lost its connection, and has not started a new consumer within
+    /// `--retry-for`. A new connection alone is not enough, because connecting can succeed while the broker node that
+    /// holds the queue is down.
     pub fn exhausted(&self) -> Option<Fault> {
         let outage = self.outage.as_ref()?;
         match self.connector.retry_for {

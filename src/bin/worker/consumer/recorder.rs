@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use work_queue::base::{Fault, milliseconds};
 use work_queue::history::{Attempt, Origin, Outcome, Writer, now_ms};
 
-/// How many bytes from the end of stderr a history record holds after a failure. `STDERR_BYTES` applies after a
-/// success.
+/// The maximum number of bytes from the end of stderr that the history record of a failed attempt holds. `STDERR_BYTES`
+/// is the limit for a successful attempt.
 const FAILURE_STDERR_BYTES: usize = 1024;
 const STDERR_BYTES: usize = 256;
 
@@ -59,8 +59,8 @@ pub struct Recorder {
     has_consumed: bool,
     /// The attempt in each slot.
     slots: Vec<Option<Run>>,
-    /// The final failed attempts whose records are not written yet, because their outcome depends on whether the broker
-    /// confirms the dead letter.
+    /// The attempts after which a task has failed for good, and whose history records are not written yet. Each record
+    /// must wait, because the outcome to record depends on whether the broker confirms the task's dead letter.
     settling: Vec<Run>,
     /// The batch IDs under which a `worker run` has sent its lists of inputs; `None` if the worker belongs to no run.
     batches: Option<Batches>,
@@ -175,8 +175,8 @@ impl Recorder {
                     self.record_if_ended(run, Outcome::Interrupted);
                 }
             }
-            // A task that is skipped because a later input list of its `worker run` has replaced it is recorded as
-            // cancelled. It would otherwise be missing from the history.
+            // A task is skipped if its `worker run` has since sent a newer list of inputs that replaces the task.
+            // Record such a task as cancelled, because it would otherwise be missing from the history.
             TaskEvent::Skipped
                 if self
                     .batches

@@ -103,9 +103,9 @@ fn forward_slot_signals(outbox: Outbox) -> Result<(), Fault> {
     })
 }
 
-/// Makes TSTP suspend the commands, and CONT continue them. Under `-S`, the process that supervises this worker on its
-/// host sends these signals. They bypass the event loop, which may itself be waiting for a connection that has gone
-/// silent.
+/// Makes the signal TSTP suspend the commands, and CONT continue them. On an SSH host (`-S`), the process that
+/// supervises this worker sends these signals. They are handled on a thread of their own, because the event loop may be
+/// blocked on a connection that has stopped responding.
 fn forward_suspension_signals(suspension: Arc<Suspension>, outbox: Outbox) -> Result<(), Fault> {
     let mut signals = subscribe([SIGTSTP, SIGCONT])?;
     spawn("suspension", move || {

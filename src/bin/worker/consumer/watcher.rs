@@ -1,5 +1,5 @@
-//! The thread that watches for the end of the job (`--until-done`). It runs only in the worker that was elected for
-//! this.
+//! The thread that watches for the end of the job (`--until-done`). The workers of a queue elect one of them to run
+//! this thread.
 
 use super::config::Config;
 use super::core::{Input, Occupation};
@@ -87,7 +87,8 @@ impl Thread {
 
 impl Caller for Thread {
     fn warn(&self, text: &str) {
-        // The hint about a sender that never ends does not apply to `worker run`, which sends the tasks itself.
+        // Drop the warning that a sender of tasks is still running and may never end. It does not apply to
+        // `worker run`, which sends the tasks itself.
         if !(self.is_embedded && text.ends_with(ENDLESS_SENDER_HINT)) {
             self.outbox.warn(text.to_owned());
         }

@@ -152,8 +152,8 @@ impl CommandArgs {
         self.syntax().has_placeholder(word.as_encoded_bytes())
     }
 
-    /// Returns the placeholder for the whole body if the command line does not say how the command gets its task.
-    /// Returns `None` if the command has a placeholder for its task, or if an option passes the task on stdin.
+    /// Returns the placeholder that the command lacks: the one for the whole body, `{}` or the value of `-I`. Returns
+    /// `None` if the command already has a placeholder for its task, or if an option passes the task on stdin.
     pub fn missing_placeholder(&self) -> Option<&str> {
         let (syntax, mut words) = (self.syntax(), self.command.iter());
         let is_given = self.stdin
@@ -331,7 +331,8 @@ impl CommandArgs {
         }
     }
 
-    /// Returns the syntax of the placeholders that refer to the task, which are all placeholders except `{out}`.
+    /// Returns the syntax of the placeholders that are filled from the task. That leaves out only `{out}`, the
+    /// placeholder for the output file.
     pub fn input_syntax(&self) -> Syntax {
         if self.protocol().is_some() {
             Syntax::Literal

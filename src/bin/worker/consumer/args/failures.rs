@@ -90,8 +90,8 @@ pub(super) fn exit_code(text: &str) -> Result<u8, String> {
     code.map_err(|_| "it must be a number from 0 to 255".to_owned())
 }
 
-/// Parses a retry delay of 1 ms to 20 days. The range comes from the broker: `x-message-ttl` and `x-expires` hold whole
-/// milliseconds below 2^32, and a delay queue must expire later than its tasks.
+/// Parses a retry delay of 1 ms to 20 days. A retry waits in a broker queue that must expire later than the retry, and
+/// both times (`x-message-ttl`, `x-expires`) must be whole milliseconds below 2^32.
 fn retry_delay(text: &str) -> Result<Duration, String> {
     let range = Duration::from_millis(1)..=Duration::from_secs(20 * 24 * 60 * 60);
     duration_in(text, range, "it must be between 1ms and 20 days")

@@ -86,7 +86,8 @@ impl WorkerArgs {
         self.command.is_given()
     }
 
-    /// Returns the work queue of `common`, with the dead-letter queue and retry delays that these options give it.
+    /// Returns what identifies the queues of a job: the work queue that `common` names, plus the dead-letter queue and
+    /// the retry delays that these options select.
     pub fn job_queues(&self, common: &Common) -> Result<JobQueues, Fault> {
         let work = common.work_queue().name;
         Ok(JobQueues {

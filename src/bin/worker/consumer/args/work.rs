@@ -143,8 +143,8 @@ impl WorkArgs {
     pub fn remote_settings(&self, closing_time: Duration, retry_for: RetryFor) -> remote::Settings {
         let drops = self.failures.policy().on_failure == OnFailure::Drop;
         remote::Settings {
-            // With `--until-done`, `--fail` goes by the dead-letter queue, so failures need to be counted separately
-            // only if failed tasks are dropped.
+            // With `--until-done`, `--fail` finds failed tasks by checking the dead-letter queue. Failures must then be
+            // counted only if failed tasks are dropped, because those never reach that queue.
             counts_failures: self.failures.fail && (!self.until_done || drops),
             until_done: self.until_done,
             has_max_tasks: self.max_tasks.is_some(),
@@ -211,8 +211,8 @@ impl WorkArgs {
                 grace: self.grace,
                 kill_after: command.map(TaskCommand::kill_after),
             },
-            // A silent broker counts as lost after two heartbeat intervals. The third interval is added because the
-            // timer may notice the silence one interval late.
+            // The connection counts as lost once the broker has sent nothing for two heartbeat intervals. A third
+            // interval is added because the timer may notice the silence one interval late.
             loss_detection_time: connector.options.heartbeat * 3,
         };
         Ok(Config {

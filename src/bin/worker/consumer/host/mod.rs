@@ -12,12 +12,12 @@ use work_queue::base::{Fault, spawn};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// For how many readings in a row (one per second) the host must be within its limits before tasks start again. The
-/// number follows from Linux updating the load average every five seconds.
+/// The number of consecutive readings (one per second) in which the host's load and memory must be within their limits
+/// before tasks start again. It is five because Linux updates the load average only every five seconds.
 const CALM_POLLS: u32 = 5;
 
-/// Starts a thread that pauses the worker while the host exceeds `limits`, if any limit is set. Returns the inputs from
-/// the first reading, which the worker's state machine needs before its first task.
+/// Starts a thread that pauses the worker while the host's load or memory exceeds `limits`, if any limit is set.
+/// Returns the result of a first check, as messages that the worker's state machine must handle before its first task.
 pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
     let root = Path::new("/");
     let memory = limits.read_memory(root)?;
@@ -38,8 +38,9 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
                 let memory = limits.read_memory(root).unwrap_or_default();
                 let shortage = memory.and_then(MemoryReading::shortage);
                 let lacks_memory = shortage.is_some();
-                // A pause is sent before the new memory reading, and the end of a pause after it. No task can then
-                // start on a host that is busy, or on the basis of an outdated reading.
+                // The order of the messages matters. A pause goes before the new memory reading, so that the reading
+                // cannot let a task start on a busy host. The end of a pause goes after the reading, so that no task
+                // starts on the basis of the old reading.
                 let verdict = debounce(&mut calm_polls, load.or(shortage));
                 let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
                 match verdict {
@@ -59,8 +60,8 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
     Ok(first.collect())
 }
 
-/// Turns one check of the host's limits into an input: a pause as soon as a limit is `exceeded`, and its end only after
-/// several good readings. `calm_polls` counts the consecutive good readings.
+/// Turns one check of the host's load and memory into a message for the worker's state machine. The worker pauses as
+/// soon as a limit is `exceeded`, but resumes only after several good checks in a row, which `calm_polls` counts.
 fn debounce(calm_polls: &mut u32, exceeded: Option<String>) -> Input {
     if let Some(reason) = exceeded {
         *calm_polls = 0;

@@ -29,8 +29,9 @@ impl Payload {
 
     /// Starts the task's delay now, so that any wait for its delay queue to be created counts as part of the delay.
     ///
-    /// This is safe only in a `worker run`, which notices a missing task by itself. Elsewhere the check for the end of
-    /// a job assumes, after a restart of the broker, that tasks stay in a delay queue for their whole delay.
+    /// The task may then spend less than its whole delay in that queue. Call this only in a `worker run`, which notices
+    /// a missing task by itself. Other workers rely on the whole delay when they check, after a restart of the broker,
+    /// whether a job is finished.
     pub fn start_delay_now(&mut self) {
         self.delay_started_at = Some(Instant::now());
     }

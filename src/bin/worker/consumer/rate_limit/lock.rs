@@ -18,12 +18,12 @@ use work_queue::queues::{Auxiliary, RATE_TOKENS, WorkQueue};
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often a worker that waits for the lock checks that the lock queue still has its token messages, which may have
-/// been purged or have expired.
+/// How often a worker that waits for the `--rate` lock checks that the lock's queue still has its tokens (the messages
+/// whose delivery grants the lock). They may have been purged or have expired.
 const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often the holder of the lock requeues its token message and receives one again, to stay below the broker's
-/// acknowledgement timeout.
+/// How often the holder of the `--rate` lock requeues its token (the unacknowledged message that grants the lock) and
+/// receives a token again. Otherwise the broker's acknowledgement timeout would expire.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How many recent measurements go into the estimate of the time that handing over the lock takes.
@@ -42,8 +42,8 @@ impl<'a> Lock<'a> {
     /// delivery grants the lock.
     pub fn open(connection: &'a mut Connection, work: &WorkQueue) -> Result<Self, Fault> {
         let queue = Auxiliary::Rate.name(&work.name);
-        // The queue is always declared, because only that proves that it has a single active consumer. Without that
-        // setting, every worker would hold the lock at once.
+        // The queue is declared even if it exists, because only a declaration verifies that it is a "single active
+        // consumer" queue. Without that setting, every worker would hold the lock at once.
         let channel = connection.channel()?;
         let found = channel.declare(&queue, &Auxiliary::Rate.arguments(&work.name))?;
         connection.spare = Some(channel);
@@ -82,15 +82,16 @@ impl<'a> Lock<'a> {
         Ok(self.channel.inspect(&self.queue)?.consumers > 1)
     }
 
-    /// Returns the network's round-trip time to the broker, taken from the fastest [`Self::join`]. Unlike
-    /// [`Self::round_trip`], it is known after the first join, and a busy host does not inflate it.
+    /// Returns the network's round-trip time to the broker: half the duration of the fastest [`Self::join`], which
+    /// takes two round trips. Unlike [`Self::round_trip`], this value is known after the first `join`, and a busy host
+    /// does not inflate it.
     pub fn latency(&self) -> Duration {
         self.fastest_join.get() / 2
     }
 
-    /// Estimates the time from one worker's release of the lock until the next worker has its token, as the median
-    /// of recent round trips. The mean would be too high after an outlier, and the workers would then exceed the
-    /// rate.
+    /// Estimates how long it takes to hand the lock to the next worker, as the median of recent round trips. The mean
+    /// would be too high after an outlier. The lock would then be released too early, and the workers would exceed
+    /// `--rate`.
     pub fn round_trip(&self) -> Duration {
         let mut samples = Vec::from(self.round_trips.borrow().clone());
         samples.sort_unstable();
@@ -111,8 +112,9 @@ impl<'a> Lock<'a> {
     }
 }
 
-/// Publishes the token messages of the lock queue. A refusal is no error if the queue has tokens already: under the
-/// policy `overflow: reject-publish`, the broker refuses the surplus tokens of workers that start together.
+/// Publishes the tokens (the messages whose delivery grants the lock) to `queue`. If the broker refuses a token but the
+/// queue already has some, that is no error: when several workers start together, the policy `overflow: reject-publish`
+/// may refuse the surplus tokens.
 fn supply_tokens(connection: &mut Connection, queue: &str) -> Result<(), Fault> {
     for _ in 0..RATE_TOKENS {
         if let Err(fault) =

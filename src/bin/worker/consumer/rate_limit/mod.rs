@@ -18,18 +18,19 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::{Backoff, Fault, Kind, spawn};
 use work_queue::queues::WorkQueue;
 
-/// A worker that has more tasks to start keeps the `--rate` lock for this many round trips to the broker. Handing the
-/// lock over takes one round trip, and so costs little of the rate even if the broker is far away.
+/// How long a worker with more tasks to start keeps the `--rate` lock, in round trips to the broker. Handing the lock
+/// over takes one round trip, so handovers cost only a small share of the time even if the broker is far away.
 const TURN_ROUND_TRIPS: u32 = 80;
 
-/// The shortest and longest time for which a worker with more tasks keeps the `--rate` lock. The maximum ensures that a
-/// worker that is cut off stops starting tasks before the broker has missed two heartbeats and passes the lock on.
+/// The lower and upper bound on how long a worker keeps the `--rate` lock (the right to start tasks) in one turn. The
+/// upper bound ensures that a worker that has lost contact with the broker stops starting tasks before the broker,
+/// after two missed heartbeats, gives the lock to another worker.
 const MIN_TURN: Duration = Duration::from_millis(100);
 const MAX_TURN: Duration = Duration::from_secs(5);
 
-/// The shortest and longest time for which a permit to start a task is valid; within these bounds it is a hundredth of
-/// the `--rate` interval. Permits expire because a late start could come too close to the next worker's start. An
-/// expired permit wastes a whole interval.
+/// The lower and upper bound on how long a permit to start a task under `--rate` is valid (otherwise a hundredth of the
+/// interval between starts). Permits expire because a late start could come too close to the next worker's start. They
+/// must not expire too soon, because each expired permit wastes a whole interval.
 const MIN_PERMIT_LIFETIME: Duration = Duration::from_millis(100);
 const MAX_PERMIT_LIFETIME: Duration = Duration::from_secs(1);
 
@@ -61,8 +62,8 @@ impl RateLimiter {
         outbox: Outbox,
     ) -> Result<Self, Fault> {
         let mut connector = connector.without_retries();
-        // This connection keeps its heartbeats even through an SSH tunnel. A silent host must lose the lock, or no
-        // worker could start a task.
+        // This connection uses heartbeats even through an SSH tunnel. A host that stops responding must lose the
+        // `--rate` lock, or no other worker could start a task.
         connector.options.is_supervised = false;
         connector.options.heartbeat = connector.options.heartbeat.min(MAX_HEARTBEAT);
         let (request_sender, requests) = unbounded();
@@ -144,8 +145,8 @@ impl Pacer {
             else {
                 return;
             };
-            // A broker limit is retried a few times, because workers give up their optional connections and queues when
-            // they learn of it.
+            // If the broker refuses because one of its limits is reached, try again a few times. Room may become free,
+            // because workers give up their optional connections and queues when they learn of such a limit.
             let may_pass = if fault.is_limit() {
                 self.outbox.send(Incoming::LimitReached(fault.clone()));
                 limit_retries -= 1;
@@ -219,8 +220,8 @@ impl Pacer {
         Ok(())
     }
 
-    /// Grants evenly spaced permits to start tasks while this worker holds the lock. Returns when the next request does
-    /// not come in time, or the worker has had the lock long enough.
+    /// Grants evenly spaced permits to start tasks while this worker holds the `--rate` lock. Returns when the event
+    /// loop does not request the next permit in time, or when the worker has had the lock long enough.
     fn grant_turn(
         &mut self,
         lock: &Lock,
@@ -241,8 +242,9 @@ impl Pacer {
                 expires: now + lifetime,
             });
             self.has_request = false;
-            // The next start is counted from the planned time, which makes up for small timer delays. It is at least
-            // half an interval away, because making up for larger delays would cause a burst.
+            // Plan the next start one interval after this start's planned time, not its actual time, to make up for
+            // small timer delays. Leave at least half an interval from now, because making up for a large delay would
+            // cause a burst of starts.
             self.next_start = (self.next_start + self.interval).max(now + self.interval / 2);
             // A worker without competitors may keep the lock longer, because releasing it and joining the line again
             // would cost two more round trips.

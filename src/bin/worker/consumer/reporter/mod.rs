@@ -25,16 +25,16 @@ use work_queue::task::headers;
 pub struct Settings {
     pub queue: QueueName,
     pub dead_letters: QueueName,
-    /// The highest number of slots so far. It is never lowered, because tasks may still overlap in the output after the
-    /// concurrency is reduced.
+    /// The highest number of slots (tasks that may run at once) that the worker has had. It is never lowered, because
+    /// several tasks may still be running and printing after the concurrency is reduced.
     pub slots: usize,
     pub ack: Ack,
     /// How long simulated work takes for each dot in a task's body; `None` if the worker has a command.
     pub dot: Option<Duration>,
     /// Whether the worker is part of a `worker run`, which prints the output of tasks itself.
     pub is_embedded: bool,
-    /// Whether the command gets its task on stdin only by default: the command has no placeholder, and no option asks
-    /// for stdin.
+    /// Whether the command gets its task on stdin although the user did not ask for that. This is the fallback for a
+    /// command without a placeholder such as `{}`.
     pub defaults_to_stdin: bool,
     /// This host's name, which the lines about failed tasks include; `None` unless the worker was started by `-S`.
     pub host: Option<String>,
@@ -247,8 +247,8 @@ impl<'a> Reporter<'a> {
                 self.report.output_failed(&error);
             }
         }
-        // Remember whether the command's output ended without a newline. A complete output is recorded only on a
-        // terminal; elsewhere a line that an earlier command left unterminated still counts as open.
+        // Make the worker's next line start with a line break if the command's output lacked its final newline. On a
+        // terminal this is always assumed, because the command may have written there without the worker seeing it.
         if stream == OutputStream::Stdout && (is_line_open || self.report.is_terminal()) {
             self.report.record_foreign_output(is_line_open);
         }

@@ -34,7 +34,8 @@ pub struct Lines {
     pub job: DeliveredTask,
     /// The lines, which are either all from stdout or all from stderr.
     pub text: Output,
-    /// The slot that sent these lines waits until this sender is dropped.
+    /// Dropping this sender tells the slot that sent these lines that they have been handled. The slot blocks until
+    /// then.
     pub(super) _pending: Sender<()>,
 }
 
