@@ -118,8 +118,9 @@ pub(super) fn run(
     Ok(())
 }
 
-/// Sleeps until the clock's next full second, after an interrupted cancellation that may have been stored.
-/// Timestamps count whole seconds, so that cancellation would also match a task sent later in the same second.
+/// Sleeps until the clock's next full second. Call this after an interrupted cancellation, which may have been stored.
+/// A cancellation applies to the tasks sent up to its timestamp, which is in whole seconds, so without the sleep it
+/// could also cancel a task that the user sends right afterwards.
 fn sleep_until_next_second() {
     let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
     thread::sleep(Duration::from_secs(1).saturating_sub(Duration::from_nanos(elapsed.into())));

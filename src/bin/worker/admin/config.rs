@@ -106,8 +106,8 @@ impl Config {
         found.ok_or_else(|| Fault::new(Kind::Queue, format!("there is no queue `{name}`")))
     }
 
-    /// Whether `fault` is a transient error whose reply names the history stream, which means that this stream does not
-    /// respond.
+    /// Whether `fault` shows that the job's history stream does not respond: it is a transient error, and the broker's
+    /// message names that stream.
     pub fn is_history_lost(&self, fault: &Fault) -> bool {
         let history = Auxiliary::History.name(&self.queue.name);
         let names_history = |reply| refusal::names_queue(reply, &history);

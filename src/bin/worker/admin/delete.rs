@@ -15,7 +15,8 @@ use work_queue::queues::{Auxiliary, ObjectType, QueueName};
 /// Deletes the work queue with its auxiliary queues and exchanges. Without `--yes`, only lists them.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let history = Auxiliary::History.name(&config.queue.name);
-    // If the history stream can be deleted by force, the command does not wait for that stream to respond.
+    // If `delete_stream` can remove an unresponsive history stream by force, do not retry when that stream fails to
+    // respond, but yield `None` at once.
     let found = match config.delete_stream {
         Some(_) => config.connect(report, |connection| {
             match find_queues(config, &connection, None, report) {

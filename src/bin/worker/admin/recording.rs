@@ -53,8 +53,8 @@ pub(super) fn record(
     }
 }
 
-/// Appends `change` to the stream of cancellations and pauses. If the broker's `max-queues` prevents
-/// creating that stream, deletes optional queues, asks the workers to give up theirs, and tries again.
+/// Appends `change` to the stream of cancellations and pauses. If the broker's limit on the number of queues prevents
+/// creating that stream, deletes queues that are not essential, asks the workers to do the same, and tries again.
 fn append_making_room(
     config: &Config,
     connection: &mut Connection,

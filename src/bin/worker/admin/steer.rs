@@ -181,8 +181,9 @@ fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Surv
     Ok(survey)
 }
 
-/// Fails unless every worker that `targets` addresses has replied. Unless each target names a single
-/// worker, any consumer that did not reply is a failure too, because it may be on an addressed host.
+/// Fails if a worker that `targets` addresses may not have received the request. That is so if no worker that matches
+/// some target has replied. If `targets` is empty or names a whole host, it is also so if any consumer has not replied,
+/// because that consumer may be an addressed worker.
 fn check_reached(
     config: &Config,
     survey: &Survey,

@@ -12,8 +12,8 @@ use work_queue::output::Report;
 /// The time limit for reading dead letters to find their ages. After it, no further batch is fetched.
 const READ_TIME: Duration = Duration::from_secs(1);
 
-/// Describes the ages of the dead letters, such as `5m02s to 7d00h old`. Returns `None` unless the queue holds exactly
-/// `count` letters and they can be read immediately, without the risk of losing any.
+/// Describes the ages of the dead letters, such as `5m02s to 7d00h old`. Returns `None` if the queue does not hold
+/// exactly `count` letters, if another client is reading them, or if reading them could make the broker drop some.
 pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<String> {
     let config = Config {
         queue: config.queue.clone(),

@@ -92,8 +92,8 @@ pub fn list_bodies(
     Err(Fault::new(Kind::Other, text))
 }
 
-/// Whether the sender gave `task` a header or a priority. Trace context headers do not count, because they come from
-/// the sender's environment.
+/// Whether the sender gave `task` a custom header or a priority. Headers for distributed tracing do not count, because
+/// they are copied from the sender's environment rather than set by an option.
 fn has_options(task: &Task) -> bool {
     let is_trace = |name| TRACE_CONTEXT.iter().any(|(header, _)| *header == name);
     let mut names = task.properties.headers().map(|(name, _)| name);

@@ -79,8 +79,9 @@ impl Cause {
         self.replace_variables(|_| PLACEHOLDER)
     }
 
-    /// Returns one entry for each `{}` in the result of `pattern`. The entry is the text that the `{}` replaced if that
-    /// text could also be an ordinary word of the error message, such as the folder name `in`. Otherwise it is `None`.
+    /// Returns one entry for each task-specific part of the error message, which `pattern` replaces with `{}`. The
+    /// entry is that part's text if the text could also be an ordinary word of the message, such as a folder named
+    /// `in`. Otherwise the entry is `None`.
     pub(super) fn words(&self) -> Vec<Option<Box<str>>> {
         let mut words = Vec::new();
         self.replace_variables(|text| {
@@ -121,9 +122,9 @@ impl Cause {
         pattern
     }
 
-    /// Returns the index of the first of `patterns` (other tasks' errors, with `{}` for the
-    /// variable parts) that matches this error. Comparing patterns for equality is not enough: the
-    /// task with the body `2` also gets a `{}` in `[Errno 2]`.
+    /// Returns the index of the first of `patterns` that matches this error. Each pattern is another task's error, with
+    /// `{}` for its task-specific parts. Comparing with this error's own pattern would miss matches: for a task with
+    /// the body `2`, that pattern has a false `{}` in `[Errno 2]`.
     pub(super) fn first_fit<'a>(
         &self,
         mut patterns: impl Iterator<Item = &'a str>,

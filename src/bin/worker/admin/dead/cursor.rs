@@ -22,8 +22,8 @@ use work_queue::queues::QueueName;
 const BATCH_BYTES: usize = 16 << 20;
 const MESSAGE_OVERHEAD: usize = 2 << 10;
 
-/// A batch fetches at most this many times the number of messages fetched so far. Batches grow gradually
-/// because their memory use is estimated from their first message, and later messages may be far larger.
+/// The maximum size of the next batch of dead letters, as a multiple of the number of messages fetched so far. Batches
+/// grow gradually because their memory use is estimated from their first message, and later ones may be far larger.
 const BATCH_GROWTH: usize = 10;
 
 /// How long to wait for a delivery before checking that the queue still has messages.
@@ -71,7 +71,8 @@ impl<'a> Marker<'a> {
                 }
                 return Ok(None);
             }
-            // Even if the queue is empty, loop once more: a delivery that was in transit arrives before this reply.
+            // Even if the count is 0, try once more to receive: the broker may have sent this consumer the last message
+            // just before counting. That message would have arrived by the time the count does.
             is_empty = count(channel, queue)?.ready == 0;
         }
         let text = format!("queue `{queue}` does not deliver its dead letters");
@@ -187,8 +188,8 @@ impl<'a> Cursor<'a> {
             unsettled: 1,
         });
         let batch = self.fetch_after(first, on_progress)?;
-        // Start a new marker (the consumer that shows that the queue is being read) on the next
-        // message. If there is none, the old marker stays until the cursor is closed.
+        // Start a new marker (a consumer that holds one message, to show other commands that the queue is being read)
+        // on the next message. If no message is left, the old marker stays until the cursor is closed.
         if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
             self.unfetched -= 1;
             if let Some(mut old) = self.marker.replace(next) {
@@ -198,8 +199,8 @@ impl<'a> Cursor<'a> {
         Ok(batch)
     }
 
-    /// Fetches a batch that starts with `first`. At least one message is left in the queue for the
-    /// next `Marker`, the consumer that shows that the queue is being read.
+    /// Fetches a batch that starts with `first`. Leaves at least one message in the queue, so that a `Marker` (a
+    /// consumer that shows other commands that the queue is being read) has a message to hold.
     fn fetch_after(
         &mut self,
         first: Delivery,
@@ -248,7 +249,8 @@ impl<'a> Cursor<'a> {
     /// Frees the client's memory for the deliveries with these `tokens`, whose messages stay in the
     /// queue and will be requeued. All tokens must be from one batch.
     pub(super) fn keep(&self, tokens: &[AckToken]) {
-        // The first token is skipped because it may belong to a `Marker`, whose message is requeued separately.
+        // The first token is skipped because its message may be held by the `Marker` consumer, which requeues that
+        // message separately from the rest of the batch.
         self.channel
             .forget_between(tokens.get(1..).unwrap_or_default());
     }
@@ -268,14 +270,15 @@ impl<'a> Cursor<'a> {
         self.channel.ack_all(tokens)
     }
 
-    /// Requeues all unacknowledged messages with `basic.nack`. From RabbitMQ 4.3 on, a nack does
-    /// not count towards the delivery limit, whereas closing the channel does.
+    /// Requeues all unacknowledged messages with `basic.nack`. Closing the channel would requeue them too, but would
+    /// count towards each message's delivery limit. From RabbitMQ 4.3 on, a nack does not.
     pub(super) fn close(&mut self) -> Result<(), Fault> {
         let Some(mut marker) = self.marker.take() else {
             return Ok(());
         };
-        // The marker is the one consumer that is still active. If its message comes before other unacknowledged
-        // messages, it is cancelled before those are requeued, because it would otherwise receive them again.
+        // `marker` is the only consumer that is still active, and holds one message. Requeue the messages in their
+        // original order: the other messages first if the marker's is the last. Otherwise cancel the marker before
+        // requeuing anything, because it would receive the requeued messages again.
         let is_last = self
             .groups
             .last()
@@ -296,8 +299,9 @@ impl<'a> Cursor<'a> {
             .map(drop)
     }
 
-    /// Requeues the unacknowledged messages, one consumer's group at a time, and waits until each group is ready again.
-    /// The wait keeps the messages in order, because a quorum queue preserves the order of only 32 pending frames.
+    /// Requeues the unacknowledged messages group by group, and waits after each group until the queue's count includes
+    /// it. Without the wait, the messages could be reordered: a quorum queue preserves the order of only 32 pending
+    /// requests.
     fn requeue_groups(&mut self) -> Result<(), Fault> {
         let mut groups = std::mem::take(&mut self.groups);
         groups.retain(|group| group.unsettled > 0);

@@ -79,8 +79,9 @@ pub(super) fn failed_at(task: &Task) -> Option<SystemTime> {
     humantime::parse_rfc3339(&task.properties.header(headers::FAILED_AT)?).ok()
 }
 
-/// Whether the failure time of `task` lies between `began` and now. A time in the future does not count, because
-/// it only shows a wrong clock on the worker, and would keep the dead letter from being replayed or dropped.
+/// Whether the failure time of `task` lies between `began` and now. Returns `false` for a time in the future, which
+/// only shows that the worker's clock is wrong. Callers skip the letters for which this is true, so such a letter could
+/// otherwise not be replayed or dropped.
 pub(super) fn failed_since(task: &Task, began: SystemTime) -> bool {
     failed_at(task).is_some_and(|at| began < at && at <= SystemTime::now() + CLOCK_TOLERANCE)
 }
@@ -88,8 +89,8 @@ pub(super) fn failed_since(task: &Task, began: SystemTime) -> bool {
 /// Counts the duplicates of each dead letter. A duplicate arises when a worker resends a dead
 /// letter that the broker had not confirmed.
 ///
-/// Copies are equal in body, properties and headers, which include the time of the failure and an
-/// ID for it. Letters that differ in anything, or do not record a failure, may be different tasks.
+/// Two letters are duplicates only if they are equal in body, properties and headers, including the headers with the
+/// time and the ID of the failure. A letter without a failure time is never a duplicate, as it may be a separate task.
 #[derive(Default)]
 pub(super) struct Copies(HashMap<u64, u32>);
 

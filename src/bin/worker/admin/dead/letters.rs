@@ -23,8 +23,8 @@ pub(super) struct Scope<'a> {
     pub work: &'a QueueName,
     pub selection: &'a Selection,
     pub purpose: Purpose,
-    /// If set, dead letters that failed after this time are not selected. It is the command's start
-    /// time, and is set only if the command removes letters and had to wait for another reader.
+    /// If set, dead letters that failed after this time are not selected. It is set to the command's start time if the
+    /// command removes letters and had to wait for another reader, so that failures during that wait are not removed.
     pub failed_before: Option<SystemTime>,
 }
 

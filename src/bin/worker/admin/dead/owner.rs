@@ -24,8 +24,9 @@ impl<'a> OwnerCheck<'a> {
         })
     }
 
-    /// Whether every message is a dead letter of the work queue. While another client is reading the queue, only the
-    /// first message is examined, because that client prevents the deletion anyway.
+    /// Whether every message in the dead-letter queue is a task that failed in this work queue. If another client is
+    /// reading the dead letters, only the first message is examined, because `worker delete` refuses to delete a queue
+    /// in use anyway.
     pub fn has_only_own_letters(self, report: &Report) -> Result<bool, Fault> {
         let is_own = |properties: &Properties| {
             let origin = properties.header(headers::QUEUE);
@@ -37,8 +38,8 @@ impl<'a> OwnerCheck<'a> {
         }
         let all = Selection::default();
         let mut letters = self.session.letters(&all, Purpose::Look, report)?;
-        // Check the first message alone. If this is really somebody's work queue, reading a whole
-        // batch would raise the delivery count of its tasks.
+        // Check the first message before fetching a whole batch. The queue may be somebody's work queue that merely has
+        // the name of a dead-letter queue, and fetching would raise the delivery count of its tasks.
         if !letters.peek().is_none_or(is_own) {
             return Ok(false);
         }

@@ -20,7 +20,7 @@ use work_queue::publisher::{
 use work_queue::queues::{Destination, QueueType, Thoroughness, WorkQueue};
 use work_queue::task::{Task, headers};
 
-/// How long the replay waits while the broker confirms no task or is unreachable.
+/// How long `worker dead replay` waits for the broker to confirm a task, or to become reachable, before it gives up.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of replayed tasks that may be unconfirmed at once. After a crash, this many
@@ -60,7 +60,8 @@ fn publisher_config(work: WorkQueue) -> publishing::Config {
     publishing::Config {
         work,
         declared_by: DeclaredBy::Publisher(Thoroughness::Quick),
-        // This is the type of the dead-letter queue. Any value will do, because a replay sends no dead letters.
+        // The publisher uses this type only for dead-letter queues. Any value will do, because a replay publishes only
+        // to the work queue.
         queue_type: QueueType::Classic,
         window: Size {
             messages: WINDOW,
@@ -110,8 +111,8 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// Stops sending letters because of `fault`. The confirms of tasks that were already sent are still awaited, so
-    /// that no task is duplicated.
+    /// Stops sending dead letters because of `fault`. The broker's confirms for the tasks already sent are still
+    /// awaited, so that their dead letters can be removed and no task ends up in both queues.
     fn stop(&mut self, fault: Fault) {
         self.unsent = None;
         self.fault.get_or_insert(fault);
@@ -183,8 +184,8 @@ impl MessageSource for Replay<'_> {
             return;
         }
         for Letter { task, token } in unsent {
-            // A duplicate can be removed at once, because the first copy stays a dead letter until
-            // its task is confirmed.
+            // A duplicate of an earlier dead letter can be removed without being sent. The task cannot be lost, because
+            // the earlier letter stays in the queue until the broker has confirmed its replay.
             if self.copies.record(&task).is_repeat {
                 self.counts.copies += 1;
                 self.finished.push(token);

@@ -105,8 +105,9 @@ impl<'a> Session<'a> {
             work: &self.config.queue.name,
             selection,
             purpose,
-            // A cut-off time is needed only after a wait. Otherwise tasks that fail later are queued
-            // behind the counted letters and are never read, so the workers' clocks need not be trusted.
+            // Exclude the tasks that failed after this command began, but only if it had to wait for another reader.
+            // Without a wait, such tasks are queued behind the letters that will be read, so the check, which depends
+            // on the workers' clocks, is needless.
             failed_before: (purpose == Purpose::Remove && has_waited).then_some(self.began),
         };
         Ok(Letters::new(scope, cursor, self.config.interrupt(), report))
@@ -125,8 +126,9 @@ impl<'a> Session<'a> {
             .and_then(|cursor| cursor.peek().cloned()))
     }
 
-    /// Whether the dead letters can be read without the risk of losing them. Before RabbitMQ 4.3, a quorum queue
-    /// counts each read towards a `delivery-limit` policy, and clients cannot see whether such a policy is set.
+    /// Whether the dead letters can be read without the risk of losing them, which is so for a classic queue or from
+    /// RabbitMQ 4.3 on. In earlier versions, a quorum queue counts each read as a delivery and may drop a message under
+    /// a `delivery-limit` policy, which clients cannot see.
     pub(super) fn can_look_harmlessly(&self) -> bool {
         let is_classic = |channel: Channel| {
             let arguments = Destination::Dead(self.queue.clone())
@@ -184,8 +186,8 @@ impl<'a> Session<'a> {
                 continue;
             }
             was_empty = false;
-            // Another command may have started to consume at the same moment. In that case the
-            // cursor is dropped below, which requeues the letter that it holds.
+            // Start reading if no other client is. If another command turns out to have started at the same moment, the
+            // filter below drops the cursor, which requeues the letter that it has received.
             let cursor = if is_free { self.cursor(channel)? } else { None };
             if let Some(cursor) =
                 cursor.filter(|cursor| cursor.other_consumers() <= counts.consumers)

@@ -13,14 +13,16 @@ use work_queue::queues::{
 
 /// The evidence that a queue belongs to the work queue, and does not merely have a matching name.
 enum Evidence {
-    /// The queue's name is proof enough. A dead-letter queue must also hold only tasks that failed in this work queue.
+    /// The queue's name is proof enough that it belongs to the work queue. For a dead-letter queue, the caller also
+    /// checks that all its messages failed in this work queue.
     Named,
     /// The queue belongs to the work queue if the broker accepts a redeclaration with these arguments.
     Arguments(QueueArguments),
-    /// The queue must have an `x-expires`, which results queues have and an unrelated work queue does not.
+    /// The queue belongs to the work queue if it has the argument `x-expires`, which results queues have and an
+    /// unrelated work queue of the same name does not.
     Expires,
-    /// The queue must have the arguments of the index that lists results queues. They differ
-    /// between releases, so they have a check of their own.
+    /// The queue belongs to the work queue if it has the arguments of the queue that lists the results queues.
+    /// `Arguments` cannot express this, because those arguments differ between releases.
     ResultsIndex,
 }
 
@@ -93,8 +95,8 @@ pub(super) fn find_queues(
     let work = &config.queue.name;
     let dead = work.dead_letters();
     let open = || OwnerCheck::open(config, &dead, report);
-    // All queues are counted first, so that a message that arrives while the dead letters are read is recognized as
-    // new.
+    // Count all queues before reading the dead letters, which may take long. A message that arrives meanwhile then
+    // exceeds these counts, and stops the deletion.
     let (existing, mut check) = connection.overlap(
         |connection| existing_candidates(config, connection, without),
         |connection| {
@@ -138,7 +140,8 @@ fn existing_candidates(
     without: Option<&str>,
 ) -> Result<Vec<(Candidate, Declared)>, Fault> {
     let (trusted, candidates) = connection.overlap(
-        // Called only for its error: it fails if the broker's counts cannot be trusted, as without a majority.
+        // This call is made only for its error: it fails if the broker's counts cannot be trusted, as when most nodes
+        // of the cluster are down.
         |connection| inspect_work_queue(connection, &config.queue.name),
         |connection| candidates(config, connection),
     );
@@ -152,9 +155,10 @@ fn existing_candidates(
     Ok(existing)
 }
 
-/// Returns the queues that may belong to the work queue, in the order of deletion. Each comes before the
-/// index that lists it, so that an interrupted deletion can be repeated. The stream of cancellations and
-/// pauses comes after the work queue, so that they still apply if deleting the work queue is refused.
+/// Returns the queues that may belong to the work queue, in the order in which to delete them. A delay or results queue
+/// comes before the queue that lists its name, so that it can still be found if the deletion is interrupted. The stream
+/// of cancellations and pauses comes after the work queue, so that it stays in force if the work queue cannot be
+/// deleted.
 fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>, Fault> {
     let work = &config.queue.name;
     let mut all = Vec::new();

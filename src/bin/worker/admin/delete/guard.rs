@@ -84,8 +84,8 @@ impl<'a> Guard<'a> {
         Ok((seen, deleted))
     }
 
-    /// Fails if a sender has created a delay queue since the old ones were deleted. Its tasks would
-    /// have no queue to return to.
+    /// Fails if a sender has created a new delay queue since this command deleted the delay queues. The work queue must
+    /// then be kept, because the new queue's tasks move to it when their delay is over.
     fn check_delay_queues(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         for delay in self
             .delays
@@ -95,8 +95,8 @@ impl<'a> Guard<'a> {
             .map(Auxiliary::Delay)
         {
             let name = delay.name(self.work);
-            // Only a real delay queue accepts this redeclaration. An unrelated queue with such a
-            // name was kept on purpose, and is ignored here.
+            // Redeclare the queue with the arguments of a delay queue, which succeeds only if it is one. An unrelated
+            // queue that merely has such a name was deliberately not deleted, and must not cause an error.
             if connection
                 .channel()?
                 .declare(&name, &delay.arguments(self.work))

@@ -29,8 +29,9 @@ impl Balance {
             Some(snapshot) => Count::AtLeast(snapshot.remaining()),
             None => Count::AtLeast(0),
         };
-        // Missing tasks can be counted only if nothing is moving and the history is whole. If the
-        // broker has dropped the oldest records, a task's outcome may have been among them.
+        // Missing tasks can be counted only if no task is moving between queues and workers, and the history is
+        // complete. For example, if the broker has dropped the oldest records, a task's outcome may have been among
+        // them.
         let is_countable = left.exact().is_some()
             && !gaps.contains(&Gap::Trimmed)
             && snapshot.is_some_and(is_at_rest)
@@ -44,8 +45,8 @@ impl Balance {
         } else if totals.knows_all_sent && left.minimum() == 0 {
             Count::Exactly(missing)
         } else {
-            // Only a lower bound, because the tasks in the queue may be others than the history's
-            // unfinished tasks. They may have been replayed, or sent without `--history`.
+            // `missing` is only a lower bound. It assumes that each task in the queue is one of the history's
+            // unfinished tasks, but some may instead have been replayed, or sent without `--history`.
             Count::AtLeast(missing)
         };
         Self {

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::queues::QueueName;
 
-/// How often to check whether a missing history stream has been created. This is rare because each
-/// failed check leaves a line in the broker's log.
+/// How often to check whether a missing history stream has been created. The interval is long because each failed check
+/// leaves a line in the broker's log.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What all workers have done so far, according to the history.

@@ -22,8 +22,8 @@ use work_queue::task::line;
 /// The maximum number of tasks that are listed on a terminal if several match the search. The latest are shown.
 const MAX_LISTED: usize = 15;
 
-/// How a task matches the search text of `worker logs`, from worst to best. Only the best matches
-/// are used, because otherwise `1.mov` would also select `11.mov`.
+/// How well a task matches the search text of `worker logs`, from worst to best. Only the tasks with the best kind of
+/// match are used, so that a search for `1.mov` does not also select `11.mov`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Match {
     Part,
@@ -109,8 +109,8 @@ impl Search<'_> {
             let Some(quality) = self.quality(&task.id, &task.body, is_whole_body) else {
                 continue;
             };
-            // The running attempt replaces recorded attempts with its ID and body. A successful attempt with another
-            // log file belongs to a different task, and is kept.
+            // Remove the recorded attempts with the same ID and body, since the running attempt supersedes them. Keep
+            // one that succeeded and has a different log file, because it must belong to a different task.
             all.retain(|it| {
                 let may_be_same =
                     it.outcome.is_some_and(|it| it != Outcome::Done) || it.log == task.log;

@@ -111,8 +111,8 @@ fn read(
             // The queue's state is optional, because a user may be allowed to read the history and nothing else.
             Err(_) => None,
         };
-        // Records of earlier input lists may have been skipped. Read from the start, because only
-        // the whole history shows whether all records of a running worker have arrived.
+        // The first read may have skipped the records of the job's earlier input lists. If workers are running, read
+        // again from the start, because only the whole history shows whether all of a worker's records have arrived.
         if period.lists.is_some() && snapshot.iter().any(|it| !it.workers.is_empty()) {
             reader.rewind();
         }

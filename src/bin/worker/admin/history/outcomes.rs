@@ -9,9 +9,11 @@ use work_queue::base::Fault;
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
 
-/// Passes every attempt in the history to `on_attempt`, and waits briefly for records that running
-/// workers have not written yet. `lists` holds the batch IDs of a job's successive input lists. If it is
-/// given, attempts from before the latest list may be left out, and other attempts may be passed twice.
+/// Passes every attempt in the job's history to `on_attempt`, waiting briefly for records that running workers have not
+/// written yet.
+///
+/// `lists` holds the batch IDs of the input lists that the job was given over time. If it is given, attempts from
+/// before the latest list may be skipped, and an attempt may be passed twice.
 pub fn attempts(
     config: &Config,
     lists: Option<Batches>,

@@ -16,8 +16,8 @@ pub struct Run {
 
 impl Runs {
     pub fn add(&mut self, attempt: &Attempt<'_>) {
-        // Replayed tasks are ignored, because a late replay would stretch its batch's time span
-        // over all batches that ran in between, and they would count as one run.
+        // Ignore tasks that were replayed from the dead letters. A late replay would stretch its batch's time span over
+        // all batches that ran in between, and all these batches would then be merged into one run.
         let Some((batch, start_ms)) = attempt.origin().filter(|_| attempt.replays == 0) else {
             return;
         };

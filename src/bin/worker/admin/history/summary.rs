@@ -169,8 +169,8 @@ fn host_table(
     lines
 }
 
-/// Returns a remark if `host` mostly fails, or is much slower than `typical_us`. Failing is mentioned only
-/// if `is_job_sound` (some host mostly succeeds), because otherwise the job is at fault, not the host.
+/// Returns a remark if most attempts on `host` fail, or if its tasks take much longer than `typical_us`. Failures are
+/// remarked on only if some other host mostly succeeds (`is_job_sound`), because otherwise the job is at fault.
 fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<String> {
     if is_job_sound && host.mostly_fails() {
         return Some("mostly fails".to_owned());

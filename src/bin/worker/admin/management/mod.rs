@@ -157,8 +157,8 @@ fn unacknowledged_count(queue: &Value) -> Option<u64> {
     queue["messages_unacknowledged"].as_u64()
 }
 
-/// Builds the `name` parameter for queues whose whole name matches `regex`. The API ignores letter
-/// case unless the pattern turns that off, whereas queue names are case-sensitive.
+/// Builds the management API's `name` parameter that selects the queues whose whole name matches `regex`. `(?-i)` is
+/// added because the API ignores letter case by default, whereas queue names are case-sensitive.
 fn name_filter(regex: &str) -> String {
     percent_encode(&format!("(?-i)^{regex}$"))
 }

@@ -1,5 +1,5 @@
-//! Shows the failed attempts in a status. A retry waits behind all other tasks, so without these lines a failure would
-//! not be visible until the end of a long job.
+//! Shows the failed attempts in `worker status`. A task's retry waits behind all other tasks, so without these lines a
+//! failure would become visible, as a dead letter, only at the end of a long job.
 
 use super::columns::{compact, without_middle};
 use super::task_table::task_label;
@@ -27,9 +27,9 @@ pub fn failure_lines(view: &View, max_errors: usize, width: usize) -> Vec<String
     lines
 }
 
-/// Produces the lines about failed attempts when `worker status --watch` writes to a pipe or a
-/// file. Any change of the count or of the latest failure gives a line, even without a new failure,
-/// since the previous line may have been inexact.
+/// Produces the lines about failed attempts when `worker status --watch` writes to a pipe or a file. A line is produced
+/// whenever the number of failures or the latest failure differs from the previous line. That can happen without a new
+/// failure, when it corrects an inexact line.
 #[derive(Default)]
 pub struct FailureLog {
     /// What the previous line showed: the number of failed attempts, and the task ID and attempt number of the latest.

@@ -58,8 +58,9 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
                 None => screen::log_line(&view),
             },
             (Refresh::Watch, Some((height, width))) => {
-                // Before the first draw, scroll the terminal's earlier contents out of the way. No terminal
-                // mode is changed, so the last status stays visible and nothing needs restoring after a kill.
+                // Before the first draw, scroll the terminal's earlier contents out of the way. Unlike switching to the
+                // alternate screen, this leaves the last status visible, and nothing needs restoring if the process is
+                // killed.
                 let scroll = "\n".repeat(if is_on_screen { 0 } else { height });
                 let lines = screen::render(&view, Layout::Live { width, height }, alert);
                 let frame = lines.join(&format!("{ERASE_LINE_END}\n"));

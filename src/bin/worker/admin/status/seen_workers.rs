@@ -39,8 +39,9 @@ impl SeenWorkers {
         self.unresponsive.append(&mut self.replying);
         self.unresponsive
             .retain(|last| !present.contains(&*last.status.id));
-        // A worker that did not reply is assumed to have exited, unless the broker still counts it as a consumer. If
-        // the broker counts fewer than are missing, those that were draining (about to exit) are forgotten first.
+        // Of the workers that have stopped replying, keep only as many as the broker still counts as connected, and
+        // assume that the rest have exited. The sort puts draining workers (those about to exit) last, so that they are
+        // dropped first.
         self.unresponsive
             .sort_by_key(|last| last.status.state == WorkerState::Draining);
         let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);

@@ -6,8 +6,8 @@ use crate::requests::{WorkerState, WorkerStatus};
 /// A worker is slow if its speed is at most this fraction of the median speed.
 const SLOW_SHARE: f64 = 0.6;
 
-/// A worker can be called slow only once a worker of median speed would have done this many tasks
-/// in the same time. With fewer tasks, a single long task would make the worker look slow.
+/// The minimum number of tasks that a worker would have done at the median speed in the measured period, for it to be
+/// judged slow. With fewer tasks, a single long task would make the worker look slow.
 const MIN_EXPECTED_TASKS: f64 = 8.0;
 
 /// The median speed of the busy workers, in tasks per slot and millisecond.

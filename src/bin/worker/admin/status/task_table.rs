@@ -10,8 +10,8 @@ use serde_json::Value;
 use std::time::Duration;
 use work_queue::base::escape;
 
-/// Returns the table of the oldest running tasks, with at most `max_rows` rows. The ID column is shown only if no other
-/// column has to be cut for it. Otherwise each ID is printed below its row, except in the live view.
+/// Returns the table of the oldest running tasks, with at most `max_rows` rows. Task IDs get a column if the table then
+/// still fits the width. Otherwise each ID is printed below its row or, with `--watch`, omitted.
 pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     let mut tasks = view.tasks();
     if tasks.is_empty() || max_rows == 0 {

@@ -61,8 +61,9 @@ impl View<'_> {
             .ok()
     }
 
-    /// Returns the number of tasks that wait for a retry. After its delay, a retry waits at the end of the work queue,
-    /// where only the history can distinguish it from a new task.
+    /// Returns the number of tasks that wait for a retry. The number comes from the job's history where possible,
+    /// because a retry whose delay is over waits in the work queue, where the broker's counts cannot tell it from a new
+    /// task.
     pub fn awaiting_retry(&self) -> u64 {
         let tasks = self.tasks();
         let started = tasks.iter().filter(|(_, task)| task.attempt > 1).count();
