@@ -21,13 +21,13 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the broker may take to confirm a request. While a worker's queue is on a node that is
-/// frozen or switched off, RabbitMQ 4.3 routes a channel's first request only when its attempt to
-/// reach that node has failed, after up to seven seconds (`net_setuptime`).
+/// How long to wait for the broker to confirm a request to the workers. The time must exceed seven seconds: if a
+/// worker's queue is on a frozen or switched-off cluster node, RabbitMQ 4.3 first tries that long to reach the node
+/// (`net_setuptime`) before it routes the first request of a channel.
 pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long to wait for the broker to confirm a request if speed matters more than completeness, as in
-/// `worker status`. Once a cluster node is known not to respond, the timeout for replies applies instead.
+/// How long to wait for the broker to confirm a request to the workers if speed matters more than reaching them all, as
+/// in `worker status`. It is not used once a cluster node is known not to respond; the reply timeout is used then.
 const HURRIED_CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The maximum number of replies that are kept for one request. Any further worker counts as not having replied.
@@ -37,8 +37,8 @@ const MAX_REPLIES: usize = 10_000;
 /// while new workers keep arriving, as when a supervisor restarts them after `worker stop`.
 const MAX_DURATION: Duration = Duration::from_secs(30);
 
-/// The maximum number of rounds for one request. A new round, in which all workers must reply again, starts
-/// when a worker leaves, so workers that keep leaving would otherwise prolong the request without end.
+/// The maximum number of times that all workers are asked to reply to one request. They are asked anew whenever a
+/// worker leaves, so without a limit, workers that keep leaving would prolong the request without end.
 const MAX_ROUNDS: u32 = 5;
 
 /// Whether a request to the workers waits for all their replies, or only for the first.
@@ -64,8 +64,9 @@ pub(super) enum BroadcastOutcome {
     Alarm(String),
 }
 
-/// One round of a request to all workers, with the workers that have replied in it. A new round starts when a worker
-/// leaves, because the earlier replies can then no longer be compared with the broker's counts ([`Headcount`]).
+/// One attempt (round) to get a reply from every worker, with the workers that have replied in it. When a worker
+/// leaves, a new round starts from zero, because the number of replies so far can no longer be compared with the
+/// broker's count of workers ([`Headcount`]).
 struct Round {
     number: u32,
     /// The correlation ID of this round's requests. A worker replies once per ID, however often the
@@ -95,7 +96,8 @@ pub(super) struct Broadcast<'a> {
     timing: Timing,
     started: Instant,
     was_confirmed: bool,
-    /// The time from which the reply timeout counts: the latest reply, the first confirm, or else the start.
+    /// The time from which the reply timeout is measured. It is reset by each new reply, and by the broker's first
+    /// confirm of the request.
     last_reply: Instant,
     interrupt: &'a WhenInterrupted,
     pub headcount: Headcount,
@@ -198,7 +200,8 @@ impl<'a> Broadcast<'a> {
 
     fn confirm_timeout(&self, connection: &Connection) -> Duration {
         match self.headcount.routing() {
-            // After a nack, a repeated request is routed at once and only its own nack is late, so wait only briefly.
+            // The broker has already rejected (nacked) this request once. It delivers a repeat to the reachable workers
+            // at once, and only its next nack is slow to arrive, so wait only briefly.
             Routing::Nacked => self.repeat_interval(),
             _ if !self.timing.is_hurried => CONFIRM_TIMEOUT,
             _ if connection.has_stalls() => self.timeout(),
@@ -208,9 +211,9 @@ impl<'a> Broadcast<'a> {
 
     /// Asks the broker again how many workers should reply, since some may have exited or stopped consuming.
     ///
-    /// A worker that exited after replying would hide a silent worker in the counts, even if its reply is still in
-    /// transit. If the counts have fallen, all workers must therefore reply again. This is safe because every
-    /// request is idempotent.
+    /// If the broker's counts have fallen, all workers must reply again. Otherwise the reply of a worker that has since
+    /// exited, even a reply still in transit, would make up for a worker that has not replied. Repeating is safe
+    /// because every request is idempotent.
     fn recount(&mut self, connection: &Connection) -> Result<(), Fault> {
         if self.round.number == MAX_ROUNDS {
             return Ok(());
@@ -234,8 +237,8 @@ impl<'a> Broadcast<'a> {
             .publish_through(&exchange, "", properties, &self.body)
     }
 
-    /// Receives the broker's confirm of the request and the workers' replies. Returns `None` if the
-    /// wait times out while some are still missing.
+    /// Receives the broker's confirm of the request and the workers' replies. Returns `None` if the wait times out
+    /// while the confirm or a reply is still missing.
     fn collect(
         &mut self,
         confirms: &mut Confirms<'_>,

@@ -11,8 +11,8 @@ use work_queue::amqp::{Connection, OptionalConnection, Properties, check_name};
 use work_queue::base::{Fault, is_interrupted};
 use work_queue::queues::{Auxiliary, QueueName};
 
-/// After the broker has blocked a request with a memory or disk alarm, how long the alarm is assumed to last
-/// before the next attempt. Each attempt leaves a blocked connection on the broker until its heartbeat fails.
+/// How long to send no further request after the broker has blocked one with a memory or disk alarm. The pause is
+/// needed because each attempt leaves a blocked connection on the broker, until its heartbeat times out.
 const ALARM_RECHECK: Duration = Duration::from_secs(5);
 
 /// The outcome of one request to all workers of a queue: their replies, and what is known about missing replies.
@@ -26,7 +26,7 @@ pub struct Survey {
     /// A cluster node that is down, if any, with the number of consumers that did not reply because
     /// they were probably connected to it. Those consumers are not included in `silent`.
     pub lost_node: Option<LostNode>,
-    /// Whether the work queue's consumers could not be counted, so that more may have failed to reply than is known.
+    /// Whether counting the work queue's consumers has failed. If so, more replies may be missing than `silent` says.
     pub is_uncounted: bool,
     /// Whether a task was waiting, or a worker or consumer left, while the replies were collected. A task
     /// may then be missing from both the workers' replies and the queue counts that are read afterwards.
@@ -86,8 +86,9 @@ impl Client {
         self.is_hurried = true;
     }
 
-    /// Makes requests skip the count of workers that neither consume tasks nor listen for requests; the caller counts
-    /// those itself. The queue that counts them is usually missing, so each count leaves an error in the broker's log.
+    /// Stops this client from counting the workers that neither consume tasks nor listen for requests, for a caller
+    /// that counts them itself. Counting twice is worth avoiding: the queue on which such workers register is usually
+    /// missing, and each attempt to count it then leaves an error in the broker's log.
     pub fn leave_unlisted_to_caller(&mut self) {
         self.skips_unlisted = true;
     }

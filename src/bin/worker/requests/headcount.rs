@@ -21,7 +21,8 @@ pub(super) struct Headcount {
     /// Whether `unlisted` is left at 0, because the caller counts those workers itself.
     skips_unlisted: bool,
     routing: Routing,
-    /// Whether the cluster node is down that hosts the queue which counts the listening workers.
+    /// Whether the listening workers cannot be counted because the queue on which they register is on a cluster node
+    /// that is down.
     has_lost_node: bool,
     /// Whether the work queue had waiting tasks at any time that it was counted during this request.
     pub saw_ready_tasks: bool,
@@ -33,7 +34,7 @@ pub(super) enum Routing {
     /// The request has reached no worker's queue.
     #[default]
     Nowhere,
-    /// The broker has not confirmed the request, as while a worker's queue is on a frozen node.
+    /// The broker has not confirmed the request. This happens, for example, while a worker's queue is on a frozen node.
     Unconfirmed,
     Delivered,
     /// The broker has nacked the request, as RabbitMQ 4.3 does while a worker's queue is on a dead node.
@@ -44,10 +45,11 @@ pub(super) enum Routing {
 /// the consumers that were connected to that node until the node returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LostNode {
-    /// The number of consumers that did not reply and were probably connected to this node, as
-    /// nothing shows them alive.
+    /// The number of consumers that did not reply and show no other sign of life, so that they were probably connected
+    /// to the node that is down.
     pub consumers: u64,
-    /// Whether the node is known to be down. False if it merely does not respond, and the cluster may not have noticed.
+    /// Whether the node is known to be down. False if the node only fails to respond, in which case the cluster may not
+    /// have declared it dead yet.
     pub is_certain: bool,
 }
 
@@ -132,21 +134,23 @@ impl Headcount {
         listeners.saturating_sub(replied.workers) + self.unlisted
     }
 
-    /// Returns the number of the work queue's consumers that belong neither to a worker that
-    /// replied nor to one that [`Self::silent_workers`] counts.
+    /// Returns the number of the work queue's consumers that are left after subtracting those of the workers that
+    /// replied, and one for each worker that is known to be connected but did not reply.
     fn unexplained(&self, replied: Replied) -> u64 {
         let consumers = self.consumers.unwrap_or(0);
         consumers.saturating_sub(replied.consumers + self.silent_workers(replied))
     }
 
-    /// Returns the number of missing replies. This is a lower bound: the broker counts listening workers and
-    /// consumers of the work queue separately, and those missing from both counts are assumed to be the same workers.
+    /// Returns a lower bound for the number of missing replies. The broker counts the workers that listen for requests
+    /// and the consumers of the work queue separately. If both counts exceed the replies, the two surpluses are assumed
+    /// to be the same workers, although they might not be.
     pub fn missing(&self, replied: Replied) -> u64 {
         self.silent_workers(replied) + self.unexplained(replied)
     }
 
-    /// Returns which kind of client has not replied yet, which decides how long to wait. While a cluster node is
-    /// down, even a worker that is counted as listening may be gone, so it gets only a consumer's shorter wait.
+    /// Returns whether the missing reply is expected from a listening worker or only from an unknown consumer, which
+    /// gets a shorter timeout. Returns `Consumer` unless the broker has confirmed delivery of the request, because
+    /// while a cluster node is down, even a worker that is counted as listening may be gone.
     pub fn awaited(&self, replied: Replied) -> Awaited {
         // At least one worker is assumed, because a new worker receives requests a few round trips
         // before it is counted.
@@ -160,8 +164,8 @@ impl Headcount {
         }
     }
 
-    /// If there are signs that a cluster node is down, returns how many missing replies that
-    /// explains, and how certain it is.
+    /// If a cluster node seems to be down, returns the number of consumers that probably did not reply for that reason,
+    /// and whether the node is certainly down.
     pub fn lost_node(&self, replied: Replied) -> Option<LostNode> {
         let consumers = self.unexplained(replied);
         let is_certain = self.routing != Routing::Unconfirmed;

@@ -42,11 +42,11 @@ pub enum Request {
     },
     /// Asks the `targets` to finish their running tasks and exit.
     Stop { targets: Vec<Target> },
-    /// Tells a worker that `worker -S` has lost contact with its host and given it up. The worker
-    /// stops, and never resumes commands that were suspended.
+    /// Tells a worker that the `worker -S` process which started it over ssh has lost contact with its host and given
+    /// up on that host. The worker then stops, without resuming any commands that it has suspended.
     Dismiss { target: Target },
-    /// Announces that the worker with the ID `watcher` is checking for the end of the job, so the other workers
-    /// need not. `workers` is the number of workers that it has seen. Only workers that have tasks reply.
+    /// Announces that the worker with the ID `watcher` is checking for the end of the job, so the other workers need
+    /// not check. `workers` is how many workers it has counted. Only workers that have tasks reply.
     Watch {
         watcher: u64,
         workers: u16,
@@ -54,15 +54,15 @@ pub enum Request {
         /// does not exist. That saves the other workers from checking for it themselves.
         #[serde(default)]
         lacks_stream: bool,
-        /// The number of a non-persistent message that is in the index of delay queues. If that
-        /// message is still there after an outage, the broker has not restarted.
+        /// The random number that identifies a non-persistent message which the announcing worker has seen on the
+        /// broker. If that message is still there after an outage, the broker has not restarted.
         #[serde(default)]
         marker: Option<u64>,
     },
     /// Announces that the worker `watcher` has found the job finished. `dead` is the number of dead letters, if known.
     Finished { watcher: u64, dead: Option<u64> },
-    /// Announces that a worker which was backing off after repeated failures works again, so an
-    /// outage that affects the other workers may be over.
+    /// Announces that a worker, which had been pausing after repeated task failures, is succeeding again. Other workers
+    /// that pause for the same cause may then be able to continue too.
     Recovered,
     /// Asks all workers to give up their optional resources of one kind, such as queues or
     /// connections, because a client has hit the broker's limit for that kind.
@@ -139,7 +139,8 @@ pub struct Reply {
     pub status: WorkerStatus,
     /// Whether the worker has carried out the request. False if it was not addressed, or was unable to.
     pub applied: bool,
-    /// In a reply to [`Request::Refresh`]: the running tasks that the worker terminated because of that cancellation.
+    /// The running tasks that the worker has terminated because of the cancellation that a [`Request::Refresh`] named.
+    /// Empty in replies to other requests.
     pub terminated: Vec<TerminatedTask>,
 }
 

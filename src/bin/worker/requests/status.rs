@@ -32,8 +32,8 @@ pub struct WorkerStatus {
     pub rate_outage: String,
     /// The delays of the delay queues that the worker uses or may use.
     pub delays_ms: Vec<u64>,
-    /// For how much longer the broker may be late in releasing delayed tasks, after an outage that
-    /// this worker saw. Release 0.2.0 relies on this field alone; later releases prefer `connection`.
+    /// For how much longer the broker may hold back delayed tasks because of an outage that this worker saw. It is sent
+    /// for readers of release 0.2.0; later releases use the `connection` field if that is present.
     pub delays_held_ms: u64,
     /// What the worker's connection shows about broker restarts. `None` while the worker is
     /// disconnected, and from releases without this field.
@@ -54,8 +54,8 @@ pub struct WorkerStatus {
     pub history_records: Option<u64>,
     /// The number of different tasks that have failed on this worker since its last success.
     pub failures_in_a_row: u64,
-    /// While the worker blames failures on an outage (`--circuit-breaker DUR`): the time until it
-    /// counts them against the tasks again.
+    /// The time until failed attempts count against their tasks' retries again. Set only while the worker attributes
+    /// failures to an outage rather than to the tasks (`--circuit-breaker DUR`).
     pub outage_left_ms: Option<u64>,
     /// The number of tasks that were delivered to the worker and have not started.
     pub prefetched: u64,
@@ -81,8 +81,8 @@ impl WorkerStatus {
 pub struct ConnectionReport {
     /// How long the connection on which the worker consumes tasks has been open.
     pub age_ms: u64,
-    /// The delays that the index of delay queues listed when this connection was opened. `None` if
-    /// the worker has not read the index, which it does only after an outage.
+    /// The delays, in milliseconds, for which the broker listed a delay queue when this connection was opened. `None`
+    /// if the worker has not read that list, which it reads only after an outage.
     pub indexed_delays: Option<Vec<u64>>,
     /// The latest period in which the worker had no connection, if any.
     pub interruption: Option<InterruptionReport>,
@@ -97,11 +97,11 @@ pub struct InterruptionReport {
     pub ended_ms_ago: u64,
     /// Whether, at some point while the worker was disconnected, no node of the broker accepted a connection.
     pub was_outage: bool,
-    /// How long ago the worker's last pending retry should have left its delay queue, or zero if it is not due
-    /// yet. A retry is pending if the worker had published it before reconnecting and had not received it again.
+    /// How long ago the delay of the worker's last pending retry expired, or zero if it has not expired yet. A retry is
+    /// pending if the worker had sent it to a delay queue before reconnecting, and had not received it back.
     pub retry_due_ms_ago: Option<u64>,
-    /// The number of a non-persistent message that was in the index of delay queues before the
-    /// connection broke. If that message is still there, the broker has not restarted.
+    /// The random number that identifies a non-persistent message which was on the broker before the connection broke.
+    /// If that message is still there, the broker has not restarted.
     pub marker: Option<u64>,
 }
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-/// The minimum time to wait for the reply of a worker that is known to be listening for requests.
-/// It may be far from the broker although this client is near: with a round trip of 300 ms, it
-/// needs 3.3 s to finish its current request, connect with TLS and reply.
+/// The minimum time to wait for the reply of a worker that is known to be listening for requests. The value allows for
+/// a worker that is far from the broker even if this client is near: with a round trip of 300 ms, a worker needs 3.3 s
+/// to finish its current request, connect with TLS and reply.
 const WORKER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The minimum time to wait for a worker that must read a new pause or cancellation from the stream before
