@@ -32,8 +32,8 @@ pub(super) struct Counter {
     work: QueueName,
     pub delays: DelayFinder,
     dead_letter_queues: BTreeSet<String>,
-    /// Which of the queues that list workers exist. Such a queue has no messages, and workers register as its
-    /// consumers.
+    /// Tracks which of the queues for counting workers exist. These queues hold no messages: a worker registers by
+    /// consuming from one, so its consumer count is a number of workers.
     lists: Presence,
     dead: Presence,
     has_counted: bool,
@@ -72,8 +72,8 @@ impl Counter {
     /// Counts the workers, then the delay queues, then the work queue and its dead letters: the order in which a failed
     /// task passes through them. The returned snapshot has no status replies from workers.
     ///
-    /// If the broker is far away, the tasks are counted concurrently with rereading the list of delay queues. They are
-    /// counted a second time if that list has a new delay.
+    /// If the broker is far away, time is saved by counting the tasks while the list of delay queues is being reread.
+    /// If that list turns out to name a new delay queue, the tasks are counted again.
     pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let scope = plan.scope;
         let knows_index =
@@ -117,8 +117,9 @@ impl Counter {
         let (counts, counted) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
-                // Skip the check for false zeros. Without the workers' replies, these counts never decide that a job is
-                // finished. If they are zero, a full observation follows, which does check.
+                // Do not check whether counts of zero are false, as they can be while the queue elects a leader node. A
+                // count without the workers' replies never decides that a job is finished: if it is zero, a full
+                // observation follows, which does check.
                 Workers::Omitted => unverified_work_queue(connection, work),
             },
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
@@ -135,9 +136,9 @@ impl Counter {
     }
 }
 
-/// Counts the workers that reply to requests, the paused workers and the workers that may not reply, into `snapshot`.
-/// Each group is counted as the consumers of a queue of its own. A count that the broker refuses or cannot provide is
-/// left out.
+/// Stores three numbers of workers in `snapshot`: those that listen for requests, those that are paused, and those that
+/// lack the permission to reply. Each kind registers as a consumer of a separate queue. A count that the broker refuses
+/// or cannot provide is left out.
 fn count_workers(
     connection: &Connection,
     work: &QueueName,
@@ -153,8 +154,8 @@ fn count_workers(
     let roster = Auxiliary::Roster.name(work);
     if scope == Scope::Known && presence.is_due(&roster, scope) {
         snapshot.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
-        // If no worker has registered to reply to requests, also look for the two other queues on which workers
-        // register. Only they can then show that a worker exists.
+        // If no worker is registered as listening for requests, also look for the queues on which paused workers and
+        // workers without the permission to reply register. Only these queues can then show that a worker exists.
         if snapshot.roster.is_none_or(|workers| workers == 0) {
             scope = Scope::Listed;
         }

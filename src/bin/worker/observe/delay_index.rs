@@ -7,8 +7,8 @@ use work_queue::base::Fault;
 use work_queue::history::CutShort;
 use work_queue::queues::{Auxiliary, Index, QueueName};
 
-/// The message that `worker wait` puts in the delay index (the queue that lists the delay queues) while it waits for
-/// tasks that a restarted broker may hold back. `worker status` reads it. It expires within seconds.
+/// The body of a message by which `worker wait` tells `worker status` that a restarted broker may be holding back
+/// delayed tasks. The message is put in the queue that lists the delay queues, and expires within seconds.
 pub const HOLD_NOTICE: &str = "held";
 
 /// The prefix of a marker, which is followed by a random number. A marker is a non-persistent message in the queue that
@@ -42,7 +42,8 @@ impl DelayIndex {
             .expect(&Auxiliary::DelayIndex.name(&self.work));
     }
 
-    /// Makes the next update read the index again, because that update may use another connection.
+    /// Makes the next `update` read the index queue even if its message count is unchanged, because that update may use
+    /// another connection.
     pub fn forget(&mut self) {
         self.entries = None;
         self.presence = Presence::default();
@@ -90,8 +91,9 @@ impl DelayIndex {
             cut_short: texts.filter_map(|it| CutShort::from_entry(it)).collect(),
             ..DelayQueues::default()
         };
-        // The message count can reveal a change only if no entry expires. `HOLD_NOTICE` does expire, which could cancel
-        // out an added entry.
+        // Remember the message count, so that the next read can be skipped if the count is unchanged. Do not while
+        // another client is reading the queue or a `HOLD_NOTICE` is in it: that notice expires, which could cancel out
+        // an added entry in the count.
         let is_stable = counts.consumers == 0 && !self.content.has_hold_notice;
         self.entries = is_stable.then_some(counts.ready);
         Ok(())

@@ -22,11 +22,11 @@ pub struct DelayQueues {
     pub markers: BTreeSet<u64>,
     /// How long this broker may hold back delayed tasks after a restart, or `None` if that was not determined.
     pub broker_hold_time: Option<Duration>,
-    /// The input lists that a sender has recorded as incomplete, because it stopped before their end.
+    /// The records left by senders (such as `new_task`) that stopped before they had sent their whole list of inputs.
     pub cut_short: BTreeSet<CutShort>,
     /// Why the queue that lists the delay queues could not be read.
     pub index_fault: Option<Fault>,
-    /// Why a delay queue could not be counted, if it is known to exist or workers are configured to use it.
+    /// The error from counting a delay queue. A refusal of access is ignored if the queue's name was only a guess.
     pub count_fault: Option<Fault>,
 }
 

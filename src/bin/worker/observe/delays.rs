@@ -18,8 +18,8 @@ const GUESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of delays that are remembered from the workers' replies, as delay queues to look for.
 const MAX_HINTS: usize = 1000;
 
-/// Finds the delay queues, which AMQP cannot list. It takes their delays from a list on the broker, the command line,
-/// the workers' replies, and guesses. All delays are in milliseconds.
+/// Finds the delay queues of a work queue. AMQP cannot list queues, so each name is derived from a delay in
+/// milliseconds. The delays come from a list on the broker, the command line, the workers' replies, and guesses.
 pub struct DelayFinder {
     work: QueueName,
     /// The delays whose queues are in the broker's list of delay queues, or have been found before.
@@ -30,8 +30,8 @@ pub struct DelayFinder {
     pub(super) index: DelayIndex,
     has_seen_failure: bool,
     may_sweep: bool,
-    /// Whether the queues of all [`round_delays`] have been looked for since tasks were last seen. That is done when
-    /// the broker's list of delay queues is unavailable.
+    /// Whether a queue has been looked for under each common delay ([`round_delays`]) since tasks were last seen. This
+    /// slow search is the fallback for when the broker's list of delay queues is unavailable.
     has_swept: bool,
 }
 
@@ -49,8 +49,9 @@ impl DelayFinder {
         }
     }
 
-    /// Adds the retry delays that `worker` has reported to those that are looked for. When a worker first reports a
-    /// failed task, also checks again for the list of delay queues, which the retry has probably created.
+    /// Adds the retry delays that `worker` has reported to the delays whose queues are looked for. At the first report
+    /// of a failed task, also schedules a new check for the broker's list of delay queues, because sending the task's
+    /// retry has probably created that list.
     pub fn hint(&mut self, worker: &WorkerStatus) {
         if worker.holds_tasks() {
             self.on_tasks();
@@ -168,8 +169,8 @@ impl DelayFinder {
     }
 }
 
-/// Returns the delays whose queues may exist because the queue for `ms` does. One is twice `ms`, as in exponential
-/// backoff. The other is 1 ms longer, which a publisher switches to if it cannot use the queue for `ms`.
+/// Given that a delay queue for `ms` exists, returns two further delays that are worth looking for. Twice `ms` is the
+/// next step of an exponential backoff. `ms + 1` is what a publisher uses if it cannot use the queue for `ms`.
 fn successors(ms: u64) -> impl Iterator<Item = u64> {
     [ms.checked_mul(2), ms.checked_add(1)].into_iter().flatten()
 }

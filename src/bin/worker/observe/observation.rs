@@ -3,8 +3,8 @@
 use crate::requests::{LostNode, WorkerStatus};
 use std::time::Instant;
 
-/// The observed state of a queue and its workers. The values are fetched in the order listed, which is the order in
-/// which a failing task moves, so that a moving task is not missed.
+/// The observed state of a queue and its workers. The workers, the delay queues and the work queue are normally read in
+/// that order. A failed task moves in the same order, so it is not missed while it moves.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Observation<'a> {
     /// The workers that replied to the status request.
@@ -23,8 +23,8 @@ pub struct Observation<'a> {
     pub ready: u64,
     /// Whether the work queue has reported no consumers. A queue falsely reports that while it elects a leader node.
     pub has_no_consumers: bool,
-    /// Whether the work queue may be without a leader node: it reported no consumers although a worker was consuming
-    /// just before. That worker may also just have exited.
+    /// Whether the work queue may be without a leader node, which would make its counts false. The sign is that it
+    /// reported no consumers just after a worker reported consuming, although that worker may simply have exited.
     pub may_lack_leader: bool,
     /// Whether a consumer has come or gone during the observation, so that its tasks may be missing from all counts.
     pub has_unsurveyed_consumers: bool,

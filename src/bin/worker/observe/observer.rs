@@ -26,8 +26,8 @@ pub struct Observer {
     /// When the job's history was last checked for senders, and which senders were still sending then.
     active_senders: Option<(Instant, Vec<String>)>,
     lost_sender: Option<String>,
-    /// Returns whether this process writes into the pipe that a given sender reads. Such a sender cannot finish before
-    /// this process does, so it must not be waited for.
+    /// A function that takes the name of the pipe from which a sender (such as `new_task`) reads, and returns whether
+    /// this process keeps that pipe open. If so, the sender cannot finish first, and must not be waited for.
     pub feeds: fn(&str) -> bool,
 }
 
@@ -88,8 +88,8 @@ impl Observer {
             ..
         } = self;
         let mut read_and_ask = || {
-            // Read the history over the client's connection and not the main one, because RabbitMQ 4.3 closes a
-            // connection that reads a stream too soon after a restart.
+            // Read the history stream over the connection for worker requests, so as not to risk the main connection:
+            // RabbitMQ 4.3 closes a connection that reads a stream too soon after a restart.
             let for_history = reads_senders.then(|| client.connection().map(|it| it.share()));
             let read = || for_history.map(|it| recent_senders(&mut it?, work, *feeds));
             let mut ask = || match plan.workers {
@@ -152,8 +152,9 @@ impl Observer {
                 let earlier = self
                     .active_senders
                     .replace((Instant::now(), active.clone()));
-                // Compare with the previous read only if it is recent. Otherwise a sender may have finished normally so
-                // long ago that its closing message was not read, and it would be reported as lost.
+                // A sender is reported as lost if it was active at the previous read and is now neither active nor
+                // finished. Skip this if the previous read is old, because only recent messages are read, and the
+                // message with which a sender finished normally may no longer be among them.
                 let earlier = earlier.filter(|(at, _)| at.elapsed() < SENDER_TIMEOUT / 2);
                 let mut earlier = earlier.into_iter().flat_map(|(_, names)| names);
                 self.lost_sender =

@@ -43,8 +43,8 @@ impl PauseReader {
     }
 }
 
-/// Reads from the stream of pauses and cancellations whether the queue is paused. Reading may take long, so a short
-/// timeout applies only while a cluster node does not respond.
+/// Reads from the stream of pauses and cancellations whether the queue is paused. A short timeout is applied only if a
+/// cluster node is known not to respond, because reading the stream may take long even on a healthy broker.
 fn read_pause(connection: &mut Connection, work: &QueueName) -> PauseState {
     let stream = Auxiliary::Stream.name(work);
     let work = work.clone();

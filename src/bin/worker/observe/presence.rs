@@ -13,8 +13,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// Which auxiliary queues to look for on the broker. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// The queues that were found before. The queues that list the workers and the delays are also looked for
-    /// occasionally.
+    /// Only the queues that were found before. As an exception, the queues that list the workers and the delay queues
+    /// are looked for occasionally even if they were missing.
     Known,
     /// Every queue that was found before, or that the command line, a worker or the broker's list of delay queues
     /// names.

@@ -7,8 +7,9 @@
 use work_queue::amqp::{Connection, Declared};
 use work_queue::queues::{Auxiliary, inspect_briefly};
 
-/// Returns how many consumers of the dead-letter queue `queue` may be holding dead letters, given its `counts`.
-/// Workers that use `queue` as their work queue are excluded, because they remove the letters permanently.
+/// Returns how many consumers of the dead-letter queue `queue` may have received messages that they will put back, and
+/// that are meanwhile missing from its `counts`. Workers that use `queue` as their work queue are not included, because
+/// they remove its messages for good.
 pub fn readers(connection: &Connection, queue: &str, counts: Declared) -> u32 {
     if counts.consumers == 0 {
         return 0;

@@ -79,7 +79,7 @@ pub struct Snapshot {
     /// Why the work queue could not be counted.
     pub work_fault: Option<Fault>,
     /// Whether the work queue may be electing a leader node: it reported no tasks and no consumers, although a worker
-    /// reported that it consumes. `work_fault` is then set for that reason alone.
+    /// reported that it consumes. If true, `work_fault` describes this suspicion, not an error from the broker.
     pub may_lack_leader: bool,
     pub delays: DelayQueues,
     /// Whether the broker may have restarted recently, and may therefore be holding back delayed tasks.
@@ -141,8 +141,9 @@ impl Snapshot {
             }
             Err(fault) => self.survey_fault = Some(fault),
         }
-        // Count the paused workers that did not reply as silent too. A worker of an earlier release that pauses because
-        // of its host's load shows only as a consumer of `QUEUE.paused`.
+        // Add to `silent` the workers that are registered as paused but did not reply. A worker of an earlier release
+        // that pauses because of its host's load would otherwise be missed: it shows only as a consumer of
+        // `QUEUE.paused`.
         let inactive = self.total(|worker| u64::from(worker.state != WorkerState::Active));
         self.silent = self.silent.max(self.paused.saturating_sub(inactive));
         if self.survey_fault.is_some() {
@@ -212,8 +213,8 @@ impl Snapshot {
     /// Returns the number of delayed tasks that the broker counts.
     fn in_delay_queues(&self) -> Count {
         let found = self.delays.tasks();
-        // If the broker has no list of delay queues, the count is exact only if all consumers have replied. The others
-        // may be workers that create delay queues without listing them.
+        // If the broker has no list of delay queues, the count is exact only if all consumers have replied. A consumer
+        // that has not replied may be a worker that creates delay queues without listing them.
         let all_found =
             self.delays.fault().is_none() && (self.delays.has_index || !self.misses_workers());
         match self.stats.and_then(|stats| stats.delayed) {
@@ -233,8 +234,8 @@ impl Snapshot {
 
     /// Returns the facts in this snapshot that decide whether the job is finished.
     pub fn observation(&self) -> Observation<'_> {
-        // Report an unreachable auxiliary queue as a lost cluster node. The queue may never return, and the wait for a
-        // lost node is limited.
+        // If the list of delay queues, a delay queue or a dead-letter queue is unreachable, report that as a lost
+        // cluster node. The wait for a lost node has a time limit, which is needed because the queue may never return.
         let delayed = self.in_delay_queues();
         let has_lost_index =
             delayed.exact().is_none() && self.delays.fault().is_some_and(Fault::is_unavailable);
@@ -281,8 +282,8 @@ impl Snapshot {
         }
     }
 
-    /// Returns the maximum number of tasks per second that `--rate` allows. A short measurement can show a higher rate,
-    /// since a worker starts its first task without waiting.
+    /// Returns the maximum number of tasks per second that `--rate` allows. A throughput that is measured over a short
+    /// time can exceed this limit, since a worker starts its first task without waiting.
     pub fn max_throughput(&self) -> f64 {
         let intervals = self.workers.iter().map(|worker| worker.start_interval);
         // A worker without `--rate` has `None`, which sorts first and so removes the limit.
@@ -290,7 +291,7 @@ impl Snapshot {
         shortest.map_or(f64::INFINITY, |interval| interval.as_secs_f64().recip())
     }
 
-    /// Returns the reason why the rate limit of `--rate` is blocked, if any worker reports such a reason.
+    /// Returns why the workers cannot coordinate their task starts for `--rate`, if any worker reports such a problem.
     pub fn rate_outage(&self) -> Option<&str> {
         let mut outages = self.workers.iter().map(|worker| &*worker.rate_outage);
         outages.find(|outage| !outage.is_empty())
@@ -335,8 +336,8 @@ impl Snapshot {
             && states.all(|state| state == WorkerState::BackingOff)
     }
 
-    /// If all workers are pausing after repeated failures, returns a message with the last error and with the time at
-    /// which failures count again.
+    /// If all workers are pausing after repeated failures, returns a message that says so. It includes the last error
+    /// and, if known, the time from which failures use up the tasks' retries again.
     pub fn describe_backoff(&self) -> Option<String> {
         let waiting = self.workers.iter().filter(|_| self.is_backing_off());
         let worker = waiting.max_by_key(|worker| (worker.outage_left_ms, &worker.id))?;

@@ -17,8 +17,8 @@ use work_queue::history::{Attempt, Header, Outcome, batch_of};
 struct WriterState {
     /// The header of the latest message that this process wrote to the history.
     header: Header,
-    /// The time of this process's first message in the history. For a sender, it is the first message that reports a
-    /// published task.
+    /// The time of this process's first message in the history, in milliseconds since 1970. For a sender, messages from
+    /// before it had published any task do not count.
     first_ms: u64,
     /// The sequence number that this process's next attempt record is expected to have.
     next: u64,
@@ -29,8 +29,8 @@ struct WriterState {
 
 #[derive(Clone, Copy)]
 struct TaskState {
-    /// The outcome that counts for the task. `replays` is how often the task had been replayed from the dead letters
-    /// before that outcome.
+    /// The outcome under which the task is counted in the totals. The next field, `replays`, is how often the task had
+    /// been sent again from the dead-letter queue before that outcome.
     outcome: Outcome,
     replays: u32,
     was_retried: bool,
@@ -39,9 +39,9 @@ struct TaskState {
 }
 
 impl TaskState {
-    /// Returns a rank for choosing which of a task's outcomes counts, since the records of different workers arrive in
-    /// any order. A success ranks highest. Otherwise the latest replay of the task wins, and within it the most final
-    /// outcome.
+    /// Returns a key for choosing among several recorded outcomes of one task: the highest is counted. The order of the
+    /// records cannot decide, since different workers write them. A success beats everything else, then a later replay
+    /// beats an earlier one, and then the more final outcome wins.
     fn rank(self) -> (bool, u32, Outcome) {
         (self.outcome == Outcome::Done, self.replays, self.outcome)
     }

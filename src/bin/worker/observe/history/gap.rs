@@ -24,8 +24,8 @@ pub enum Gap {
     NoSender(u64),
     /// This many tasks were published, but neither confirmed by the broker nor seen by a worker.
     Unconfirmed(u64),
-    /// This many outcomes were not counted, because their tasks have no unique ID and an equal task already had an
-    /// outcome.
+    /// This many outcomes were left out of the totals. Each belongs to a task without a unique ID, which cannot be told
+    /// apart from an identical task that already had an outcome.
     Ambiguous(u64),
 }
 

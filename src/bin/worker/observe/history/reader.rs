@@ -11,11 +11,12 @@ use work_queue::history::{Attempt, Header};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// The maximum number of tasks that the reader keeps in memory. Beyond it, the reader forgets them all and rereads the
-/// history from the start. The broker trims the history, so it holds far fewer tasks.
+/// history from the start. That frees memory because the broker deletes old records, so the history itself holds far
+/// fewer tasks.
 const MAX_TASKS: usize = 3_000_000;
 
-/// Identifies the last message that was read. The first line distinguishes that message from a message at the same
-/// offset in a recreated stream.
+/// Identifies the last message that was read from the history stream. Its first line is kept with its offset, because
+/// if the stream is deleted and created again, a different message may have the same offset.
 struct Position {
     offset: u64,
     first_line: Vec<u8>,
@@ -26,8 +27,8 @@ pub struct Reader {
     stream: String,
     accounts: Accounts,
     position: Option<Position>,
-    /// The input lists of a job of `worker run`. If this is set, the first read may skip the records that precede the
-    /// latest list.
+    /// The batch IDs of the input lists that a job of `worker run` was given over time. If set, the first read may skip
+    /// the history records from before the latest list.
     lists: Option<Batches>,
 }
 
@@ -41,9 +42,9 @@ impl Reader {
         }
     }
 
-    /// Makes the first read skip the records of those input `lists` that a later list of the job has replaced. The read
-    /// starts at the last message from the sender of a replaced list, because all records of the latest list follow
-    /// that message.
+    /// Makes the first read skip the history of a job's earlier input lists. `lists` has the batch IDs of the lists
+    /// that the job was given over time. The read starts at the last message from the sender of an earlier list,
+    /// because all records of the latest list follow that message.
     pub fn skipping_replaced(self, lists: Option<Batches>) -> Self {
         Self { lists, ..self }
     }

@@ -24,9 +24,9 @@ pub struct RecentSenders {
     pub finished: Vec<String>,
 }
 
-/// Returns the senders that have recently written to the history, or no senders if there is no history. If `is_fed`
-/// says that this process writes to a sender's input pipe, that sender counts as finished, since it cannot end before
-/// this process does.
+/// Returns the senders (such as `new_task`) that have recently written to the job's history, or none if there is no
+/// history. `is_fed` returns whether this process writes into a given pipe. A sender that reads such a pipe is listed
+/// as finished, because it cannot end before this process does and so must not be waited for.
 pub fn recent_senders(
     connection: &mut Connection,
     work: &QueueName,

@@ -6,9 +6,9 @@ use crate::requests::WorkerStatus;
 use std::collections::{HashMap, HashSet};
 use work_queue::history::{Batch, CutShort, Outcome, batch_of};
 
-/// The broker trims the oldest messages of the history. A batch or period that began at least this long after the
-/// oldest remaining message has lost no records. The margin allows for the intervals between a process's messages, and
-/// for differences between clocks.
+/// The safety margin for deciding that a batch or period has lost no records when the broker trimmed the oldest
+/// messages of the history: it must have begun more than this long after the oldest remaining message. The margin
+/// allows for the intervals between a process's messages, and for differences between clocks.
 const TRIM_MARGIN_MS: u64 = 60_000;
 
 /// The numbers of tasks, by their last outcome.
@@ -39,8 +39,8 @@ impl Accounts {
     /// Returns the task totals, and every reason why the history is incomplete. `workers` are the workers that are
     /// running now.
     ///
-    /// With `--since`, the totals cover the batches that began since then, and every other task that has had an attempt
-    /// since.
+    /// With `--since`, the totals cover all tasks of the batches that began after that time, and any other task that
+    /// has had an attempt after that time.
     pub fn account(&self, workers: &[WorkerStatus]) -> (Totals, Vec<Gap>) {
         let (mut totals, mut seen) = self.count_tasks();
         let start_ms = self.scope_start_ms();
@@ -74,8 +74,8 @@ impl Accounts {
         let without_sender: u64 = seen.into_values().sum();
         totals.sent = totals.sent.saturating_add(without_sender);
         let counted_gaps = [
-            // Do not report a missing sender if the broker has trimmed old records, which may have included the
-            // sender's.
+            // Report tasks that no sender has recorded, unless the broker has trimmed old records, because the sender's
+            // records may have been among those.
             (without_sender > 0 && !is_trimmed).then_some(Gap::NoSender(without_sender)),
             (unconfirmed > 0).then_some(Gap::Unconfirmed(unconfirmed)),
             (self.ambiguous > 0).then_some(Gap::Ambiguous(self.ambiguous)),
