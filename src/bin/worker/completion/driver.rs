@@ -16,8 +16,8 @@ use work_queue::queues::{Auxiliary, QueueName};
 /// The operations that differ between the two callers of `await_verdict`: `worker wait`, and a worker with
 /// `--until-done`.
 pub trait Caller {
-    /// Returns whether this process writes into the pipe that a given sender reads. Such a sender cannot finish before
-    /// this process does, so it must not be waited for.
+    /// A function that takes the name of the pipe from which a sender (such as `new_task`) reads, and returns whether
+    /// this process keeps that pipe open. If so, the sender cannot finish first, and must not be waited for.
     const FEEDS: fn(&str) -> bool = |_| false;
 
     fn warn(&self, text: &str);
@@ -35,8 +35,8 @@ pub trait Caller {
     /// Returns the counts of the management API, or `None` if the API is not used or does not reply.
     fn stats(&self) -> Result<Option<QueueStats>, Fault>;
 
-    /// Sleeps until `deadline` at most. Returns whether the caller has tasks of its own, or fails with
-    /// [`work_queue::base::Kind::Interrupted`] once the caller no longer waits for the end of the job.
+    /// Sleeps until `deadline` at the latest, and returns whether this process is busy with tasks of its own. Fails
+    /// with [`work_queue::base::Kind::Interrupted`] if this process should stop waiting for the end of the job.
     fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault>;
 }
 
@@ -76,8 +76,8 @@ pub fn await_verdict<C: Caller>(
             Step::Warn(text) => caller.warn(&text),
             Step::WarnAlways(text) => caller.warn_always(&text),
             Step::WarnOfSilentConsumer(text) => caller.warn_of_silent_consumer(&text),
-            // A failure is ignored: workers that miss the news that the job is finished elect another worker to check
-            // again.
+            // A failure to send is ignored. Workers that are not told that the job is finished elect another worker,
+            // which finds that out again.
             Step::Notify(request) => drop(driver.observer.client().notify(&request)),
             Step::NoteHold(lifetime) => {
                 let properties = Properties::default().with_expiration(lifetime.as_millis());
@@ -96,8 +96,9 @@ pub fn await_verdict<C: Caller>(
     }
 }
 
-/// Takes a snapshot of the job for a command that only displays it. The count of delayed tasks is marked as uncertain
-/// if a restarted broker may be holding some back, by the same rules that `worker wait` uses.
+/// Takes a snapshot of the job's queues and workers for a command that only displays it, such as `worker status`. Sets
+/// the snapshot's `may_hold_delays` if a restarted broker may be holding back delayed tasks, judged as in
+/// `worker wait`.
 pub fn display_snapshot(
     observer: &mut Observer,
     outages: &mut Outages,
@@ -116,8 +117,8 @@ struct Driver<'a> {
     poller: Poller<'a>,
     observer: Observer,
     connects_together: bool,
-    /// Whether to keep checking if the stream of cancellations and pauses exists. False once it does, or once the
-    /// broker has refused the check.
+    /// Whether to keep checking if the stream of cancellations and pauses exists. Becomes false once the stream is
+    /// found, or once the broker has refused the check.
     polls_stream: bool,
     /// Whether to keep publishing to the queue that lists the delay queues. False once that has failed permanently, as
     /// for lack of permission.
@@ -185,7 +186,8 @@ impl Driver<'_> {
             return client.notify(request).map(|()| Answer::Busy(Vec::new()));
         };
         let survey = client.ask_any(request, timeout)?;
-        // Remember each worker's delay queues, because it may exit before it is asked again and leave retries in them.
+        // Remember which delay queues each worker uses, because the worker may exit before the next status request
+        // while its retries are still in those queues.
         for worker in survey.workers() {
             self.observer.remember_queues(worker);
         }
@@ -213,7 +215,8 @@ impl Driver<'_> {
     }
 
     /// Publishes a non-persistent `entry` to the delay index (the queue that lists the delay queues). A failure is
-    /// ignored: without the entry, a wait after an outage only takes longer, or is not shown by `worker status`.
+    /// ignored because such entries are optional: they only shorten the wait after a broker outage, or let
+    /// `worker status` show that wait.
     fn add_to_index(&mut self, entry: &str, properties: Properties) {
         if self.may_write_index {
             let index = Auxiliary::DelayIndex.name(self.work);

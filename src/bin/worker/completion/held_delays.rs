@@ -95,8 +95,8 @@ impl ConnectionLog {
         self.indexed_delays.get_or_insert(delays);
     }
 
-    /// Remembers `marker`, unless it is `None`. A marker is the number in a non-persistent message on the broker, whose
-    /// survival shows that the broker has not restarted.
+    /// Remembers `marker`, unless it is `None`. A marker is the random number in a non-persistent message on the
+    /// broker. If that message is still there after an outage, the broker has not restarted.
     pub fn on_marker(&mut self, marker: Option<u64>) {
         self.marker = marker.or(self.marker);
     }

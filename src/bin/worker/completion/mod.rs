@@ -8,10 +8,11 @@
 //!
 //! A task is with a sender, in the work queue, in a worker, in a delay queue, or moving between them.
 //!
-//! **The healthy case** is termination detection in two waves. The first wave surveys the workers, and then reads
-//! the senders and counts all queues. If it finds no task, the second wave does the same after the *settle time*.
-//! The job is finished if the second wave finds no task either, and if the delivery counters, the delay queues and
-//! the number of dead letters are unchanged. No moving task escapes both waves:
+//! **The healthy case** is termination detection in two waves. The first wave looks for active senders, asks all
+//! workers for their status, and counts all queues. If it finds no task, the second wave does the same after a short
+//! wait, the *settle time*. The job is finished if the second wave finds no task either, and if the workers' counts of
+//! received tasks (*delivery counters*), the delay queues and the number of dead letters are unchanged. No moving task
+//! escapes both waves:
 //!
 //! | a task that moves | shows because |
 //! | --- | --- |
@@ -21,9 +22,9 @@
 //! | from the dead letters | their number changes, or their reader is counted and awaited |
 //! | from a sender | with a history, the sender is listed until its last confirm |
 //!
-//! A counter dies with its worker. So if a worker or consumer comes or goes, the settle time starts
-//! again, unless nobody was left to take a task. The broker's consumer counts say how many replies to
-//! expect, and a missing reply, count or permission is never taken for zero.
+//! A worker's delivery counter is lost when the worker exits. So if a worker or consumer comes or goes, the settle time
+//! starts again, unless nobody was left to take a task. The broker's consumer counts say how many replies to expect,
+//! and a missing reply, count or permission is never taken to mean that there are no tasks.
 //!
 //! **Each fault** hides tasks for a while. The second wave starts only when that time is over.
 //!
@@ -36,12 +37,12 @@
 //! | a silent sender | a living one writes within 20 s | wait that long, and warn |
 //! | a restart | due tasks leave a delay queue within the hold time | wait that long |
 //!
-//! Any outage that an observer or a worker has seen may be a restart. `core::outages` lifts that doubt
-//! only on evidence: the broker has not restarted, or a delay queue was new or had nothing due. In a
-//! cluster, a node that has kept running counts as evidence for all.
+//! Any outage that an observer or a worker has seen is treated as a restart of the broker, unless `core::outages` finds
+//! evidence that the broker has not restarted, or that each delay queue was new or had no task due. In a cluster, one
+//! node that has kept running counts as evidence that no node has restarted.
 //!
-//! Everything else saves work or explains a wait, and cannot change a verdict: the election of a
-//! watcher, the pace of the rounds, and the cheap questions that end a round while tasks are left.
+//! The remaining mechanisms only save work or explain a wait, and cannot change whether a job counts as finished: the
+//! election of a watcher, the intervals between checks, and the cheap checks that suffice while tasks are left.
 
 pub mod core;
 mod driver;

@@ -7,7 +7,7 @@ use crate::requests::{Request, WorkerStatus};
 use std::time::{Duration, Instant};
 use work_queue::base::Fault;
 
-/// Who is waiting for the job to finish.
+/// The kind of process that is waiting for the job to finish.
 #[derive(Clone, Debug)]
 pub enum Role {
     /// The command `worker wait`.
@@ -29,8 +29,8 @@ impl Role {
         }
     }
 
-    /// Returns when the worker that runs this watcher last reconnected to the broker, according to its reply in `seen`.
-    /// Returns `None` for `worker wait`, or if the worker has never reconnected.
+    /// Returns when the worker that is watching the job last reconnected to the broker, according to that worker's own
+    /// status reply in `seen`. Returns `None` for `worker wait`, or if the worker has never reconnected.
     pub(super) fn reconnected_at(&self, seen: &Snapshot, now: Instant) -> Option<Instant> {
         let Self::Watcher { worker, .. } = self else {
             return None;
@@ -53,8 +53,8 @@ pub enum Step {
     Warn(String),
     /// Print this warning even under `--quiet`, because it explains a wait of minutes.
     WarnAlways(String),
-    /// Print this warning about a consumer of the queue that does not reply to status requests. It is a separate step
-    /// because the caller may know whose consumer that is.
+    /// Print this warning, which says that a consumer of the queue does not reply to status requests. This warning has
+    /// a variant of its own because the caller may know which program the consumer belongs to.
     WarnOfSilentConsumer(String),
     /// Add a marker (a non-persistent message with a random number) to the queue that lists the delay queues. If the
     /// marker is still there after an outage, the broker has not restarted.
@@ -71,8 +71,9 @@ pub enum Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
     Observe(Plan),
-    /// Tell all workers that the worker `watcher` is watching for the end of the job, so that they need not. `workers`
-    /// is their number. With a `timeout`, also wait that long for a reply from any worker that has tasks.
+    /// Tell all workers that the worker with the ID `watcher` is checking for the end of the job, so the others need
+    /// not check. `workers` is the number of workers. With a `timeout`, also wait that long for a reply from any worker
+    /// that has tasks.
     Announce {
         watcher: u64,
         workers: u16,
@@ -84,6 +85,6 @@ pub enum Question {
 #[derive(Debug)]
 pub enum Answer {
     Snapshot(Box<Snapshot>),
-    /// The workers that have replied to a `Question::Announce`, which only workers with tasks do.
+    /// The workers that have replied to a `Question::Announce`. Only workers that have tasks reply to it.
     Busy(Vec<WorkerStatus>),
 }

@@ -25,9 +25,9 @@
 //! A job is often finished when an observer starts, or when the workers that a watcher knew to be busy become idle.
 //! In those cases, the next survey is replaced by a search.
 //!
-//! `settling` judges the snapshots, with the evidence that `outages` has weighed. `visibility` gives up
-//! if the end cannot be seen, and `warnings` explains why the job is not finished. `pace` has the
-//! intervals.
+//! `settling` decides from the snapshots whether the job is finished, and `outages` tells it whether a broker restart
+//! may be hiding tasks. `visibility` gives up if the end of the job cannot be detected, and `warnings` explains why the
+//! job is not finished. `pace` has the intervals between the checks.
 
 mod interface;
 mod outages;
@@ -58,7 +58,7 @@ use warnings::Warnings;
 use work_queue::base::{Fault, Kind};
 use work_queue::queues::QueueName;
 
-/// The purpose of the question that is waiting for its answer.
+/// The purpose of the pending request to the broker or the workers, which decides how its answer is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Count,
@@ -87,8 +87,9 @@ pub struct Completion {
     workers: u16,
     /// Whether the worker that runs this state machine has tasks or is disconnected. Always false for `worker wait`.
     is_worker_busy: bool,
-    /// Whether the job may well be finished, so that the next check should be a full search. This holds at the start
-    /// and after a worker was seen to be busy, until the workers are next asked for their status.
+    /// Whether the job is likely to be finished, so that the next status request to the workers should be combined with
+    /// a full search for tasks. It is set at the start and whenever a worker is seen to be busy, and that request
+    /// clears it.
     expects_end: bool,
     /// Whether the latest count of the queues found no waiting or delayed task.
     was_queue_empty: bool,
@@ -98,8 +99,8 @@ pub struct Completion {
     /// Whether a marker (a non-persistent message that reveals a broker restart by vanishing) has been published since
     /// the connection was last lost.
     has_marked: bool,
-    /// Whether the next round should start at once, to read a new marker or pass it to the workers. A marker is a
-    /// message that vanishes if the broker restarts. It helps only the workers that learn of it before an outage.
+    /// Whether to skip the sleep before the next check, so that all workers learn of a new marker before any outage. A
+    /// marker is a non-persistent message: if it survives an outage, the broker has not restarted.
     spreads_marker: bool,
     steps: VecDeque<Step>,
 }
@@ -108,8 +109,9 @@ impl Completion {
     pub fn new(role: Role, queue: QueueName, now: Instant) -> Self {
         Self {
             settling: Settling::new(role.on_unknown()),
-            // `worker wait` begins by asking the workers for their status in any case. `true` skips a needless count
-            // before that.
+            // For `worker wait`, start as if the queue had been seen empty, which skips the first count of the queues.
+            // That count is needless, because `worker wait` always begins with a status request that includes the
+            // counts.
             was_queue_empty: matches!(role, Role::Wait(_)),
             role,
             queue,
@@ -140,8 +142,9 @@ impl Completion {
         }
     }
 
-    /// Records whether the worker that runs this state machine is busy. The job cannot be finished then, so the queues
-    /// are only counted. These counts show later which delay queues were empty, if the broker restarts.
+    /// Records whether the worker that runs this state machine is busy. While it is, the job cannot be finished, so no
+    /// worker is asked for its status. The queues are still counted, because after a broker restart the last count
+    /// shows which delay queues were empty and so cannot be hiding tasks.
     pub fn set_worker_busy(&mut self, is_busy: bool) {
         self.is_worker_busy = is_busy;
         self.expects_end |= is_busy;
@@ -326,8 +329,8 @@ impl Completion {
             ..seen.observation()
         };
         let state = self.settling.handle(during, depth, &observation);
-        // Just after a reconnect, do not yet report that delayed tasks may be held back: the workers whose replies
-        // could rule that out may still be reconnecting.
+        // Just after a reconnect, do not yet report that a restarted broker may be holding back delayed tasks. Other
+        // workers may still be reconnecting, and their replies may show that no task is held back.
         seen.may_hold_delays = held_until.is_some() && !self.settling.is_recovering(now);
         self.steps
             .extend(self.warnings.update(&self.queue, &seen, &self.role));
@@ -363,16 +366,17 @@ impl Completion {
         Ok(())
     }
 
-    /// Handles a failed request to the broker. `worker wait` fails, because it has already retried for `--retry-for`. A
-    /// worker with `--until-done` tries again in the next round, unless waiting cannot fix the fault.
+    /// Handles a failed request to the broker. For `worker wait`, returns the fault, because the request has already
+    /// been retried for `--retry-for`. For `--until-done`, schedules another check, unless waiting cannot fix the
+    /// fault.
     fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
         match self.role {
             Role::Wait(_) => return Err(fault),
             // Ignore the fault while this worker is busy: its running tasks do not depend on watching for the end of
             // the job.
             Role::Watcher { .. } if self.is_worker_busy => {}
-            // Tolerate a rejected announcement to the workers. The broker nacks it while the cluster node of any worker
-            // is down.
+            // Ignore the fault if the broker has rejected this worker's announcement that it is watching the job. The
+            // broker rejects (nacks) a message to all workers whenever one of them is on a cluster node that is down.
             Role::Watcher { .. }
                 if self.stage == Stage::Announce
                     && fault.kind == Kind::NotAccepted
@@ -389,9 +393,9 @@ impl Completion {
         Ok(())
     }
 
-    /// Schedules the sleep until the next round of checks. If the job looks finished but that is not confirmed yet,
-    /// `settling` holds the current time and the time of the confirming check. If that check is due soon, the sleep
-    /// lasts until then.
+    /// Schedules the sleep until the next check of the job. `settling` is `Some((now, until))` if the job looks
+    /// finished and a final check at `until` must confirm that. If `until` is near, the sleep lasts until then instead
+    /// of for the usual interval.
     fn end_round(&mut self, settling: Option<(Instant, Instant)>) {
         let spreads_marker = take(&mut self.spreads_marker);
         let interval = match self.role {

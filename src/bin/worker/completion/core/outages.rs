@@ -18,20 +18,20 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 use work_queue::base::milliseconds;
 
-/// The maximum time between a count of the delay queues and a worker's loss of its connection, for the count to be
-/// taken as the state of the queues at that loss.
+/// A count of the delay queues is trusted to show their state at the moment when a worker lost its connection, if the
+/// count and the loss are less than this far apart.
 const MAX_COUNT_AGE: Duration = Duration::from_secs(5);
 
-/// The time that a due retry is allowed for leaving its delay queue. A retry that was due at least this long before a
-/// count of the queue is assumed to have left.
+/// The maximum time that the broker is assumed to need for moving a retry out of its delay queue, once the retry's
+/// delay has passed.
 const TRANSIT_TIME: Duration = Duration::from_millis(500);
 
-/// How long release 0.2.0 assumes that a restarted broker holds back delayed tasks. Workers of that release report only
-/// how much of this time remains.
+/// The time for which workers of release 0.2.0 assume that a restarted broker holds back delayed tasks. They report
+/// only how much of this time remains, so the constant is needed to compute when their outage ended.
 const EARLIER_HOLD_TIME: Duration = Duration::from_secs(185);
 
-/// The key of this process's own entry in `Outages::witnesses`, whose other keys are worker IDs. No worker has an empty
-/// ID.
+/// The key under which this process stores its own connection report among those of the workers, which are keyed by
+/// worker ID. The empty string cannot collide, because no worker has an empty ID.
 const OWN: &str = "";
 
 /// What one process (a worker or this process) last reported about its connection to the broker, with the times
@@ -62,7 +62,7 @@ struct Interruption {
     marker: Option<u64>,
 }
 
-/// Which delay queues were empty at one moment, and how many workers there were.
+/// The result of counting the queues at one moment: which delay queues were empty, and how many workers there were.
 #[derive(Clone, Debug)]
 struct Count {
     at: Instant,
@@ -131,8 +131,8 @@ impl Outages {
         }
     }
 
-    /// Records what `workers` have reported about their connections, because they may exit before they are asked again.
-    /// `during` is the time from the request to the replies.
+    /// Stores what `workers` have reported about their connections, so that it is still known after they have exited.
+    /// `during` is the time from sending the status request to receiving the replies.
     pub fn on_replies(&mut self, during: &Range<Instant>, workers: &[WorkerStatus]) {
         for worker in workers.iter().filter(|worker| worker.id != OWN) {
             let mut witness = match &worker.connection {
@@ -144,8 +144,8 @@ impl Outages {
         }
     }
 
-    /// Returns the time until which a restarted broker may hold back tasks in the delay `queues`, or `None` if no known
-    /// outage can have had that effect.
+    /// Returns the time until which a restarted broker may hold back tasks in the delay `queues`. Returns `None` if no
+    /// known outage can have caused tasks to be held back.
     pub fn held_until(&mut self, queues: &DelayQueues, now: Instant) -> Option<Instant> {
         self.witnesses
             .retain(|_, witness| now < witness.seen_at + queues.hold_time());
@@ -197,8 +197,9 @@ impl Outages {
         self.witnesses.values().filter(move |it| it.seen_at >= time)
     }
 
-    /// Clears `may_be_restart` for each outage that some connection has survived (rule 1 of this module). Such a
-    /// connection was opened before the outage began, and was still alive at `ended`.
+    /// Clears `may_be_restart` for each outage during which some process kept its connection, since a broker restart
+    /// would have closed all connections. A connection counts as kept if it was opened before the outage began and was
+    /// still alive at the time `ended`.
     fn refute_by_survivors(&mut self, ended: Instant) {
         let Some(oldest) = self
             .seen_after(ended)
@@ -213,9 +214,9 @@ impl Outages {
         }
     }
 
-    /// Whether the queue for `delay` was created after the outage that `ended`, and so is unaffected (rule 2 of this
-    /// module). Delay queues are added to a list on the broker before they are created. So a queue is newer if it is
-    /// listed, but was missing from the list that some process read after the outage.
+    /// Whether the queue for `delay` was created after the outage that was over at `ended`, so that the outage cannot
+    /// have affected it. Each delay queue is added to a list on the broker before it is created. The queue is therefore
+    /// newer if it is in that list now, but was not when some process read the list after the outage.
     fn is_newer(&self, delay: Duration, queues: &DelayQueues, ended: Instant) -> bool {
         let ms = milliseconds(delay);
         let mut earlier = self.seen_after(ended).flat_map(|it| &it.indexed_delays);
@@ -223,8 +224,8 @@ impl Outages {
             && earlier.any(|delays| !delays.contains(&ms))
     }
 
-    /// Whether the queue for `delay` is known to have had no due task during `outage`, so that a restart of the broker
-    /// cannot have held any back (rule 3 of this module).
+    /// Whether the queue for `delay` is known to have had no task whose delay expired during `outage`. If so, a restart
+    /// of the broker cannot be holding back any task of that queue.
     fn was_empty(&self, delay: Duration, outage: &Range<Instant>) -> bool {
         let Some(count) = &self.count_before else {
             return false;
@@ -254,13 +255,13 @@ impl Outages {
                     return false;
                 }
                 Some(interruption) if is_just_after(interruption.began) => {
-                    // A worker that started after the count must not be counted in place of a worker that has not
-                    // reconnected.
+                    // Count this reconnected worker only if it was already running when the workers were counted. A
+                    // newer worker would otherwise make up for an older one that has not reconnected.
                     back += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
                     is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
                 }
-                // This worker was connected when the queues were counted, and has not been heard from since the outage.
-                // It may have had pending retries.
+                // This worker was connected before the outage and has not replied since. It may have left retries in
+                // the delay queue, so the queue is not known to have been empty.
                 None if id != OWN && was_there(worker) => {
                     return false;
                 }
@@ -272,9 +273,9 @@ impl Outages {
 }
 
 impl Witness {
-    /// Converts a process's `report` about its connection, which was written at an unknown moment within `during`.
-    /// Because of that uncertainty, each time is rounded in the direction that makes a broker restart harder to rule
-    /// out.
+    /// Converts the ages in a process's `report` about its connection to times on this process's clock. The report was
+    /// written at an unknown moment within `during`, so each time is chosen cautiously: as the value that makes a
+    /// broker restart hardest to rule out.
     fn of(report: &ConnectionReport, retry_delays: Vec<u64>, during: &Range<Instant>) -> Self {
         Self {
             seen_at: during.start,
@@ -293,8 +294,9 @@ impl Witness {
         }
     }
 
-    /// Builds the entry for a worker whose reply has no connection report, because it is disconnected or runs an
-    /// earlier release. Such a worker reports only whether it has seen an outage at some time since it started.
+    /// Estimates the connection history of a worker whose status reply has no `ConnectionReport`, because the worker is
+    /// disconnected or runs an earlier release. The reply does not say when an outage began, so the worker's start time
+    /// is assumed.
     fn without_report(worker: &WorkerStatus, during: &Range<Instant>) -> Self {
         let since_end = milliseconds(EARLIER_HOLD_TIME).saturating_sub(worker.delays_held_ms);
         Self {

@@ -19,19 +19,21 @@ pub(super) const BACKLOG_SURVEY_INTERVAL: Duration = Duration::from_secs(15);
 /// it first sends a cheaper request that only busy workers reply to.
 pub const SMALL_FLEET: u16 = 8;
 
-/// How long to wait for a reply to the request that only busy workers answer. It suffices for a worker near the broker.
+/// How long to wait for a reply after asking whether any worker is busy. Idle workers do not reply. The time suffices
+/// for a worker that is near the broker.
 pub(super) const BUSY_REPLY_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// The time that is added to `BUSY_REPLY_TIMEOUT` for each worker, since the broker must deliver the request to all
-/// workers. If the timeout is too short, the only cost is an extra status request.
+/// The extra time per worker to wait for a reply after asking whether any worker is busy, since the broker must deliver
+/// that request to every worker. A wait that is too short is harmless: it only causes an extra status request.
 pub(super) const BUSY_REPLY_TIME_PER_WORKER: Duration = Duration::from_millis(5);
 
-/// How long before the second, confirming search for tasks the delay queues are counted once more. Only this count sees
-/// a task that a leader election in the broker hid from the first search, and that becomes due during the second.
+/// The end of a job is confirmed by two searches for tasks, and the delay queues are counted once more this long before
+/// the second. Otherwise a delayed task could be missed twice: hidden by a leader election in the broker during the
+/// first search, and on its way to the work queue during the second.
 pub(super) const RECOUNT_LEAD: Duration = Duration::from_millis(250);
 
-/// How often to renew the notice that tells `worker status` that a restarted broker may be holding back delayed tasks.
-/// Each notice lasts for two intervals.
+/// How often to publish a notice, for `worker status` to display, that a restarted broker may be holding back delayed
+/// tasks. Each notice expires after twice this time.
 pub(super) const HOLD_NOTICE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// When each of the periodic actions was last performed, so that it is not repeated before its interval has passed.

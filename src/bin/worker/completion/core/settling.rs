@@ -2,10 +2,10 @@
 //!
 //! [`crate::completion`] says why these rules suffice.
 //!
-//! `--exit-when-empty` (`consumer/core/exit`) asks a narrower question: is anything left for this worker? It ignores
-//! the tasks and retries of other workers, and rules out a delivery in transit by cancelling its own consumer. An
-//! outside observer can do neither, so the only code that the two share checks whether a count can be trusted
-//! (`amqp/count.rs`).
+//! `--exit-when-empty` (`consumer/core/exit`) does not use this module, because it only asks whether anything is left
+//! for one worker. It can ignore the tasks and retries of other workers, and can rule out a delivery in transit by
+//! cancelling its own consumer. An observer of the whole job can do neither. The two share only the check of whether a
+//! queue's count can be trusted (`amqp/count.rs`).
 
 use crate::observe::Observation;
 use crate::observe::history::SENDER_TIMEOUT;
@@ -15,19 +15,20 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 use work_queue::amqp::ELECTION_TIME;
 
-/// How long no task must be seen before the job counts as finished. A longer time applies if a leader election in the
-/// broker could be hiding tasks.
+/// The time that must pass without any task being seen before the job counts as finished. A longer time is used instead
+/// if the broker may be electing a queue's leader node, because the queue then falsely reports no tasks.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
 
-/// How long no task must be seen before the job counts as finished, if the counts come from RabbitMQ's management API.
-/// Those counts lag by up to 5 s.
+/// The time that must pass without any task being seen before the job counts as finished, if RabbitMQ's management API
+/// is used. It is this long because the API's counts lag by up to 5 s.
 const SETTLE_TIME_WITH_STATS: Duration = Duration::from_millis(7500);
 
 /// How long after a reconnect the broker may still be recovering its queues.
 const RECOVERY_TIME: Duration = Duration::from_millis(7500);
 
-/// How long to delay the end of the job while some client consumes the dead letters, since it may be sending them back
-/// to the work queue. The wait is limited because an unrelated program may consume them for ever.
+/// How long to wait before declaring the job finished while some client is reading the dead letters (failed tasks),
+/// since that client may be sending them back to the work queue. The wait is limited because the client may also be an
+/// unrelated program that reads them for ever.
 const DEAD_READER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long tasks may stay invisible after a node of the cluster has died. RabbitMQ 4.3 requeues the tasks that the
@@ -41,15 +42,17 @@ pub enum OnUnknown {
     Ignore,
 }
 
-/// Returns how long no task must be seen, after the observation `seen`, before the job counts as finished.
+/// Returns the time that must pass without any task being seen, after the observation `seen`, before the job counts as
+/// finished.
 fn settle_time(seen: &Observation) -> Duration {
     if seen.has_dead_reader {
         DEAD_READER_TIMEOUT
     } else if seen.unacknowledged.is_some() {
         SETTLE_TIME_WITH_STATS
     } else if seen.has_no_consumers || seen.delay_queues > 0 {
-        // A quorum queue reports zero tasks while it elects a leader. Only a nonzero consumer count rules out an
-        // election, and delay queues never have consumers.
+        // Wait long enough for a leader election to end, because a quorum queue falsely reports zero tasks and zero
+        // consumers during one. An election cannot be ruled out here: the work queue shows no consumers, or there are
+        // delay queues, which never have any.
         ELECTION_TIME
     } else {
         SETTLE_TIME
@@ -83,9 +86,9 @@ pub enum JobState {
 pub struct Settling {
     on_unknown: OnUnknown,
     idle: Option<Idle>,
-    /// How long consumers have been unreachable on a lost cluster node. Maps a number of such consumers to the time
-    /// since which every observation has shown at least that many. A worker whose reply is merely late raises the
-    /// number too, but only for one observation.
+    /// For each number N, the time since which every observation has shown at least N consumers on a cluster node that
+    /// is down. A time is kept per number because a worker whose reply is merely late also raises N for one
+    /// observation, which must not restart the wait for the other consumers' tasks.
     lost_since: BTreeMap<u64, Instant>,
     /// Whether the connection to the broker was lost, and nothing has been observed since.
     is_disconnected: bool,
@@ -152,8 +155,9 @@ impl Settling {
         self.idle.is_none()
     }
 
-    /// Whether the end of the job is delayed because a sender is still sending, or because the history stream that
-    /// lists the senders is unreadable. If so, every check must read that stream again.
+    /// Whether the job cannot be declared finished because of its senders (such as `new_task`): one is still sending,
+    /// or the history stream that lists them is unreadable. While this is true, every check must read that stream
+    /// again.
     pub fn awaits_senders(&self) -> bool {
         self.has_senders || self.misses_senders_since.is_some()
     }
@@ -167,8 +171,9 @@ impl Settling {
         self.idle.as_ref().is_some_and(|idle| idle.until <= now)
     }
 
-    /// Records that a quick check has found unfinished tasks. This also restarts the wait for a lost cluster node,
-    /// because the node may return unnoticed and be lost again while it holds these tasks.
+    /// Records that a quick check has found unfinished tasks. Also resets the time that has been waited for the tasks
+    /// of a lost cluster node, because the node may come back unnoticed, receive some of these tasks, and be lost
+    /// again.
     pub fn record_tasks(&mut self) {
         self.idle = None;
         self.lost_since.clear();
@@ -214,8 +219,9 @@ impl Settling {
         self.idle.take_if(|idle| !counters.follow(&idle.counters));
         let idle = match &mut self.idle {
             Some(idle) => {
-                // A worker that has exited may have requeued a task for another worker, so the wait starts again. That
-                // is needless if no worker or consumer remains, because the task would then show in the queue's count.
+                // Restart the wait if a worker has exited, because it may have requeued a task that is now on its way
+                // to another worker. The exception is when no worker or consumer remains (`is_deserted`): a requeued
+                // task would then show in the queue's count.
                 let has_left = counters.deliveries.len() < idle.counters.deliveries.len();
                 let is_deserted =
                     idle.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
@@ -245,8 +251,9 @@ impl Settling {
         }
     }
 
-    /// Returns until when to wait if the history stream, which lists the active senders, is unreadable. The wait is as
-    /// long as for a sender that has stopped reporting.
+    /// If the job's history stream is unreadable, so that active senders of tasks cannot be seen, returns the time
+    /// before which the job must not count as finished. That is `SENDER_TIMEOUT` after the first failed read, the same
+    /// wait as for a sender that has stopped reporting.
     fn senders_hidden_until(&mut self, seen: &Observation, now: Instant) -> Option<Instant> {
         self.has_senders = seen.has_senders;
         let since = self.misses_senders_since.unwrap_or(now);

@@ -1,16 +1,16 @@
-//! Gives up when no amount of waiting would reveal the end of the job.
+//! Decides when to give up waiting for a job, because its end cannot be detected however long the wait lasts.
 
 use super::{OnUnknown, Role};
 use crate::observe::Snapshot;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 
-/// How long an idle worker with `--until-done` keeps trying while it cannot see whether the job is finished. The wait
-/// is bounded because the worker itself may be using up the broker limit that blocks the check.
+/// How long an idle worker with `--until-done` tolerates failing checks on whether the job is finished, before it gives
+/// up. Waiting for ever could deadlock: the checks may fail on a broker limit that this worker's own resources exhaust.
 const BLIND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The minimum number of failed checks before `--until-done` gives up. With a frozen broker, two checks alone can
-/// exceed `BLIND_TIMEOUT`.
+/// The minimum number of failed checks on whether the job is finished before `--until-done` gives up. The time limit
+/// `BLIND_TIMEOUT` alone would give up too early, because with a frozen broker just two checks can exceed it.
 const MIN_BLIND_ROUNDS: u32 = 5;
 
 #[derive(Default)]
@@ -50,8 +50,9 @@ impl Visibility {
         }
     }
 
-    /// Decides whether `--until-done` can keep watching the job after a failed request. An outage or a deleted queue is
-    /// tolerated, because the rest of the worker reports the outage and declares the queue again.
+    /// Returns `Ok` if `--until-done` can keep watching the job although a request has failed with `fault`. A broker
+    /// outage or a deleted queue is tolerated, because other parts of the worker report the outage and declare the
+    /// queue again.
     pub fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
         if fault.is_limit() {
             self.keep_trying(&fault.to_string(), now)

@@ -11,13 +11,13 @@ const HINT: &str = " (see --management and --ignore-unknown)";
 const AWAITS_NODE: &str = "waiting a minute or two for hidden tasks to reappear, \
     and then counting only the visible tasks";
 
-/// The advice that is appended to the warning about a sender that is still sending.
+/// The advice that is appended to the warning that the job is not finished because a `new_task` is still sending tasks.
 pub const ENDLESS_SENDER_HINT: &str = "; if its input never ends, run that new_task without a history, \
      or use `worker wait --ignore-unknown`";
 
-/// The warnings about why a job is not finished. Each is returned only once, until a snapshot of the job has no
-/// warnings at all. Comparing with the previous snapshot would not suffice, because a frozen broker node changes the
-/// warnings with every poll.
+/// Remembers which warnings about an unfinished job have been printed, so that each is printed only once. They are
+/// forgotten when a check of the job yields no warnings at all. Remembering only the previous check would not suffice,
+/// because a frozen broker node causes different warnings at each check.
 #[derive(Default)]
 pub(super) struct Warnings {
     printed: BTreeSet<String>,
@@ -91,8 +91,8 @@ impl Warnings {
     }
 }
 
-/// Returns two lists of warnings: the reasons why the job is not finished, and the warnings about consumers that do
-/// not reply. `hint` is appended to a warning about unseen tasks that are being waited for.
+/// Returns two lists of warnings: the reasons why the job is not finished, and the warnings about consumers that do not
+/// reply. `hint` is advice to append if the wait continues only because some tasks may be invisible.
 fn warnings_for(
     queue: &QueueName,
     snapshot: &Snapshot,
