@@ -14,8 +14,8 @@ struct Held {
     /// The index of the host, and the process ID of its worker.
     worker: (usize, Option<u32>),
     until: Instant,
-    /// The `ssh` process, if the session is being shut down cleanly. Its exit shows that the host's commands have
-    /// ended.
+    /// The `ssh` process that runs the remote worker, or `None` if it was killed. Its exit shows that the host's
+    /// commands have ended, so that the broker connections need not stay open any longer.
     process: Option<Child>,
     _tunnel: Tunnel,
 }
@@ -32,8 +32,8 @@ pub(super) struct Abandoned(Vec<Held>);
 
 impl Abandoned {
     /// Closes the ssh `session`, but keeps the broker connections in its `tunnel` open while the host may still run
-    /// commands. That is for `lease` after the last renewal, plus the time to terminate the commands, because the host
-    /// may learn of the closed session just before the lease ends.
+    /// commands. The host may do so for `lease` after its permission to run commands was last renewed. The time to
+    /// terminate the commands is added, because the host may notice the closed session just before `lease` is over.
     pub fn hold(
         &mut self,
         worker: (usize, Option<u32>),
@@ -54,8 +54,9 @@ impl Abandoned {
         });
     }
 
-    /// Ends an ssh `session` that still works. Keeps the broker connections in its `tunnel` open until the worker has
-    /// exited, or until `lease`, the time for which the host may run commands without a renewal, is over.
+    /// Ends an ssh `session` that still works, but keeps the broker connections in its `tunnel` open so that running
+    /// tasks are not requeued. They close when the remote worker has exited, or at the latest after `lease` (how long
+    /// the host may run commands without hearing from this machine) plus the time to terminate the commands.
     pub fn hold_until_exit(
         &mut self,
         host: usize,
@@ -80,8 +81,9 @@ impl Abandoned {
         self.0.retain_mut(Held::is_needed);
     }
 
-    /// Starts a thread that closes each remaining tunnel when it is no longer needed, for use after the main loop of
-    /// `-S` has returned. If this process exits first, a helper process (`keeper`) does that instead.
+    /// Starts a thread that closes the tunnelled broker connections of each ended ssh session once its host can no
+    /// longer be running commands. Call this when the main loop of `worker -S` has ended. If this process exits before
+    /// the thread is done, a helper process (see `keeper`) closes the connections instead.
     pub fn release_in_background(mut self) {
         let _ = spawn("tunnels", move || {
             while !self.0.is_empty() {

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, read_bounded, strip_bom};
 
-/// The advice for hosts that the shell has split into several words.
+/// The advice that is shown if the hosts after `-S` were given as several words instead of one.
 pub const HOST_LIST_TIP: &str = "-S takes one word; write -S node1,node2 or -S 'node[1-3]'";
 
 /// The size limit of `--sshloginfile`. It is large because a scheduler's host file has a line for each CPU.
@@ -46,8 +46,8 @@ impl RemoteArgs {
         !self.sshlogin.is_empty() || !self.sshloginfile.is_empty()
     }
 
-    /// Whether `word` looks like a host that follows the last host of `-S`: their names differ only in a final number.
-    /// This happens when the shell expands `-S node{1..3}` into several words.
+    /// Whether the argument `word` looks like a further host for `-S`, because it differs from the last host of `-S`
+    /// only in a final number. Such arguments arise when the shell expands `-S node{1..3}` into several words.
     pub fn is_next_host(&self, word: &str) -> bool {
         let stem = |name: &str| {
             name.trim_end_matches(|c: char| c.is_ascii_digit())

@@ -42,8 +42,8 @@ impl SshConfig {
 
 /// Builds the `ssh` command that runs `sh` on `host`.
 pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
-    // This program detects silent hosts itself, so the keepalive limit is long. It only serves to end an `ssh` that is
-    // left behind after this process was killed.
+    // The keepalive limit of ssh can be long, because this program detects unresponsive hosts itself. The limit only
+    // serves to end an `ssh` that is left behind after this process was killed.
     let minutes = MAX_SUSPENSION.as_secs() / 60;
     let timeouts = format!(
         "ConnectTimeout={} ServerAliveInterval=60 ServerAliveCountMax={minutes}",
@@ -57,8 +57,8 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
     for option in timeouts.split(' ').chain(overrides.split(' ')) {
         command.arg("-o").arg(option);
     }
-    // `BatchMode` is not passed on to the `ssh` that connects to a jump host, so make its prompts fail with an askpass
-    // program that always fails.
+    // The second `ssh` that connects to a jump host does not inherit `BatchMode`, and so might ask for a password. Make
+    // such prompts fail by setting the askpass program to `false`.
     command
         .env("SSH_ASKPASS_REQUIRE", "force")
         .env("SSH_ASKPASS", "false");
@@ -75,8 +75,8 @@ pub(super) fn changed_key(lines: &[String]) -> Option<Failure> {
     has_changed.then(|| Failure::permanent(text.to_owned()))
 }
 
-/// Returns a permanent failure if the stderr `lines` of ssh say that the login was refused. Repeating the login
-/// would not help, and might get this machine banned.
+/// Returns a failure if the stderr `lines` of ssh say that the login was refused. The failure is permanent, because
+/// repeating the login would not help, and might get this machine banned.
 pub(super) fn refusal(lines: &[String], host: &str) -> Option<Failure> {
     let signs = [
         "Permission denied (",

@@ -1,8 +1,8 @@
-//! The clock that the local `worker -S` process and its agent on a host share, to agree on how long the host may run
-//! commands.
+//! The clock that the local `worker -S` process and its helper process on a host share, to agree on how long the host
+//! may run commands.
 //!
-//! Each end advances its own copy to any time that it receives. So the copies stay together although their
-//! machines drift or sleep, and a message that was delayed shows its age.
+//! Each process has its own copy of the clock, and moves it forward whenever it receives a later time from the other.
+//! This keeps the copies in step even if a machine drifts or sleeps, and lets the receiver tell a message's age.
 
 use std::time::{Duration, Instant};
 

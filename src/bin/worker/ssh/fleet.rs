@@ -16,8 +16,8 @@ pub(super) struct Fleet {
 }
 
 impl Fleet {
-    /// Calls `report` with the number of workers that have a free slot, or with `None` if the workers cannot be
-    /// asked. Workers that `-S` has not started count too.
+    /// Counts the queue's workers that have a free slot, including workers that `-S` has not started. A background
+    /// thread calls `report` with the count, or with `None` if the workers cannot be asked.
     pub fn count_free(&self, report: impl FnOnce(Option<usize>) + Send + 'static) {
         let mut client = self.client();
         let _ = spawn("survey", move || {
@@ -44,8 +44,8 @@ fn free_workers(survey: &Survey) -> usize {
     let is_free = |worker: &&WorkerStatus| {
         worker.state == WorkerState::Active && worker.running + worker.prefetched < worker.slots
     };
-    // Count no worker as free if a task was waiting or a worker left during the status request (`saw_movement`). While
-    // tasks are waiting, a free slot is only a short gap between two tasks.
+    // Count no worker as free if `saw_movement` is set, which means that a task was waiting in the queue or a worker
+    // left while the workers were being asked. With tasks waiting, a slot that looks free is only between two tasks.
     survey
         .workers()
         .filter(is_free)

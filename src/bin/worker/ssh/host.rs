@@ -10,7 +10,7 @@ const MAX_HOSTS: usize = 10_000;
 
 const SLOTS_ADVICE: &str = "write a host's slots before its name, as in 4/node1";
 
-/// A host, with the slots of all the entries that name it.
+/// A host of `-S`. If the user has named the host several times, its slot counts are added up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host {
     /// The destination for `ssh`, or `:` for this machine.
@@ -26,8 +26,8 @@ impl Host {
         self.name == ":"
     }
 
-    /// Returns advice for a name that looks like a mistyped slot count or port. The advice is shown only if ssh
-    /// cannot reach the host, because the name may be a valid alias.
+    /// Returns advice if this host's name looks like a mistyped slot count or port, such as `8` or `node1:2222`. The
+    /// advice is shown only if ssh cannot reach the host, because the name may be a valid ssh alias.
     pub(super) fn advice(&self) -> Option<&'static str> {
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
         match self.name.split_once(':') {
@@ -91,8 +91,8 @@ impl HostList {
     }
 }
 
-/// Merges the `entries` with the same name, and keeps the order of first appearance. A host gets only one worker,
-/// because two workers would use the same slot numbers, and so the same GPUs.
+/// Merges the `entries` that name the same host by adding up their slots, and keeps the order of first appearance.
+/// Without merging, a host would get two workers, which would use the same slot numbers, and so the same GPUs.
 pub(super) fn merged(entries: Vec<Host>) -> Vec<Host> {
     let mut hosts: Vec<Host> = Vec::new();
     let mut positions = HashMap::new();

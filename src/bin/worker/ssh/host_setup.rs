@@ -39,8 +39,8 @@ const PROXY_LOGINS: usize = 8;
 /// RabbitMQ's default heartbeat. A connection uses the shorter of the broker's and the client's heartbeat.
 const BROKER_HEARTBEAT: Duration = Duration::from_secs(60);
 
-/// The minimum time for which a host may run commands without a renewal from this machine. A shorter time could expire
-/// even though the network works.
+/// The minimum time for which a host keeps running commands without hearing from `worker -S`. With a shorter time, the
+/// commands could be suspended even though the network works.
 const MIN_LEASE: Duration = Duration::from_millis(1750);
 
 /// The command line of `worker -S`.
@@ -58,11 +58,12 @@ pub struct Config<'a> {
 pub struct Hosted {
     /// The name that the user gave the host in `-S`, or `None` for the local machine (`:`).
     pub alias: Option<String>,
-    /// The number of slots that `-S` gives the host explicitly. The worker adds `shares` times its `--concurrency`.
+    /// The number of slots that `-S` gives the host explicitly, such as the 8 in `8/node1`. On top of these, the worker
+    /// gets `--concurrency` slots for each time that the host was named without a number (`shares`).
     pub slots: u16,
     pub shares: u16,
-    /// Whether the worker's broker connections are tunnelled through ssh. If so, the `worker -S` process at the other
-    /// end decides when they have failed.
+    /// Whether the worker's broker connections are tunnelled through ssh. If so, they have no AMQP heartbeat, and the
+    /// `worker -S` process decides when they count as lost.
     pub is_tunnelled: bool,
     /// Whether other hosts work on the same job, and so get the tasks that the broker requeues.
     pub has_peers: bool,
@@ -71,9 +72,9 @@ pub struct Hosted {
 }
 
 impl Hosted {
-    /// Whether a remote worker must wait for `worker run` to confirm that it has recorded each outcome. This is needed
-    /// without an ssh tunnel to the broker, where a task's acknowledgement could overtake its outcome. It is also
-    /// needed with `--halt`, where the next task could start before the halt arrives.
+    /// Whether a remote worker must wait after each task until `worker run` confirms that it has recorded the outcome.
+    /// Without an ssh tunnel to the broker, the wait keeps the task from being acknowledged before its outcome is
+    /// recorded. With `--halt`, it keeps the next task from starting before the worker learns of a halt.
     pub(super) fn needs_receipts(is_tunnelled: bool, run: &JobSettings) -> bool {
         !is_tunnelled || run.may_halt()
     }
@@ -104,15 +105,15 @@ pub(super) struct HostSetup {
     options: Vec<GivenOption>,
     command: Vec<OsString>,
     workdir: Option<OsString>,
-    /// The working directory as the shell names it.
+    /// The path of this process's working directory as the shell shows it, with symbolic links unresolved.
     directory: PathBuf,
     environment: Vec<(OsString, OsString)>,
     cacert: Option<Vec<u8>>,
 }
 
 impl HostSetup {
-    /// Builds the hosts' settings from the command line of `worker -S`. The workers colour their lines on stdout if
-    /// `report` would.
+    /// Builds the settings for the workers on `hosts` from the command line of `worker -S`. If `report` prints in
+    /// colour, the workers are told to use colour too.
     pub fn new(config: &Config, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;
         let [_, (_, cacert), (_, cert), _] = common.files();
@@ -160,21 +161,21 @@ impl HostSetup {
         self.heartbeat * 2
     }
 
-    /// Returns the lease: how long a host may go on running commands while this machine receives nothing from it. The
-    /// lease ends shortly before another worker could get the host's tasks.
+    /// Returns how long a host may go on running commands after contact with it is lost. This time ends shortly before
+    /// another worker could get the host's tasks, so that no task runs in two places at once.
     pub fn lease(&self) -> Duration {
         let takeover = if self.is_tunnelled() {
             self.silence_timeout().min(MAX_SUSPENSION)
         } else {
-            // The broker closes a connection after two missed heartbeats. One interval may already have passed when the
-            // network fails, so only one is certain.
+            // The broker closes a connection, and requeues its tasks, after two heartbeat intervals of silence. One
+            // interval may already have passed when the network fails, so rely on only one interval.
             self.heartbeat.min(BROKER_HEARTBEAT)
         };
         MIN_LEASE.max(takeover * 7 / 8)
     }
 
-    /// Returns the connect timeout for ssh. The host's `configured` timeout from the ssh configuration applies,
-    /// unless `--connect-timeout` was given.
+    /// Returns the connect timeout for ssh. An explicit `--connect-timeout` comes first, then the value `configured`
+    /// for the host in the user's ssh configuration, and then this program's default.
     pub fn connect_timeout(&self, configured: Option<Duration>) -> Duration {
         let configured = configured.filter(|_| !self.has_option("connect-timeout"));
         configured.unwrap_or(self.connect_timeout)
@@ -248,9 +249,9 @@ impl HostSetup {
         }
     }
 
-    /// Whether the tasks' commands need a long timeout for connecting to the broker (`--pass-url`). They do if they
-    /// connect through the ssh tunnel, which stalls while this process's stdout is blocked. The timeout is left alone
-    /// if the URL sets it, or if there is another node to try.
+    /// Whether the broker URL that `--pass-url` gives to the tasks' commands needs a long connect timeout. It does if
+    /// the commands connect through the ssh tunnel, because the tunnel stalls while this process's stdout is blocked.
+    /// Returns `false` if the URL already sets a timeout, or if the broker has another node to try.
     fn commands_must_wait(&self) -> bool {
         let needs_no_timeout =
             |node: &Endpoint| node.is_loopback() && node.options.connect_timeout.is_none();
@@ -270,8 +271,9 @@ impl HostSetup {
         )
     }
 
-    /// Returns the paths that `host` tries as its working directory, in order. Without `--workdir`, these are the
-    /// shell's path and the path without symbolic links, since a host may share either.
+    /// Returns the paths that `host` tries as its working directory, in order. Without `--workdir`, they are this
+    /// process's working directory as the shell shows it, and then with symbolic links resolved, because either path
+    /// may be the one that exists on the host.
     fn directories(&self, host: &Host) -> Vec<OsString> {
         let home = env::var_os("HOME").filter(|_| !host.is_local());
         let below_home = home.and_then(|home| self.directory.strip_prefix(home).ok());
@@ -317,8 +319,7 @@ impl HostSetup {
     }
 }
 
-/// Whether the environment variable `name` is a `TASK_` variable. Every host gets these from the machine that runs
-/// `-S`.
+/// Whether the environment variable `name` starts with `TASK_`. `worker -S` copies all such variables to every host.
 pub(super) fn is_setting(name: &OsString) -> bool {
     name.as_encoded_bytes().starts_with(b"TASK_")
 }

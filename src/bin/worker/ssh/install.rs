@@ -22,8 +22,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The prefix of each line that `bootstrap.sh` prints, which distinguishes it from the output of login scripts.
 const PREFIX: &str = "work-queue: ";
 
-/// The extra time before a host counts as silent while this machine, which may be busy, compresses the executable for
-/// it.
+/// How much longer than usual a host may be silent while this machine compresses the executable for uploading to it.
+/// The compression can be slow if this machine is busy.
 const COMPRESSION_ALLOWANCE: Duration = Duration::from_secs(30);
 
 const CACHE_REMEDY: &str =
@@ -33,7 +33,8 @@ pub(super) struct Installer {
     executable: Vec<u8>,
     /// The executable compressed with `gzip`, or `None` if that has failed. It is computed at the first upload.
     compressed: OnceLock<Option<Vec<u8>>>,
-    /// The text of `bootstrap.sh`, followed by the call of its main function without the last argument.
+    /// The text that is sent to each host's shell: `bootstrap.sh`, and then a call of its function `bootstrap`. The
+    /// call's last argument, a unique ID, is appended for each connection.
     script: String,
     /// A semaphore for each remote home directory, which admits one upload at a time. Several hosts may share a home
     /// directory.
@@ -61,9 +62,9 @@ impl Installer {
         })
     }
 
-    /// Runs `bootstrap.sh` in the host's shell, and answers it until this executable runs there and reports that it is
-    /// ready. The output of login scripts is skipped, even if its last line lacks a newline. `on_login` is called when
-    /// `bootstrap.sh` has started.
+    /// Starts this program on a host by running `bootstrap.sh` in the host's shell, and uploads the executable if the
+    /// script asks for it. Calls `on_login` when the script has started, and returns when the program reports that it
+    /// is ready. The output of login scripts is skipped, even if its last line lacks a newline.
     pub fn start_agent(
         &self,
         stdin: &mut impl Write,

@@ -1,8 +1,9 @@
 //! The keeper: a helper process that keeps the hosts' tunnelled broker connections open after the launcher (the local
 //! `worker -S` process) has died.
 //!
-//! The broker would otherwise requeue the tasks while the hosts still run their commands. A connection is
-//! held until its session's process has exited, which follows the worker's exit, or until the lease has ended.
+//! If the connections closed with `worker -S`, the broker would requeue tasks whose commands still run on the hosts.
+//! Each connection therefore stays open until its `ssh` process exits, which happens when the remote worker has exited,
+//! or until the host's time-limited permission to run commands has expired.
 
 use super::supervisor::REQUEUE_TIME;
 use crate::helper::Role;
@@ -25,11 +26,11 @@ use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The size of a control message with one descriptor.
+/// The buffer size for the ancillary data that passes one file descriptor over a Unix socket.
 const SPACE: usize = rustix::cmsg_space!(ScmRights(1));
 
-/// A broker connection that is kept open until the deadline `until` or, without one, while the process `session`
-/// exists.
+/// A broker connection that is kept open for a remote worker. It is closed at `until` if that is set, and otherwise
+/// when `session`, the ID of the worker's `ssh` process, no longer exists.
 struct Held {
     socket: OwnedFd,
     session: Pid,
@@ -61,8 +62,8 @@ impl Keeper {
         })
     }
 
-    /// Sends a duplicate of `socket` to the keeper process. From then on, dropping `socket` does not close the
-    /// connection, but a shutdown does.
+    /// Sends a duplicate of `socket` to the helper process that keeps broker connections open if this process dies.
+    /// From then on, closing the connection takes an explicit `shutdown`; dropping `socket` is not enough.
     pub fn share(&self, socket: &TcpStream, session: Pid) {
         let (mut space, sockets) = ([MaybeUninit::uninit(); SPACE], [socket.as_fd()]);
         let mut control = SendAncillaryBuffer::new(&mut space);
@@ -70,8 +71,8 @@ impl Keeper {
         self.send(session, self.lease + REQUEUE_TIME, &mut control);
     }
 
-    /// Tells the keeper process to keep the broker connections of a closed ssh `session` open for `time`, even if this
-    /// process exits.
+    /// Tells the helper process, which has duplicates of the broker sockets, to keep those of the closed ssh `session`
+    /// open for `time`, even if this process exits.
     pub fn hold(&self, session: Pid, time: Duration) {
         self.send(session, time, &mut SendAncillaryBuffer::default());
     }
@@ -83,8 +84,8 @@ impl Keeper {
             milliseconds.to_ne_bytes(),
         ];
         let parts = parts.each_ref().map(|part| IoSlice::new(part));
-        // Never block or fail here: that the broker connection works matters more than that the helper process gets a
-        // duplicate of its socket.
+        // Do not block, and ignore errors. The helper process is only a safeguard, and must not hold up or break the
+        // broker connection itself.
         let _ = sendmsg(&self.socket, &parts, control, SendFlags::DONTWAIT);
     }
 }
@@ -117,8 +118,8 @@ pub fn keep_connections() {
     }
 }
 
-/// Whether `process` exists and is not a zombie. An orphan remains a zombie in a container whose first process
-/// reaps nothing.
+/// Whether `process` exists and is not a zombie. Zombies must be excluded because an orphan that has exited stays a
+/// zombie for ever in a container whose init process does not reap children.
 fn is_alive(process: Pid) -> bool {
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero()));
     test_kill_process(process).is_ok() && !stat.is_ok_and(|stat| stat.contains(") Z "))

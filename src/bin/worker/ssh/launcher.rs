@@ -57,14 +57,15 @@ struct Launcher<'a> {
     connections: Vec<Option<Connection>>,
     /// The process ID and machine name of the latest worker on each host.
     workers: Vec<Option<Predecessor>>,
-    /// Each host's number of slots, if `worker concurrency` or a signal has changed it. The host's next worker starts
-    /// with that number.
+    /// For each host, the number of slots that `worker concurrency` or a signal has set, or `None` if the number was
+    /// never changed. It is kept so that a restarted worker on that host gets the same number.
     changed_slots: Vec<Option<u16>>,
     fates: Vec<HostFate>,
     last_serial: u64,
     abandoned: Abandoned,
     keeper: Option<Arc<Keeper>>,
-    /// Maps each machine's own host name to the index of the first `-S` host whose worker started on that machine.
+    /// Maps the host name that a machine reports for itself to the index of the first `-S` host that turned out to be
+    /// that machine. This reveals two entries of `-S` that lead to the same machine.
     machines: HashMap<String, usize>,
     fleet: Fleet,
     supervisor: Supervisor,
@@ -156,8 +157,9 @@ pub fn run(
                 next_tick = Instant::now() + TICK;
             }
         }
-        // Stop if stdout has failed, or workers would acknowledge tasks whose output is lost. After a signal, as with
-        // Ctrl+C on `| tee log`, only `worker run` stops here, because it must leave those tasks for `--resume`.
+        // Stop if stdout has failed, or workers would acknowledge tasks whose output is lost. A plain `worker -S` that
+        // is already stopping after a signal, as with Ctrl+C on `| tee log`, lets its running tasks finish instead.
+        // `worker run` stops even then, because it must leave those tasks for `--resume`.
         if let Some(fault) = launcher.output.failure() {
             if !launcher.supervisor.was_signalled() || sink.is_some() {
                 return Err(fault.clone().into());
@@ -166,8 +168,8 @@ pub fn run(
     }
 }
 
-/// Sends `input` to the main loop from a new thread. Blocking in a signal's handler would keep the final signal
-/// from terminating this process.
+/// Sends `input` to the main loop from a new thread, so that the caller never blocks. A signal handler that blocked
+/// here could not handle the last of repeated stop signals, which must terminate this process.
 fn send_soon(outbox: &Sender<Input>, input: Input) {
     let outbox = outbox.clone();
     let _ = spawn("input", move || drop(outbox.send(input)));
@@ -237,16 +239,16 @@ impl Launcher<'_> {
         else {
             return;
         };
-        // Record no outcome once writing to stdout has failed, because a task is not finished until its JSON event is
-        // written.
+        // Record no outcome once writing to stdout has failed, because a task must not count as finished unless its
+        // JSON event has reached stdout.
         let messages = connection.transcript.messages.drain(..);
         for (message, output) in messages.filter(|_| self.output.failure().is_none()) {
             connection.recorded += u64::from(outcomes.pass(&message, &output));
         }
     }
 
-    /// Forwards the notices of `worker run` to all hosts. Returns `Break` if `worker run` can record no more
-    /// outcomes.
+    /// Forwards the pending messages of `worker run`, such as a halt or newly finished inputs, to all hosts. Returns
+    /// `Break` if `worker run` can record no more task outcomes.
     fn pass_on_notices(&mut self) -> ControlFlow<()> {
         let notices = self.outcomes.as_mut().map(Outcomes::take_notices);
         for notice in notices.into_iter().flatten() {
@@ -259,8 +261,8 @@ impl Launcher<'_> {
                 connection.session.send(Request::Notice(notice.clone()));
             }
         }
-        // Confirm the recorded outcomes only after the notices above. A confirmation lets a worker start its next task,
-        // so any halt must arrive first.
+        // Tell each worker how many of its task outcomes are recorded. That confirmation lets the worker start its next
+        // task, so it must be sent after the messages above, which may include a halt.
         for connection in self.connections.iter_mut().flatten() {
             if connection.receipted < connection.recorded && self.job.sends_receipts() {
                 connection.receipted = connection.recorded;
@@ -297,8 +299,8 @@ impl Launcher<'_> {
                 Action::Announce(change, text) => {
                     self.fates[index] = match (change, self.fates[index]) {
                         (Change::Lost, _) | (Change::Refused, HostFate::Returned) => HostFate::Lost,
-                        // A worker that did not find the command's program has started, but has run no task, so its
-                        // host was not used.
+                        // The host's worker has started but did not find the program to run, so it has run no task.
+                        // Report the host as unused.
                         (Change::Refused, HostFate::Worked) => HostFate::LeftOut,
                         (_, fate) => fate,
                     };
@@ -384,8 +386,8 @@ impl Launcher<'_> {
     }
 }
 
-/// Keeps the hosts' tunnelled broker connections open on an early exit, so that no task is requeued while its command
-/// still runs.
+/// If `worker -S` ends before the job is finished, keeps the hosts' tunnelled broker connections open for a while, so
+/// that the broker requeues no task whose command is still running.
 impl Drop for Launcher<'_> {
     fn drop(&mut self) {
         if self.supervisor.is_finished() {

@@ -9,7 +9,7 @@ pub(super) enum Notice {
     /// The ssh session is uploading or waiting for its turn to log in or upload, so the host must not be considered
     /// silent.
     Waiting,
-    /// The login may take this much longer than usual.
+    /// An ssh login or an upload is starting, so the host may be silent for this much longer than the usual timeout.
     Connecting(Duration),
     /// This executable is being copied to the host. The value is the size of the upload in bytes.
     Copying(usize),

@@ -33,16 +33,16 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Returns the messages that a newly connected host gets first: the finished inputs, `Notice::Recorded(0)` to end
-    /// that list, and all earlier notices.
+    /// Returns the first messages for a newly connected host: the list of finished inputs, `Notice::Recorded(0)` to
+    /// mark the end of that list, and everything that `worker run` has told the other hosts so far, such as a halt.
     pub fn greeting(&self) -> impl Iterator<Item = Request> {
         let notices = finished(&self.sink.finished()).into_iter();
         let notices = notices.chain([Notice::Recorded(0)]);
         notices.chain(self.standing.clone()).map(Request::Notice)
     }
 
-    /// Passes `message` and its `output` to the sink. Returns whether the message was an outcome that is now
-    /// recorded.
+    /// Passes a remote worker's `message` and the task's `output` to `worker run`. Returns whether the message was a
+    /// task's final outcome, and has been recorded.
     pub fn pass(&mut self, message: &Message, output: &Output) -> bool {
         let outcome = match message {
             Message::Outcome(outcome) => outcome,
@@ -67,7 +67,7 @@ impl<'a> Outcomes<'a> {
             .report(&Progress::Hosts(fates), &Output::default());
     }
 
-    /// Returns when [`Self::take_notices`] will announce finished inputs, if any are waiting.
+    /// Returns when the hosts should next be told about newly finished inputs, or `None` if there are no such inputs.
     pub fn wakes_at(&self) -> Option<Instant> {
         (!self.unannounced.is_empty()).then_some(self.next_announcement)
     }

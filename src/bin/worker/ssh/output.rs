@@ -15,8 +15,8 @@ use work_queue::base::Fault;
 use work_queue::output::marked::{Piece, Splitter, Tag};
 use work_queue::output::{Report, SpillBuffer, Totals};
 
-/// The maximum number of bytes of a worker's stdout or stderr that are buffered in memory. The start of a longer line
-/// moves to a temporary file.
+/// The maximum number of bytes of a worker's stdout or stderr that are buffered in memory while waiting for the end of
+/// a line. If a line is longer, its start is moved to a temporary file.
 const MEMORY_LIMIT: usize = 4 * 1024 * 1024;
 
 /// The bytes of one worker's stream that cannot be printed yet.
@@ -25,8 +25,8 @@ struct Pending {
     /// The start of a line that is too long to keep in memory. `bytes` continues it.
     start: SpillBuffer,
     bytes: Vec<u8>,
-    /// Whether the worker is in the middle of sending one task's output, so that even complete lines must wait for its
-    /// end.
+    /// Whether the worker is in the middle of sending one task's output. If so, even complete lines are not printed
+    /// yet, so that the task's output is printed in one piece.
     is_held: bool,
 }
 
@@ -74,13 +74,13 @@ pub(super) enum Stream {
 
 const STREAMS: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
 
-/// The parsing state and the findings for the output of one remote worker. The arrays have an element for each
-/// [`Stream`].
+/// The state of parsing one remote worker's output, and what its status messages have said so far. Each array has one
+/// element for stdout and one for stderr.
 pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
-    /// The task output that is being received: its header, the output so far, and whether the next bytes belong to the
-    /// task's stdout or stderr.
+    /// The task output that is currently arriving from the worker, if any: the outcome or progress report that it
+    /// belongs to, the bytes so far, and whether the next bytes belong to the task's stdout or stderr.
     task: Option<(Message, sink::Output, Stream)>,
     /// The task outcomes and progress reports that have arrived completely, each with its output, until they are passed
     /// to `worker run`.
@@ -91,7 +91,8 @@ pub(super) struct Transcript {
     pub has_given_up: bool,
     /// The number of failed attempts that the worker has reported since the main loop last read this field.
     pub failures: u32,
-    /// The worker's warnings about consumers that do not reply, until the main loop takes them.
+    /// The worker's warnings that some consumer of the queue does not reply to status requests. They are kept here
+    /// until the main loop takes them.
     pub silent_consumers: Vec<String>,
     /// Why the worker has stopped. `None` while it runs, and if it has failed to start.
     pub reason: Option<Reason>,
@@ -152,8 +153,8 @@ pub(super) struct Output<'a> {
     stderr: Sink,
     has_waited: bool,
     has_copied: bool,
-    /// The number of stop signals so far. This process prints a note for each, so the workers' own notes are then
-    /// suppressed.
+    /// The number of stop signals that this process has received. Once it is above 0, the remote workers' notes are not
+    /// printed, because this process prints its own note for each signal.
     stops: u32,
     /// The sum of the totals of the workers that have exited.
     totals: Option<Totals>,
@@ -304,8 +305,8 @@ impl<'a> Output<'a> {
         from.error.take()
     }
 
-    /// Prints the complete lines that are still buffered for a lost worker, and notes that the totals will not include
-    /// it.
+    /// Prints the complete lines that are still buffered for a worker whose connection was lost, and records that the
+    /// final task counts will lack that worker's tasks.
     pub fn abandon(&mut self, mut from: Transcript) {
         for stream in STREAMS {
             self.print(stream, from.pending[stream as usize].release());

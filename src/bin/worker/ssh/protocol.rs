@@ -34,8 +34,8 @@ const STDERR: u8 = 3;
 /// The first message to a host, which says how to run the worker there.
 #[derive(Clone, Deserialize, Serialize)]
 pub(super) struct Assignment {
-    /// The paths to try as the worker's working directory, in order. A relative path starts at the directory in which
-    /// this program was started on the host.
+    /// The paths to try as the worker's working directory, in order. A relative path is resolved against the directory
+    /// in which this program was started on the host.
     pub directories: Vec<OsString>,
     /// Whether the first of `directories` is created if it is missing.
     pub creates_directory: bool,
@@ -45,11 +45,13 @@ pub(super) struct Assignment {
     pub nodes: Vec<(String, bool)>,
     /// Whether the commands may send tasks (`--pass-url`), and so need `new_task` on their `PATH`.
     pub sends_tasks: bool,
-    /// Whether the worker was started by `worker run`, and so needs a pipe for its notices, such as a halt.
+    /// Whether the worker belongs to a `worker run`, and so needs a pipe on which it receives messages from
+    /// `worker run`, such as a halt.
     pub gets_notices: bool,
     /// The content of the worker's stdin. It must not be secret, as it passes through a temporary file.
     pub stdin: Option<Vec<u8>>,
-    /// How long the commands may run after the time in the latest [`Request::Renew`]. After that, they are suspended.
+    /// How long the commands may run before they are suspended, counted from the timestamp in the latest
+    /// [`Request::Renew`] that the host has received.
     pub lease: Duration,
     /// The job's previous worker on this host. It may still be running, if it has not noticed that its ssh session
     /// ended.
@@ -67,7 +69,8 @@ pub(super) struct Predecessor {
 /// An event of a broker connection that is tunnelled through ssh. The first field is the connection's ID.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Packet {
-    /// The worker connects to the node with this position in [`Assignment::nodes`].
+    /// The worker opens a new connection to the broker. The second field is the index of the broker node in
+    /// [`Assignment::nodes`].
     Open(u32, usize),
     Data(u32, Vec<u8>),
     Close(u32),
@@ -82,10 +85,10 @@ pub(super) enum Request {
     Stop,
     AddSlot,
     RemoveSlot,
-    /// Passes a notice of `worker run` to the worker.
+    /// Passes a message of `worker run`, such as a halt, to the remote worker.
     Notice(Notice),
-    /// Renews the host's lease (its permission to run commands), starting at this time of the `SessionClock`. The
-    /// host's tasks go to no other worker until that lease ends.
+    /// Renews the host's time-limited permission to run commands. The value is the time from which the permission
+    /// counts, measured from the start of the host's worker. Until it expires, no other worker gets the host's tasks.
     Renew(Duration),
     /// Makes the host suspend its commands at once, because the local `worker -S` process is being suspended (Ctrl+Z).
     Revoke,
@@ -97,9 +100,10 @@ pub(super) enum Frame {
     Ping,
     /// The previous worker on this host, [`Assignment::predecessor`], and its commands have ended.
     PredecessorGone,
-    /// The periodic sign of life from a host whose worker is running. Before that, the host sends [`Self::Ping`].
+    /// The periodic sign of life from a host whose worker is running. Until its worker has started, the host sends
+    /// [`Self::Ping`] instead.
     Heartbeat {
-        /// The current time on the host's `SessionClock`.
+        /// The time since the host's worker started, as measured on the host.
         now: Duration,
         /// If the commands are suspended, the time since their permission to run (the lease) was last renewed.
         outage: Option<Duration>,

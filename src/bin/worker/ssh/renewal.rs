@@ -1,5 +1,6 @@
-//! Renews a host's lease, its time-limited permission to run commands. The lease is renewed only while messages arrive
-//! from the host, so this side knows the latest time at which it can end, even if renewals are still in transit.
+//! Renews a host's lease, its time-limited permission to run commands. Renewals extend the lease only while messages
+//! arrive from the host. `worker -S` therefore knows by when a silent host must have suspended its commands, even if
+//! renewals are still in transit.
 
 use super::clock::SessionClock;
 use super::protocol::{Frame, PING_INTERVAL, Request};
@@ -29,8 +30,8 @@ pub(super) struct Renewals {
     /// The clock that is shared with the host. `None` until the host's worker has started.
     clock: Option<SessionClock>,
     is_closed: bool,
-    /// When the host's last message was handed to the main loop. `None` while a message is waiting for the main loop,
-    /// because that delay must not count as silence of the host.
+    /// When the host's last message was handed to the main loop. It is `None` while a message waits for the main loop
+    /// to accept it, so that a busy main loop does not make the host look silent.
     heard_at: Option<Instant>,
     /// When the host's lease (its time-limited permission to run commands) was last renewed.
     renewed_at: Instant,
@@ -46,8 +47,8 @@ impl Renewals {
         }
     }
 
-    /// Notes that `frame` has arrived from the host. Call this before the frame is passed to the main loop, and
-    /// [`Self::on_delivered`] afterwards.
+    /// Records that the message `frame` has arrived from the host. Call this before passing the message to the main
+    /// loop, and call [`Self::on_delivered`] afterwards.
     pub fn on_frame(&mut self, frame: &Frame) {
         self.heard_at = None;
         match (frame, &mut self.clock) {
@@ -68,8 +69,9 @@ impl Renewals {
         self.clock.is_some() && self.heard_at.is_none()
     }
 
-    /// Returns the message that renews the host's lease (its permission to run commands), or revokes it during Ctrl+Z.
-    /// The new lease starts now, but no later than when the host's next heartbeat was due.
+    /// Returns the message that renews the host's time-limited permission to run commands, or revokes it during Ctrl+Z.
+    /// The permission counts from now or, if the host's heartbeat is overdue, from when it was due, so that a silent
+    /// host gains no time. Returns `None` before the host's worker has started, and after `close`.
     pub fn renew(&mut self) -> Option<Request> {
         let (clock, now) = (self.clock.filter(|_| !self.is_closed)?, Instant::now());
         if IS_SUSPENDING.load(Ordering::SeqCst) {

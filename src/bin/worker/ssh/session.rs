@@ -21,7 +21,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use work_queue::base::spawn;
 
-/// How long ssh may take to explain a closed connection. A `ProxyCommand` may keep stderr open.
+/// How long to wait for the error message of ssh on stderr after the connection has closed. Waiting for the end of
+/// stderr could hang, because a `ProxyCommand` may keep it open.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of packets from the broker that are queued for a slow ssh connection. Further data stays in the
@@ -145,8 +146,8 @@ fn write_requests(
             recv(ticks) -> _ => {
                 let renewal = lock(renewals).renew();
                 renewal.unwrap_or(Request::Ping).write(stdin)?;
-                // Handing a message to the main loop always takes a moment, so report a stall only if two ticks in a
-                // row see it.
+                // Tell the host if the main loop is not accepting its messages. Accepting a message always takes a
+                // moment, so do this only if a message was waiting at two ticks in a row.
                 let is_blocked = lock(renewals).is_delivering();
                 if std::mem::replace(&mut was_blocked, is_blocked) && is_blocked {
                     Request::Stalled.write(stdin)?;
@@ -171,12 +172,13 @@ struct Link {
 }
 
 impl Link {
-    /// Starts this program on the host, and passes each of its messages to `listener` until the last. The caller
-    /// converts an error into a [`Failure`] with [`Self::explain`].
+    /// Starts this program on the host, and passes each message from the host to `listener` until the worker has ended.
+    /// Errors are returned raw; the caller turns them into a [`Failure`] for the user with [`Self::explain`].
     fn run(&mut self, requests: Receiver<Request>, packets: Receiver<Packet>) -> Result<()> {
         let (mut stdin, mut stdout) = self.start_agent()?;
         let messages: Vec<_> = self.messages.try_iter().collect();
-        // ssh may log in despite a changed host key, but it would refuse to forward ports. Refuse the tunnel likewise.
+        // If the host key has changed, ssh may still log in, but it disables port forwarding for safety. This program's
+        // tunnel to the broker is a kind of port forwarding, so refuse it too.
         if let Some(failure) = client::changed_key(&messages).filter(|_| self.job.has_tunnel()) {
             return Err(failure.into());
         }
@@ -184,8 +186,8 @@ impl Link {
             serde_json::to_vec(&self.job.assignment(&self.host, self.predecessor.take()))?;
         assignment.push(b'\n');
         stdin.write_all(&assignment)?;
-        // Write on a separate thread, so that the host still gets its renewals while this thread is blocked by a full
-        // stdout.
+        // Write to the host on a separate thread. This thread blocks while our own stdout is full, and the host would
+        // suspend its commands if its permission to run them were not renewed meanwhile.
         let renewals = Arc::clone(&self.renewals);
         spawn("ssh stdin", move || {
             let _ = write_requests(&mut stdin, &requests, &packets, &renewals);
@@ -267,7 +269,8 @@ impl Link {
         Ok((stdin, BufReader::new(stdout)))
     }
 
-    /// Converts `error` into a failure. If the connection was closed, the last line on stderr serves as the reason.
+    /// Converts an `error` of the ssh session into a `Failure` for the user. If the error only says that the connection
+    /// was closed, the reason is taken from what ssh has printed on stderr, normally its last line.
     fn explain(&self, error: anyhow::Error) -> Failure {
         let error = match error.downcast() {
             Ok(failure) => return failure,

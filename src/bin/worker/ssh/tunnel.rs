@@ -1,8 +1,8 @@
 //! One end of the tunnel that carries a remote worker's broker connections within its ssh session.
 //!
-//! The launcher holds the broker's end itself instead of using `ssh -R`. This lets the launcher decide when a
-//! silent host's tasks are requeued, and print a task's output before the broker gets the acknowledgement. It also
-//! leaves a shared ssh connection unchanged.
+//! The local `worker -S` process connects to the broker itself instead of using `ssh -R`. This lets it decide when a
+//! silent host's tasks are requeued, and print a task's output before the broker gets the acknowledgement. It also adds
+//! no port forwarding to an ssh connection that the user shares with other programs.
 
 use super::protocol::{MAX_CHUNK, Packet};
 use crossbeam_channel::{Receiver, Sender, unbounded};

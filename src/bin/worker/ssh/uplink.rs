@@ -1,5 +1,5 @@
-//! Reports the task outcomes of a worker that `worker run -S` has started on a host. The outcomes go to `worker run`
-//! through stdout, and its notices arrive through an inherited pipe, as JSON lines.
+//! Reports the task outcomes of a worker that `worker run -S` has started on a host. The worker writes the outcomes to
+//! its stdout. Messages in the other direction, from `worker run`, arrive as JSON lines on an inherited pipe.
 
 use super::host_setup::Hosted;
 use crate::sink::{
@@ -29,7 +29,7 @@ pub struct Uplink {
     needs_receipts: bool,
     report: Report,
     finished: RefCell<Vec<Range<u64>>>,
-    /// The pipe on which the notices of `worker run` arrive, until `subscribe` moves it to a reading thread.
+    /// The pipe on which the messages of `worker run` arrive. `None` once `subscribe` has moved it to a reading thread.
     pipe: RefCell<Option<BufReader<File>>>,
     notices: (Sender<Notice>, Receiver<Notice>),
 }
@@ -124,7 +124,8 @@ impl OutcomeSink for Uplink {
     }
 }
 
-/// Reopens the inherited pipe for notices and closes the original descriptor, so that commands do not inherit the pipe.
+/// Opens the inherited pipe on which the messages of `worker run` arrive. The pipe is reopened and the original
+/// descriptor closed, so that the tasks' commands do not inherit the pipe.
 fn open_pipe() -> io::Result<File> {
     let number = env::var(NOTICES_VARIABLE).map_err(io::Error::other)?;
     let descriptor: RawFd = number.parse().map_err(io::Error::other)?;

@@ -1,7 +1,8 @@
-//! Decides, without I/O, when an agent suspends the commands and when it continues them.
+//! Decides, without I/O, when the commands on a host of `worker -S` are suspended and when they continue. They may run
+//! only while `worker -S` keeps renewing the host's lease, a time-limited permission to run commands.
 //!
-//! A message that arrives after an outage may be older than the launcher's decision to give up this host. So a
-//! renewal counts from the time that it contains, not from its arrival.
+//! A renewal counts from the timestamp that it contains, not from its arrival. The reason is that a renewal which was
+//! delayed by an outage may arrive after `worker -S` has decided to give up this host.
 
 use crate::ssh::protocol::MAX_SUSPENSION;
 use std::time::Duration;
@@ -13,8 +14,8 @@ pub(super) enum Decision {
     Abandon,
 }
 
-/// The period during which a host may run commands without a renewal from `worker -S`. All times are readings of the
-/// `SessionClock`.
+/// A host's time-limited permission to run commands, which `worker -S` must keep renewing. All points in time are
+/// measured from the start of the host's worker (see `SessionClock`).
 pub(super) struct Lease {
     duration: Duration,
     renewed_at: Duration,
@@ -32,7 +33,8 @@ impl Lease {
         }
     }
 
-    /// Returns the time until [`Self::decide`] has a new decision, unless a renewal arrives first.
+    /// Returns the time until the commands must be suspended or, if they are suspended already, until the worker must
+    /// be terminated. A renewal of the permission to run commands postpones both.
     pub fn remaining(&self, now: Duration) -> Duration {
         let limit = if self.is_suspended {
             MAX_SUSPENSION
@@ -65,7 +67,8 @@ impl Lease {
         }
     }
 
-    /// Returns the time since the last renewal, if the commands are suspended.
+    /// Returns how long ago the host's permission to run commands was last renewed, or `None` if the commands are not
+    /// suspended.
     pub fn outage(&self, now: Duration) -> Option<Duration> {
         self.is_suspended.then(|| self.age(now))
     }

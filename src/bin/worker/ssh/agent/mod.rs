@@ -30,15 +30,16 @@ use upstream::Upstream;
 use work_queue::base::spawn;
 use work_queue::cli::disable_process_inspection;
 
-/// The pause after each signal to the worker, which treats signals less than 100 ms apart as a single signal.
+/// How long to wait after sending a signal to the worker. Without a wait, signals could be lost, because the worker
+/// treats signals less than 100 ms apart as a single signal.
 const SIGNAL_GAP: Duration = Duration::from_millis(250);
 
 /// How long a worker has to terminate its commands after the ssh session is lost: the default `--kill-after` plus a
 /// second.
 const KILL_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The longest interval between two SIGURG signals to the worker while the other end of the ssh session is silent or
-/// stalled. Each signal restarts the worker's `--idle-timeout`.
+/// How long to wait for a message from `worker -S` before sending SIGURG to the worker on this host. That signal
+/// restarts the worker's `--idle-timeout`, so that a stalled ssh connection does not count as idle time.
 const STALL_TIME: Duration = PING_INTERVAL.saturating_mul(3);
 
 /// The state shared by the threads of the agent, the process that runs and supervises the worker on a host of `-S`.
@@ -52,8 +53,8 @@ struct Agent {
     is_abandoned: AtomicBool,
 }
 
-/// Runs this process as the agent on a host of `-S`: reads from stdin how to start the worker, starts it, and relays
-/// its output and connections until it exits.
+/// Runs this process as the helper that `worker -S` starts on each host: reads from stdin how to start the worker,
+/// starts the worker, and relays its output and broker connections until it exits.
 pub fn serve_launcher() -> Result<()> {
     disable_process_inspection();
     let mut launcher = File::from(io::stdout().as_fd().try_clone_to_owned()?);
@@ -75,8 +76,8 @@ pub fn serve_launcher() -> Result<()> {
         Ok(started) => started,
         Err(error) => return Ok(Frame::Refused(format!("{error:#}")).write(&mut launcher)?),
     };
-    // Start this clock before sending `Started`, at which the other end starts its own, so that the other clock is
-    // never ahead.
+    // `worker -S` starts its own clock when it receives `Started`. Start this host's clock before sending that message,
+    // so that the clock of `worker -S` is never ahead.
     let (machine, clock) = (predecessor::machine(), SessionClock::start());
     Frame::Started {
         pid: worker.id(),
@@ -105,8 +106,8 @@ pub fn serve_launcher() -> Result<()> {
     let status = agent.relay_output(&mut worker)?;
     let byte = |number: Option<i32>| number.and_then(|number| u8::try_from(number).ok());
     let last = match byte(status.code()) {
-        // If this process has stopped the worker after losing contact, report that. The exit code would look like a
-        // stop that the user requested.
+        // If this process has stopped the worker after losing contact with `worker -S`, report `Abandoned` instead of
+        // the exit code, which would look as if the user had requested the stop.
         _ if agent.is_abandoned.load(Ordering::SeqCst) => Frame::Abandoned,
         Some(code) => Frame::Exited(code),
         None => Frame::Killed(byte(status.signal()).unwrap_or_default()),
@@ -130,7 +131,8 @@ impl Agent {
     }
 
     /// Starts a thread that reads the requests of `worker -S` from stdin, and returns a receiver for them. The thread
-    /// forwards tunnel packets and notices itself, and sends a ping to the receiver in place of each.
+    /// itself forwards tunnelled broker data and the messages of `worker run` (`notices`) to the worker. For each of
+    /// these, the receiver gets only a `Ping`, which shows that `worker -S` is alive.
     fn read_requests(
         self: &Arc<Self>,
         notices: Option<Sender<Notice>>,
@@ -155,8 +157,8 @@ impl Agent {
         Ok(requests)
     }
 
-    /// Sends the worker the signals that `requests` ask for, and suspends it while no renewals arrive. Terminates the
-    /// worker when the requests end.
+    /// Sends the worker the signals that the `requests` of `worker -S` ask for. Suspends the worker while `worker -S`
+    /// fails to renew this host's permission to run commands, and terminates it when `requests` is disconnected.
     fn serve_requests(&self, requests: &Receiver<Request>) {
         let mut stops = 0;
         loop {
@@ -216,8 +218,8 @@ impl Agent {
             (stops..2).for_each(|_| self.signal(Signal::TERM));
         }
         thread::sleep(KILL_TIMEOUT);
-        // Kill the worker if it is still running; its watchdog process then kills the commands. Exit from this thread,
-        // since the main thread may be blocked on a dead connection.
+        // Kill the worker if it is still running; its watchdog process then kills the commands. This thread must also
+        // end the process, because the main thread may be blocked writing to a dead ssh connection.
         let _ = kill_process(self.worker, Signal::KILL);
         process::exit(1);
     }
@@ -255,8 +257,8 @@ impl Agent {
                 let now = self.now();
                 let outage = lock(&self.lease).outage(now);
                 ping = Some(Frame::Heartbeat { now, outage });
-                // Send no heartbeat if the worker process is stopped, so that the host counts as silent. A tunnelled
-                // broker connection has no AMQP heartbeat that would reveal it.
+                // Send no heartbeat while the worker process is frozen (as by SIGSTOP), so that `worker -S` notices.
+                // The broker would not notice, because connections tunnelled through ssh have no AMQP heartbeat.
                 ping.take_if(|_| self.is_worker_frozen());
             }
             let _ = self.upstream.send(ping.as_ref());

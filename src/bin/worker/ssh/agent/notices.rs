@@ -1,4 +1,5 @@
-//! Passes the notices of a `worker run` on to its worker, through a pipe that the worker inherits.
+//! Forwards the messages of `worker run` (notices, such as a halt) to the worker on this host, through a pipe that the
+//! worker inherits.
 
 use crate::sink::Notice;
 use anyhow::Result;
@@ -11,11 +12,12 @@ use std::process::Command;
 use work_queue::base::spawn;
 use work_queue::output::marked::NOTICES_VARIABLE;
 
-/// Creates the pipe for notices, and names it in the environment of `command`. A thread writes to the pipe, because
-/// a frozen worker must not block the agent.
+/// Creates the pipe that carries the messages of `worker run` (notices) to the worker, and puts its descriptor number
+/// in the environment of `command`, which starts the worker. A separate thread writes to the pipe, so that a frozen
+/// worker cannot block this process.
 ///
-/// Returns the worker's end, which must stay open until `command` has started, and the sender of notices. Dropping
-/// the sender closes the pipe.
+/// Returns the pipe's reading end, which must stay open until `command` has started, and the sender of notices.
+/// Dropping the sender closes the pipe.
 pub(super) fn attach(command: &mut Command) -> Result<(OwnedFd, Sender<Notice>)> {
     let (reader, writer) = rustix::pipe::pipe()?;
     fcntl_setfd(&writer, FdFlags::CLOEXEC)?;

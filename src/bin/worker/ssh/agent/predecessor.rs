@@ -1,7 +1,8 @@
 //! Terminates the job's previous worker on this host.
 //!
-//! The previous worker survives a connection reset that only the launcher has seen. Its suspended commands would keep
-//! their locks and memory while new commands run, and its tasks would not be requeued until its lease ended.
+//! If the ssh connection is reset and only `worker -S` notices, the worker of that connection lives on. If it were left
+//! alone, its suspended commands would keep their locks and memory while the new worker's commands run, and its tasks
+//! would not be requeued until its permission to run commands had expired.
 
 use super::KILL_TIMEOUT;
 use crate::ssh::protocol::{Assignment, Frame, PING_INTERVAL};
@@ -11,7 +12,7 @@ use std::fs::{self, File};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long the watchdog of a killed worker may take to kill the commands.
+/// How long to wait, after a worker has ended, for its watchdog (a helper process) to kill the worker's commands.
 const WATCHDOG_TIME: Duration = Duration::from_secs(1);
 
 /// Returns the host name of this machine.
@@ -20,8 +21,8 @@ pub(super) fn machine() -> String {
     names.nodename().to_string_lossy().into_owned()
 }
 
-/// Terminates the job's previous worker if it ran on this machine. If it is certainly gone, writes that to `launcher`,
-/// the connection to `worker -S`.
+/// Terminates the worker that an earlier ssh connection of the same job has left on this machine, if any. If that
+/// worker is certainly gone, sends `PredecessorGone` on `launcher`, the connection to `worker -S`.
 pub(super) fn end(assignment: &Assignment, launcher: &mut File) {
     let predecessor = assignment.predecessor.as_ref();
     let Some(pid) = predecessor
@@ -66,8 +67,8 @@ fn kill(pid: u32, arguments: &[OsString], launcher: &mut File) {
     thread::sleep(WATCHDOG_TIME);
 }
 
-/// Returns `pid` if that process is the previous worker. The ID may have been reused, so `arguments` must match
-/// too.
+/// Returns `pid` if that process is still the job's previous worker, that is, if its command line ends with
+/// `arguments`. The check is needed because another process may have reused the ID.
 fn find(pid: u32, arguments: &[OsString]) -> Option<Pid> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let arguments = arguments.join("\0".as_ref());

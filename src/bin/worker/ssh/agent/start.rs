@@ -66,8 +66,8 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     })
 }
 
-/// Returns the worker's `PATH` with the directory of `executable` appended. That directory contains `new_task`,
-/// both in an installation and in the copy that `bootstrap.sh` makes.
+/// Returns the worker's `PATH` with the directory of `executable` appended, so that commands can call `new_task`. That
+/// directory contains `new_task` whether this program was installed on the host or copied there by `-S`.
 fn path_with_new_task(assignment: &Assignment, executable: &Path) -> OsString {
     let given = assignment
         .environment
@@ -80,7 +80,7 @@ fn path_with_new_task(assignment: &Assignment, executable: &Path) -> OsString {
     [&path.unwrap_or_else(|| "/usr/bin:/bin".into()), directory].join(":".as_ref())
 }
 
-/// Changes to the first of the directories that exists, and returns it.
+/// Makes the first usable path of `assignment.directories` the working directory, and returns its absolute path.
 fn enter(assignment: &Assignment) -> Result<OsString> {
     let first = assignment
         .directories
@@ -104,7 +104,8 @@ fn enter(assignment: &Assignment) -> Result<OsString> {
     })
 }
 
-/// Rewrites a node's `url` to point to the tunnel's local `port`. TLS still verifies the node's own name.
+/// Rewrites the `url` of a broker node to point to `port` on localhost, where the ssh tunnel listens. TLS still
+/// verifies the certificate against the node's original host name.
 fn through_tunnel(url: &str, port: u16) -> Option<String> {
     let node = Endpoint::parse(url).ok()?;
     let mut url = Url::parse(url).ok()?;

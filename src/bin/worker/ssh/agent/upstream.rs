@@ -9,8 +9,8 @@ use std::process::Child;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// The maximum number of consecutive reads from one of the worker's output pipes. It is enough to empty the largest
-/// pipe.
+/// The maximum number of consecutive reads from the worker's stdout or stderr pipe. This many reads of 64 KiB are
+/// enough to empty the largest pipe.
 const MAX_READS: usize = 16;
 
 /// One of the worker's output pipes, and the function that wraps its bytes in a message.
@@ -42,8 +42,8 @@ impl Upstream {
         })
     }
 
-    /// Sends what the worker has printed so far, and then `frame`. This order ensures that a task's acknowledgement,
-    /// tunnelled in `frame`, never overtakes the task's output.
+    /// Sends what the worker has printed so far to `worker -S`, and then the message `frame`. The output goes first
+    /// because `frame` may carry a task's acknowledgement to the broker, which must not overtake the task's output.
     pub fn send(&self, frame: Option<&Frame>) -> io::Result<()> {
         let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let (launcher, buffer) = &mut *writer;
@@ -63,7 +63,8 @@ impl Upstream {
         written.and_then(|()| frame.map_or(Ok(()), |frame| frame.write(launcher)))
     }
 
-    /// Waits until the worker prints something. Returns `false` once it has closed its output.
+    /// Waits until the worker prints something or `timeout` expires. Returns `false` once the worker has closed both
+    /// stdout and stderr.
     pub fn wait(&self, timeout: Duration) -> io::Result<bool> {
         let polled = self
             .pipes

@@ -110,7 +110,8 @@ impl Launcher<'_> {
     }
 }
 
-/// Converts a worker's exit into an event for the supervisor.
+/// Converts a remote worker's exit code and error message into an `Event`. A worker that did not find the program to
+/// run counts as never started.
 fn exit_event(code: ExitCode, error: Option<String>, transcript: &Transcript) -> Event {
     match error {
         Some(error) if transcript.lacks_program => Event::NotStarted(Failure::permanent(error)),

@@ -56,8 +56,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns when the tasks of a lost worker will be requeued, if host `index` must start a worker again to run
-    /// them.
+    /// Returns when the tasks of lost workers will be back in the queue, if host `index`, whose worker has found the
+    /// queue empty, should start a new worker at that time to run them. Otherwise returns `None`.
     fn held_until(&self, index: usize) -> Option<Duration> {
         let troubles =
             self.hosts.iter().enumerate().filter_map(|(other, host)| {
@@ -68,8 +68,8 @@ impl Supervisor {
         (may_wait && until > self.now).then_some(until)
     }
 
-    /// Schedules a new worker on host `index` for `requeued_at`, when a lost host's tasks are back in the queue.
-    /// The host's previous worker has exited for lack of tasks.
+    /// Schedules a new worker on host `index`, whose previous worker has exited for lack of tasks. The new worker
+    /// starts at `requeued_at`, when the tasks of a lost host are back in the queue.
     pub(super) fn restart_at(&mut self, index: usize, requeued_at: Duration) {
         let host = &mut self.hosts[index];
         (host.phase, host.has_left_idle) = (Phase::Waiting { until: requeued_at }, false);
@@ -86,8 +86,8 @@ impl Supervisor {
             self.given_up = self.given_up.max(GivenUp::Unknown);
             self.act(index, Action::Abandon);
         }
-        // With `--until-done`, a worker itself waits for a lost host's tasks to be requeued, so the next worker need
-        // not be delayed that long.
+        // Decide how long to wait before starting the host's next worker. Normally that is until the lost worker's
+        // tasks are requeued, but with `--until-done` the next worker waits for those tasks itself.
         let requeue_time = if self.settings.until_done {
             MIN_BACKOFF
         } else {
@@ -99,13 +99,13 @@ impl Supervisor {
         }
     }
 
-    /// Records that the tasks of the lost host `index` return to the queue only after its lease (its time-limited
-    /// permission to run commands) has ended. The host may not know that it is disconnected, so it may run them until
-    /// then.
+    /// Records when the tasks of the lost host `index` will return to the queue, and tells the user about the wait.
+    /// They return only after the host's time-limited permission to run commands has expired, because the host may not
+    /// know that it is disconnected, and may keep running them until then.
     fn await_lease(&mut self, index: usize) {
         let host = &mut self.hosts[index];
-        // Use the latest possible time of the last renewal: it may be a `PING_INTERVAL` after the host's last message,
-        // and `heard_at` is rounded down to a `TICK`.
+        // Assume the latest time at which the host's permission to run commands can have been renewed. That is a
+        // `PING_INTERVAL` after the host's last message, plus a `TICK` because `heard_at` is rounded down.
         let renewed_at = host.heard_at + PING_INTERVAL + TICK;
         let requeued_at = self.now.max(renewed_at + self.link.lease) + REQUEUE_TIME;
         host.absence.on_lost(requeued_at);
@@ -167,7 +167,7 @@ impl Supervisor {
     }
 
     /// Stops the worker on host `index` if it is still running well after the job has finished. Such a worker either
-    /// started too late to learn of the end, or hangs.
+    /// hangs, or started too late to learn that the job has finished.
     pub(super) fn dismiss_if_late(&mut self, index: usize) {
         let Some(finished_at) = self.finished_at else {
             return;

@@ -11,12 +11,13 @@ use work_queue::base::ExitCode;
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     pub until_done: bool,
-    /// Whether `--max-tasks` was given. Each host then has its own number of tasks to run, so the job also waits for
-    /// hosts that are slow to start.
+    /// Whether `--max-tasks` was given. That number applies to each host separately, so `worker -S` then waits for
+    /// hosts that are still connecting, even after other workers have exited.
     pub has_max_tasks: bool,
     /// Whether the exit code must reflect tasks that failed permanently on any host (`--fail`).
     pub counts_failures: bool,
-    /// How long a worker may need to close persistent commands and to end its turn under `--rate`.
+    /// The extra time that a worker may need to exit after the job has finished, for shutting down its persistent
+    /// commands and for finishing its wait for the rate limit (`--rate`).
     pub closing_time: Duration,
     /// How long to keep trying to reconnect while all hosts are lost.
     pub retry_for: RetryFor,
@@ -37,7 +38,7 @@ pub struct Link {
 #[derive(Debug)]
 pub struct Failure {
     reason: String,
-    /// Whether another try may succeed.
+    /// Whether the cause may be temporary, so that another attempt to start a worker on the host may succeed.
     pub may_pass: bool,
 }
 
@@ -78,12 +79,13 @@ pub struct Exit {
 }
 
 impl Exit {
-    /// Whether the worker's exit reports a result of the job, as opposed to a problem of its host.
+    /// Whether the worker has exited normally, so that its exit code describes the job's result. Returns `false` if the
+    /// code points to a problem with the worker or its host.
     pub fn is_normal(&self, reason: Reason) -> bool {
         match self.code {
             ExitCode::DONE | ExitCode::NOT_ACCEPTED | ExitCode::INTERRUPTED => true,
-            // Unless the worker itself has failed, this code means that tasks have failed under `--fail`, which is a
-            // normal result.
+            // `FAILURE` has two meanings: the worker itself has failed, or some tasks have failed under `--fail`. Only
+            // the second is a normal exit.
             ExitCode::FAILURE => reason != Reason::Failed,
             _ => false,
         }
@@ -108,10 +110,10 @@ pub enum Reason {
 #[derive(Debug)]
 pub enum Event {
     Ping,
-    /// The login may take this much longer than usual.
+    /// An ssh login or an upload is starting, so the host may be silent for this much longer than the usual timeout.
     Connecting(Duration),
-    /// The host is reachable again, and has suspended its commands because it heard nothing from this machine for this
-    /// long.
+    /// The host is reachable again, but has suspended its commands because it heard nothing from this machine. The
+    /// value is the length of that outage.
     Suspended(Duration),
     /// The host's lost worker and its commands have ended, and their tasks are requeued.
     PredecessorGone,
@@ -132,8 +134,8 @@ pub enum Action {
     Connect,
     Send(Request),
     Disconnect,
-    /// Gives up a host whose worker may still be running, but keeps its tunnelled broker connections open for a while.
-    /// [`Self::Disconnect`] follows.
+    /// Gives up a host whose worker may still be running. Its tunnelled broker connections stay open until its commands
+    /// must have stopped, so that no task is requeued too early. A [`Self::Disconnect`] always follows this action.
     Abandon,
     /// Counts the queue's workers that could take over this host's tasks.
     CountFree,

@@ -15,8 +15,8 @@
 //!    worker was asked to stop.
 //! 6. The job succeeds only if no loss or error is unresolved, and no task may have failed under `--fail`.
 //!
-//! Time advances only in ticks, which the launcher withholds while it has input to handle. So a host
-//! never seems silent because our stdout is blocked or this process was suspended.
+//! The supervisor's clock advances only through `on_tick`, which the main loop does not call while it has input to
+//! handle. A host therefore never seems silent just because our stdout is blocked or this process was suspended.
 
 mod endings;
 mod interface;
@@ -43,15 +43,15 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// How long a host may be silent after the job has finished, before it is no longer waited for.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a host may be silent after a stop signal, before it counts as lost. This is longer than `EXIT_TIMEOUT`,
-/// because giving up on a host then terminates its running tasks.
+/// How long a host may be silent after a stop signal before it counts as lost. It is longer than the timeout after a
+/// finished job (`EXIT_TIMEOUT`), because the host may still be running tasks, which giving it up would terminate.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The minimum timeout for an ssh login. It applies if the timeout derived from `--heartbeat` is shorter.
 const MIN_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A host counts as recovered once its worker has run this long. If the worker fails sooner, the backoff is not
-/// reset.
+/// How long a restarted worker must run before its host counts as recovered. If the worker fails sooner, the delay
+/// between reconnection attempts keeps growing.
 const RECOVERY_TIME: Duration = Duration::from_secs(2);
 
 /// How long a remote worker may take to end its commands and requeue their tasks, once it knows that its ssh session is
@@ -76,7 +76,8 @@ struct Trouble {
     code: Option<ExitCode>,
     /// The time at which the worker's tasks are back in the queue.
     requeued_at: Duration,
-    /// Whether the host is still due the one reconnection attempt that follows the loss of its worker.
+    /// Whether `worker -S` should still wait for one attempt to restart the worker on this host. It is set when the
+    /// worker is lost, and cleared when that attempt fails.
     has_retry: bool,
 }
 
@@ -117,8 +118,8 @@ pub(super) struct Supervisor {
     active_at: Duration,
     /// When a worker found the job finished.
     finished_at: Option<Duration>,
-    /// The last time that a worker exited for a reason other than a lack of tasks. Such a worker will not take over
-    /// from a silent host.
+    /// The last time that a worker exited for a reason other than a lack of tasks, such as `--max-tasks`. Such a worker
+    /// is not restarted, so it cannot take over the tasks of a host that has stopped responding.
     retired_at: Duration,
     signals: u32,
     /// The job's result so far: the worst of the workers' normal exits, or `None` if no worker has exited normally.

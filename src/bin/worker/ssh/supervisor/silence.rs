@@ -1,5 +1,6 @@
-//! Decides when a silent host counts as lost. The host's commands are only suspended and can continue, so giving up
-//! the host is worthwhile only when another worker would otherwise be idle.
+//! Decides when a host that has stopped responding counts as lost, so that its tasks are requeued. Such a host only
+//! suspends its commands, and can continue them when it returns. Giving it up discards that work, and so is worthwhile
+//! only when another worker would otherwise be idle.
 
 use super::{Action, Change, Failure, Phase, REQUEUE_TIME, Supervisor};
 use crate::ssh::protocol::MAX_SUSPENSION;
@@ -11,14 +12,16 @@ use work_queue::base::rounded;
 /// How long a host may be silent before the user is told.
 const NOTICE_TIME: Duration = Duration::from_secs(6);
 
-/// How long to wait for a message from a host after a network outage, beyond the time until TCP retransmits.
+/// The safety margin that a silent host gets for responding after a network outage has ended. It is added to the time
+/// that TCP may take to retransmit.
 const RETURN_TIME: Duration = Duration::from_secs(5);
 
-/// How often the workers with a free slot are counted while a host has been silent for longer than its timeout.
+/// How often to check whether some worker has a free slot, and so could take over the tasks of a host that has been
+/// silent for too long.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The longest interval between TCP retransmissions on Linux. After a shorter outage, the next retransmission comes
-/// within the length of that outage.
+/// The longest interval between TCP retransmissions on Linux. The interval doubles up to this limit, so after an outage
+/// a connection may stay silent for as long as the outage lasted, but no longer than this.
 const MAX_RETRANSMISSION_TIME: Duration = Duration::from_secs(120);
 
 /// The progress of moving the tasks of silent hosts to free workers. All silent hosts share this state.
@@ -46,8 +49,9 @@ impl Supervisor {
         {
             self.on_suspension(index);
         }
-        // If the other workers exited during this host's silence, waiting longer is pointless: no worker will become
-        // free, and their exit messages show that this machine's network works.
+        // Detect that the other workers have exited while this host was silent. Waiting longer for the host is then
+        // pointless: no worker will become free to take over, and the arrival of their exit messages shows that the
+        // fault is not in this machine's network.
         let is_left_over = self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
         let limit = match self.settings.retry_for {
             _ if is_left_over => self.link.silence_timeout,
@@ -68,8 +72,9 @@ impl Supervisor {
         }
     }
 
-    /// Gives up one host that has been silent for too long for each of the `free` workers, which take over the tasks.
-    /// If `free` is unknown, gives up all such hosts, provided that some other host still responds.
+    /// Gives up hosts that have been silent for too long, so that other workers take over their tasks. `free` is the
+    /// number of workers with a free slot, and at most that many hosts are given up. If `free` is `None` (unknown), all
+    /// such hosts are given up, provided that some other host still responds.
     pub fn on_free_workers(&mut self, free: Option<usize>) {
         let free = free.unwrap_or(if self.hears_any_host() { usize::MAX } else { 0 });
         let overdue = (0..self.hosts.len()).filter(|index| self.is_overdue(*index));

@@ -1,5 +1,5 @@
-//! Tells the user what a silent host does to the others: its suspended commands keep their locks, and its
-//! worker is a consumer that does not reply.
+//! Warns the user about the side effects of a host that has stopped responding. Its suspended commands keep their
+//! locks, and its worker still counts as a consumer of the queue but does not reply to the other workers.
 
 use super::{Action, Phase, Supervisor};
 use crate::ssh::protocol::{MAX_SUSPENSION, PING_INTERVAL};
@@ -10,16 +10,16 @@ use work_queue::base::counted;
 /// The minimum time between two reminders that a suspended command may hold a lock.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The number of heartbeats that a host must have missed to be blamed when workers warn about a consumer that does not
-/// reply.
+/// The number of heartbeats that a host must have missed to count as the cause when other workers warn that a consumer
+/// of the queue does not reply to their status requests.
 const MISSED_HEARTBEATS: u32 = 3;
 
-/// How long a worker's warning about a consumer that does not reply is held back, in case a silent host turns out to be
-/// the cause.
+/// How long to delay a worker's warning that a consumer of the queue does not reply. If a host turns out to be silent
+/// within this time, a note that names the host replaces the warning.
 const ATTRIBUTION_TIME: Duration = Duration::from_secs(3);
 
-/// How long after a lost host's tasks are requeued a warning about a consumer that does not reply is still blamed on
-/// that host.
+/// Workers warn when a consumer of the queue does not reply, and their warnings may arrive late. A lost host is assumed
+/// to be that consumer for this long after its tasks were requeued.
 const REPORT_DELAY: Duration = Duration::from_secs(15);
 
 /// A worker's warning about a consumer that does not reply.
@@ -90,8 +90,8 @@ impl Supervisor {
         }
     }
 
-    /// Queues a warning from the worker on host `index` about a consumer that does not reply, for
-    /// `check_consumer_reports`.
+    /// Stores the warning `text`, in which the worker on host `index` says that a consumer of the queue does not reply.
+    /// `check_consumer_reports` later decides whether to print the warning.
     pub fn on_silent_consumer(&mut self, index: usize, text: String) {
         self.consumer_reports.push(ConsumerReport {
             host: index,
@@ -100,8 +100,9 @@ impl Supervisor {
         });
     }
 
-    /// Handles the workers' warnings about consumers that do not reply. If a silent host explains them, names that
-    /// host instead. Otherwise relays each warning after `ATTRIBUTION_TIME`.
+    /// Handles the workers' stored warnings that a consumer of the queue does not reply. If a silent or lost host is
+    /// the likely cause, replaces the warnings with a note that names the host. Otherwise prints each warning once it
+    /// is `ATTRIBUTION_TIME` old.
     pub(super) fn check_consumer_reports(&mut self) {
         if self.consumer_reports.is_empty() || self.name_silent_consumers() {
             return self.consumer_reports.clear();
@@ -138,8 +139,9 @@ impl Supervisor {
         is_explained
     }
 
-    /// Warns about the attempts that failed while a host was suspended. This runs at the end of the job, where the
-    /// failures are listed.
+    /// Warns, for each host whose commands were suspended, how many task attempts failed elsewhere meanwhile, since
+    /// those commands may have held locks. Call this when the job ends, so that the warning is near the list of
+    /// failures.
     pub(super) fn recall_suspensions(&mut self) {
         for index in 0..self.hosts.len() {
             if let failures @ 1.. = mem::take(&mut self.hosts[index].absence.failures) {
