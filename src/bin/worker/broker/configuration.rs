@@ -23,8 +23,8 @@ const LOG_BYTES: u64 = 10_000_000;
 /// RabbitMQ's default size limit for the write-ahead log of quorum queues. RabbitMQ also holds that log in memory.
 const MAX_WAL_BYTES: u64 = 512 << 20;
 
-/// The first line of a generated [`ADVANCED_FILE`]. That file holds RabbitMQ's settings in Erlang's syntax. A file
-/// without this line belongs to the user and is not rewritten.
+/// The first line that this program writes to [`ADVANCED_FILE`], RabbitMQ's settings file in Erlang's syntax. If the
+/// file lacks this line, the user has taken it over, and it is not rewritten.
 const ADVANCED_HEADER: &str =
     "% `worker broker` rewrites this file, unless you remove this line.\n";
 
@@ -35,9 +35,9 @@ const DEFAULT_ALARM_SHARE: f64 = 0.4;
 /// The time in milliseconds after which RabbitMQ resends a due task from a delay queue, if the work queue has not
 /// confirmed the task.
 ///
-/// After a start, RabbitMQ holds back delayed tasks for up to twice this timeout. The broker therefore starts with this
-/// short timeout, and announces the value to its clients in AMQP's `connection.start`. But a stall that outlasts the
-/// timeout duplicates tasks, so [`TIMERS_FILE`] later restores the long timeout, which is RabbitMQ's default.
+/// The broker starts with this short value, because after a start RabbitMQ holds back delayed tasks for up to twice the
+/// timeout. It announces the value to its clients in AMQP's `connection.start`. A stall longer than the timeout
+/// duplicates tasks, so the script [`TIMERS_FILE`] later raises the timeout to RabbitMQ's default of three minutes.
 const SHORT_CONFIRM_TIMEOUT: u32 = 2000;
 const LONG_CONFIRM_TIMEOUT: u32 = 180_000;
 
@@ -124,8 +124,8 @@ fn settings(directory: &Directory, state: &State, installation: &Installation) -
     text
 }
 
-/// Returns a setting that raises the threshold of the memory alarm, if the machine's `total` memory is small. Returns
-/// `None` if the user has set a limit, because this relative limit would override the user's absolute limit.
+/// Returns a line for `rabbitmq.conf` that raises the threshold of RabbitMQ's memory alarm, or `None` if `total` memory
+/// is large enough for the default. Also returns `None` if the user has set a threshold, which the line would override.
 fn alarm_setting(directory: &Path, total: u64) -> Option<String> {
     let share = MIN_ALARM_BYTES as f64 / total as f64;
     let limits = [

@@ -14,7 +14,7 @@ const CONSEQUENCES: &str = "Moving the data loses the tasks of `new_task`, dead 
 /// The files that the user must move aside to get a working broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unusable {
-    /// Only the data directory. The state file stays, so the broker keeps its URL.
+    /// Only RabbitMQ's data directory must be moved. `state.json` stays, so the broker keeps its URL.
     Data,
     DataAndState,
 }
@@ -23,8 +23,9 @@ pub(super) fn has_data(directory: &Path) -> bool {
     entries(&directory.join(DATA_DIRECTORY)).next().is_some()
 }
 
-/// Builds an error that ends with the commands for getting a new, empty broker. `text` is the start of the message, and
-/// must end with a phrase such as "to start anew".
+/// Builds an error that tells the user how to move the broker's unusable files aside and get a new, empty broker. The
+/// message continues `text` with ", move the broker's data aside", so `text` must end with a phrase such as "to start
+/// anew".
 pub(super) fn with_remedy(kind: Kind, text: &str, directory: &Path, what: Unusable) -> Fault {
     let word = |path: PathBuf| quoted(path.as_os_str().as_encoded_bytes());
     let aside = word(directory.join(format!("old-{}", now_ms() / 1000)));

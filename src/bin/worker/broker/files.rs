@@ -9,16 +9,16 @@ use std::path::Path;
 use work_queue::base::private_broker::runs_here;
 use work_queue::base::{Fault, Kind};
 
-/// The limit on open files that the broker should get. Erlang's port table has 65,536 entries anyway, and a higher
-/// limit would take more memory. macOS refuses a limit that high.
+/// The limit on open files to request for the broker. More than 65,536 would cost memory, because Erlang's port table
+/// would grow beyond its default size. On macOS the value is lower, because macOS refuses a limit that high.
 const WANTED_LIMIT: u64 = if cfg!(target_os = "macos") {
     10_240
 } else {
     65_536
 };
 
-/// Returns the soft limit to set for a broker that this process starts, or `None` if the inherited limit is at least as
-/// high.
+/// Returns the soft limit on open files to set for a broker that this process starts, or `None` if the limit that the
+/// broker would inherit is already at least as high.
 pub(super) fn raised_limit() -> Option<u64> {
     let limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.unwrap_or(u64::MAX).min(WANTED_LIMIT);
@@ -80,9 +80,9 @@ impl OpenFiles {
         })
     }
 
-    /// Whether the broker has too few free file descriptors for a new job. An eighth of the limit must stay free for
-    /// connections and resumed jobs. Half of the limit that applies after a restart must also stay free, because a
-    /// restarted RabbitMQ 4 opens two files per queue instead of one.
+    /// Whether the broker has too few free file descriptors for a new job, which is so in two cases. Either less than
+    /// an eighth of its limit is left, which connections and resumed jobs need. Or it uses more than half of the limit
+    /// that it would have after a restart, when RabbitMQ 4 opens two files per queue instead of one.
     pub(super) fn are_scarce(self) -> bool {
         self.open > self.limit - self.limit / 8 || self.open > self.limit_after_restart() / 2
     }

@@ -13,8 +13,8 @@ use strum::{AsRefStr, EnumIter, IntoEnumIterator as _};
 pub(super) enum Flag {
     /// The broker may stop itself when it is idle.
     MayStop,
-    /// The broker is stopping because it is idle. It sets this flag by renaming [`Self::MayStop`], so a command that
-    /// removes `MayStop` first prevents the stop.
+    /// The broker is stopping because it is idle. The broker sets this flag by renaming the file of [`Self::MayStop`].
+    /// The rename is atomic, so a command can safely prevent the stop by removing that file first.
     Idle,
     /// `worker broker stop` was called, so a `worker run` that is in progress must not restart the broker.
     Stopped,

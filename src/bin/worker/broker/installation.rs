@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::{env, fmt, fs};
 use work_queue::base::{Fault, Kind};
 
-/// The start of the command line that users are advised to install RabbitMQ with. It installs into [`HOME_PREFIX`],
-/// where RabbitMQ is found without activating the conda environment.
+/// The start of the command that error messages suggest for installing RabbitMQ. It installs into [`HOME_PREFIX`],
+/// where this program finds RabbitMQ even if the conda environment is not activated.
 const CONDA_CREATE: &str = "micromamba create -y -p ~/.local/rabbitmq -c conda-forge";
 
 const HOME_PREFIX: &str = ".local/rabbitmq";
@@ -20,7 +20,7 @@ const SYSTEM_PREFIXES: [&str; 4] = [
 ];
 
 /// The paths of RabbitMQ's start script below the installation prefix, for apt, conda-forge and Homebrew in that order.
-/// `PATH` is no substitute: apt and conda-forge put only a wrapper there, and Debian's wrapper requires root.
+/// The script is not looked up on `PATH`, where apt and conda-forge put only a wrapper (Debian's requires root).
 const SCRIPTS: [&str; 3] = [
     "lib/rabbitmq/bin/rabbitmq-server",
     "lib/rabbitmq/sbin/rabbitmq-server",
@@ -63,8 +63,8 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    /// Finds a supported RabbitMQ. Prefers the release series of the `previous` installation, which wrote the data, so
-    /// that a change of `PATH` does not upgrade the data.
+    /// Finds a supported RabbitMQ. Prefers the same major and minor version as the `previous` installation, which wrote
+    /// the broker's data, so that a mere change of `PATH` does not upgrade the data's format.
     pub fn find(previous: Option<&Self>) -> Result<Self, Fault> {
         let path = env::var_os("PATH").unwrap_or_default();
         let prefixes = (previous.map(|previous| previous.prefix.clone()).into_iter())

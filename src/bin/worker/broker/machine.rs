@@ -1,8 +1,9 @@
 //! Finds this machine's broker directory. A home directory that several machines share may hold a broker for each
 //! machine.
 //!
-//! No single fact identifies a machine. A laptop changes its name, nodes that boot one image may share
-//! a machine ID or get a new one with each boot, and a container has neither ID nor hardware.
+//! A machine is recognised by its host name, machine ID and network cards together, because none is reliable alone. A
+//! laptop changes its name, nodes that boot one image may share a machine ID or get a new ID with each boot, and a
+//! container has neither an ID nor network cards.
 
 use super::names::STATE_FILE;
 use super::state::load;
@@ -15,7 +16,8 @@ use work_queue::base::private_broker::{directories, is_running, runs_here};
 use work_queue::base::{Endpoint, Fault, Kind, replace_file, state_home};
 use work_queue::output::Report;
 
-/// The file that identifies the machine that owns a broker directory. Release 0.3.0 did not write this file.
+/// The file in a broker's directory that says which machine the broker belongs to. It is missing in directories from
+/// release 0.3.0.
 const MACHINE_FILE: &str = "machine.json";
 
 #[derive(Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
@@ -28,7 +30,7 @@ struct Machine {
     hardware: Option<String>,
 }
 
-/// The evidence, from a broker's processes and file system, on which machine the broker's directory belongs to.
+/// Which machine a broker's directory belongs to, as far as the broker's processes and the file system show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
     /// The broker runs on this machine, or it has stopped and its directory is on a disk that no other machine uses.
@@ -121,7 +123,8 @@ fn is_on_private_disk(directory: &Path) -> bool {
 /// The directory of this machine's broker, which may not exist yet.
 pub(super) struct Location {
     pub path: PathBuf,
-    /// One warning for each other broker in the user's state directory.
+    /// A warning for each broker in the user's state directory that is not used here, because it belongs to another
+    /// machine or to an earlier host name of this machine.
     others: Vec<String>,
     machine: Machine,
 }

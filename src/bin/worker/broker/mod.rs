@@ -290,8 +290,8 @@ fn start(
         };
         return Err(fault.into());
     }
-    // Save the new installation only after a successful start, because the saved version tells later starts which
-    // RabbitMQ wrote the data.
+    // Record the chosen RabbitMQ installation only after it has started successfully, because later starts take the
+    // recorded version for the version that wrote the data.
     state.installation = installation;
     directory.save(&state)?;
     Ok(state)

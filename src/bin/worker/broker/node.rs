@@ -1,7 +1,8 @@
 //! Starts and stops RabbitMQ's processes.
 //!
-//! The processes form one process group. Their stdin is [`PID_FILE`], on which they hold a lock. The lock shows whether
-//! the broker is running: unlike a process ID, a lock is never stale after a kill or a reboot.
+//! The processes form one process group. They inherit the locked [`PID_FILE`] as their stdin, so the lock lasts as long
+//! as they do. It shows whether the broker is running: unlike a process ID, a lock is never stale after a kill or a
+//! reboot.
 
 use super::address::free_port;
 use super::configuration::{self, PRELOAD_FILE, TIMERS_FILE};
@@ -32,12 +33,13 @@ pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
 /// `log/`.
 pub(super) const OUTPUT_FILE: &str = "output.log";
 
-/// The shell code that runs the broker. It writes its process ID to the file `$1`, starts epmd (Erlang's port mapper),
-/// runs the server script `$0`, and then kills epmd. If RabbitMQ started epmd itself, epmd would outlive RabbitMQ.
+/// The shell script that runs the broker. It writes its process ID to the file `$1`, starts epmd (Erlang's port
+/// mapper), runs RabbitMQ's start script `$0`, and then kills epmd. The script starts epmd itself because an epmd
+/// started by RabbitMQ would keep running after RabbitMQ has exited.
 const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
 
-/// Erlang's flags, which keep the distribution port on loopback and turn off busy waiting. With busy waiting,
-/// RabbitMQ's tools take six times as long while tasks occupy all CPUs.
+/// The flags for the Erlang VM. They make its clustering (distribution) port listen only on loopback, and turn off busy
+/// waiting, which makes RabbitMQ's tools take six times as long while tasks occupy all CPUs.
 const ERLANG_FLAGS: &str =
     "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu none +sbwtdio none";
 
@@ -49,8 +51,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// `worker broker stop` sends KILL, which loses no task that the broker has confirmed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// If a login takes this long to fail, the broker is frozen or overloaded. A broker that is only starting refuses a
-/// login at once.
+/// How long a failing login must take before the user is warned that the broker does not respond. A broker that is only
+/// starting refuses a login at once, so a slow failure means that it is frozen or overloaded.
 const SLOW_LOGIN: Duration = Duration::from_secs(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -88,8 +90,8 @@ pub(super) fn start(
     set_environment(&mut command, directory, installation, epmd_port)?;
     let distribution_port = free_port(&[amqp_port, epmd_port])?;
     command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
-    // Erlang puts `ERL_AFLAGS` before the flags of the server script, so the preload file runs before RabbitMQ starts.
-    // The additional arguments come after those flags, so the timers file runs afterwards.
+    // Run `PRELOAD_FILE` before RabbitMQ starts, and `TIMERS_FILE` afterwards. Erlang runs them in the order of its
+    // flags: `ERL_AFLAGS` comes before the flags that start RabbitMQ, and the additional arguments come after.
     command.env("ERL_AFLAGS", format!("-run file eval {PRELOAD_FILE}"));
     let timers = format!("-run file eval {TIMERS_FILE}");
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
@@ -148,8 +150,8 @@ pub(super) fn wait_until_ready(
     report: &Report,
 ) -> Result<bool, Fault> {
     let is_ready = wait_for_login(directory, state, report);
-    // The broker stops itself when it has been idle, and the login above has reset that timer. So unless the flag shows
-    // that such a stop has already begun, the broker will keep running.
+    // The broker stops itself after a time without connections, and sets `Flag::Idle` when it begins to stop. If that
+    // flag is not set, the broker will keep running, because the login above has reset its idle timer.
     if !Flag::Idle.is_set(directory.path()) {
         return is_ready;
     }
@@ -157,8 +159,8 @@ pub(super) fn wait_until_ready(
     while is_running(directory)? && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
     }
-    // If the broker is still running, the flag is stale: an earlier release of this program started the broker without
-    // clearing the flag.
+    // Clear the flag that says that the broker is stopping. If the broker is still running after the wait above, the
+    // flag was stale: an earlier release of this program started the broker without clearing it.
     Flag::Idle.clear(directory.path());
     wait_for_login(directory, state, report)
 }

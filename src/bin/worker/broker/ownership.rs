@@ -11,7 +11,8 @@ use work_queue::base::{Fault, Kind, quoted, state_home};
 /// Fails if this process is root and would create or change `path` within the state directory or home of another user.
 /// Only root needs this check, because permissions keep out all other users.
 ///
-/// A container's volume may belong to any ID, so only an owner with an account counts as a user.
+/// A directory whose owner has no account on this system is allowed, because a container's volume may belong to any
+/// user ID.
 pub fn check_state_owner(path: &Path) -> Result<(), Fault> {
     let Some((existing, owner)) = other_owner(path).filter(|_| geteuid().is_root()) else {
         return Ok(());

@@ -49,8 +49,8 @@ pub(super) fn has_own_setting(directory: &Path, name: &str) -> bool {
     texts.any(|text| text.lines().any(sets))
 }
 
-/// Returns an explanation if the disk of `directory` is too full for the broker to accept tasks. Returns `None` if the
-/// user has set `disk_free_limit`, because that limit is left to RabbitMQ to check.
+/// Returns an explanation if the disk of `directory` is too full for the broker to accept tasks. Always returns `None`
+/// if the user has set RabbitMQ's `disk_free_limit`, because this function knows only the default limit.
 pub(super) fn lack_of_space(directory: &Path) -> Option<String> {
     let is_short = free_bytes(directory)? < MIN_FREE_BYTES;
     (is_short && !has_own_setting(directory, "disk_free_limit"))

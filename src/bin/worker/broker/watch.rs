@@ -18,8 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of consecutive failed attempts to restart the broker.
 const MAX_RESTARTS: u32 = 3;
 
-/// The wait after a failed restart of the broker, multiplied by the number of attempts so far. Memory or a port may
-/// become free meanwhile.
+/// The base delay between attempts to restart the broker, which gives memory or a port time to become free. After the
+/// nth failed attempt, the wait is n times this long.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
 
 /// How long a restarted broker must keep running for the restart to count as successful.
@@ -66,7 +66,8 @@ impl Watch {
         Ok(watch)
     }
 
-    /// Whether no task can be sent until the user acts, because the broker has gone for good or its disk is full.
+    /// Whether no task can be sent until the user acts, because the broker has been stopped, cannot be restarted, or
+    /// has a full disk.
     pub fn needs_user(&self) -> bool {
         self.loss.get().is_some() || Flag::DiskAlarm.is_set(&self.directory)
     }
@@ -76,8 +77,8 @@ impl Watch {
         Flag::MemoryAlarm.is_set(&self.directory)
     }
 
-    /// If the broker has gone for good, removes the transient faults (such as a lost connection) from `errors`, since
-    /// they are only symptoms. Adds the real cause instead, unless the user stopped the broker.
+    /// Replaces the symptoms in `errors` with their cause, if the broker has been stopped or cannot be restarted.
+    /// Transient errors, such as a lost connection, are removed. If the restarts have failed, their error is added.
     pub fn explain(&self, errors: &mut Vec<anyhow::Error>) {
         let Some(loss) = self.loss.get() else {
             return;
@@ -141,8 +142,8 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
     }
 }
 
-/// Starts the broker again, unless another command has started or stopped it meanwhile. The new broker may stop itself
-/// when idle only if the previous broker could.
+/// Starts the broker again, unless another command has started it or `worker broker stop` was called meanwhile. The new
+/// broker keeps the previous broker's setting of whether it stops itself when idle.
 fn restart(report: &Report) -> anyhow::Result<()> {
     let directory = Directory::lock(report)?;
     let path = directory.path();
