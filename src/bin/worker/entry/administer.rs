@@ -36,8 +36,9 @@ pub(super) fn administer(
     Ok(on_job(action, &job, args, &common, report)?)
 }
 
-/// Runs `action` on a queue. If the broker or the queue is not found and the user has jobs of `worker run`, suggests
-/// `--job`, unless `has_hint` says that this was already suggested.
+/// Runs `action` on a plain queue. If the broker or the queue is not found, the user may have meant a job of
+/// `worker run`, so a note suggests `--job`. The note is omitted if there are no jobs, or if `has_hint` says that
+/// `--job` was already suggested.
 fn on_queue(
     action: Action,
     args: &EntryArgs,
@@ -47,8 +48,8 @@ fn on_queue(
     let common = &args.worker.common;
     let config = config(args, common, &action, report)?;
     let may_mean_job = || !has_hint && run::has_jobs();
-    // Suggest `--job` now if the subcommand will retry for ever, because it would never reach the suggestion after the
-    // error below.
+    // The note that suggests `--job` normally follows a connection error. A subcommand that retries for ever never
+    // returns that error, so print the note in advance if no broker is reachable.
     let never_fails = matches!(config.connector.retry_for, RetryFor::Forever);
     let lacks_broker = || Presence::of(&config.queue.name, &config.connector) == Presence::NoBroker;
     if never_fails && !common.has_url() && may_mean_job() && lacks_broker() {

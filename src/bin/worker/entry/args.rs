@@ -27,8 +27,8 @@ const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
 #[derive(Debug, Parser)]
 #[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
 #[command(mut_group("what_to_run", |group| group.arg("job")))]
-// Let `--job` satisfy the requirement of `--output` for a command. `job_mistake` can then give a clearer error than
-// clap: that a job's `--output` cannot change.
+// `--output` normally requires a command, but let clap accept it with `--job` too. `job_mistake` then refuses that
+// combination with a clearer error than clap's: that a job's `--output` cannot change.
 #[command(mut_arg("output", |arg| arg.requires(Resettable::Reset).requires("what_to_run")))]
 #[command(
     disable_help_subcommand = true,
@@ -136,8 +136,8 @@ impl CommandLine for EntryArgs {
     }
 
     fn tip(word: &str, subcommand: Option<&str>, arguments: &[OsString]) -> Option<String> {
-        // Detect a second host after `-S HOST`. If the line has a `--`, the command follows that, so `word` is probably
-        // meant as a host.
+        // Detect `-S HOST1 HOST2`, where the unexpected `word` is `HOST2`. This requires a `--` in the line: the
+        // command then comes after the `--`, so `word` cannot be the command and is probably meant as a host.
         let mut options = arguments.split(|it| it == "--").next()?.windows(3);
         let follows_hosts =
             options.any(|it| (it[0] == "-S" || it[0] == "--sshlogin") && it[2] == word);
@@ -189,7 +189,8 @@ impl EntryArgs {
                  new job, and -j N sets the slots"
             }
             Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
-            // This is checked here because a conflict declared in clap would also refuse a queue from `TASK_QUEUE`.
+            // `--job` conflicts with `--queue`. The conflict is not declared in clap, because clap would also refuse a
+            // queue that only comes from the variable `TASK_QUEUE`.
             _ if self.given.iter().any(|option| option.name == "queue") => {
                 "--job cannot be used with --queue, because it selects the job's queue"
             }

@@ -52,8 +52,9 @@ impl Presence {
     }
 }
 
-/// Decides whether `action`, given without `--job`, should apply to the latest job of the current directory. It does so
-/// only if it just displays information. Otherwise prints the command line that would select that job.
+/// Decides whether `action`, given without `--job`, should apply to the latest `worker run` job of the current
+/// directory. That job is chosen only for actions that just display information. For other actions, a note shows the
+/// command line that would select the job.
 pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess {
     let Some((name, is_private)) = likely_job(args, report) else {
         return Guess::None;
@@ -66,7 +67,8 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
         ));
         return Guess::Hinted;
     }
-    // A script may pipe `worker status` to check the default queue, and must not get the status of a job instead.
+    // Do not guess a job for `worker status` if its stdout is a pipe: a script may be checking the default queue, and
+    // must not get the status of a job instead.
     let is_probe = matches!(action, Action::Status(_));
     if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !is_probe)) {
         report.note(&format!("showing job {name}, the latest in this directory"));
@@ -77,8 +79,9 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
     Guess::Hinted
 }
 
-/// Returns the latest job of the current directory, and whether that job is on the private broker. Returns `None` if
-/// stderr is not a terminal, if the user has named a queue, a broker or a job, or if the default queue may exist.
+/// Returns the job that the user probably means, which is the latest job of the current directory, and whether that job
+/// is on the private broker (`worker broker`). Returns `None` if guessing is unsafe: stderr is not a terminal, the user
+/// has named a queue, a broker or a job, or the default queue may exist.
 fn likely_job(args: &EntryArgs, report: &Report) -> Option<(QueueName, bool)> {
     let common = &args.worker.common;
     let mut given = args.given.iter();
