@@ -50,8 +50,9 @@ impl Arguments {
         self.has_segment(Segment::is_body)
     }
 
-    /// Returns the arguments for a task, or the reason why a placeholder cannot be filled. `{out}` is replaced by
-    /// `staged`, the temporary path of the output file, or by its final path if `staged` is `None`.
+    /// Returns the command's arguments with the placeholders filled from `input`, or the reason why a placeholder
+    /// cannot be filled. `{out}` becomes `staged`, the temporary path of the `--output` file, or that file's final path
+    /// if `staged` is `None`.
     pub fn expand(&self, input: Input<'_>, staged: Option<&[u8]>) -> Result<Vec<CString>, String> {
         let values = Values::new(input, &self.syntax)?.with_staged(staged);
         let arguments = match &self.form {
@@ -121,8 +122,9 @@ impl Arguments {
         separator.is_some() && from_quote.any(|column| column.ends_with(b"\""))
     }
 
-    /// Returns a warning if `body` ends with a newline or holds several terminated lines, and fills a placeholder that
-    /// is meant for one value. A placeholder of `--fields` is exempt, because one JSON document may span lines.
+    /// Returns a warning if `body` ends with a newline or holds several terminated lines, because a placeholder would
+    /// pass all of that on as a single value. The named placeholders of `--fields` cause no warning, because one JSON
+    /// document may span lines.
     pub fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
         if !self.has_segment(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..))) {
             return None;

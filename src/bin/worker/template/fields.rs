@@ -16,8 +16,9 @@ const MAX_LISTED: usize = 40;
 /// nested text again.
 const MAX_DEPTH: usize = 8;
 
-/// The text of a valid JSON object or array, in which fields are looked up. Values stay unparsed, so numbers keep their
-/// spelling. Each lookup scans the text, because an index of many small members would be many times the text's size.
+/// The text of a valid JSON object or array, in which fields are looked up. Values stay unparsed, so that numbers are
+/// passed on exactly as written. Each lookup scans the text again, because a lookup table for many small members would
+/// take many times as much memory as the text.
 pub struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -37,8 +38,8 @@ impl<'a> Fields<'a> {
         Ok(Self(body))
     }
 
-    /// Wraps `value` for looking up fields in it, if it is a JSON object or array. The fields of an array are named by
-    /// index.
+    /// Returns `value` as `Fields` if it is a JSON object or array, and otherwise `None`. The field names of an array
+    /// are its indexes.
     fn nested(value: &'a RawValue) -> Option<Self> {
         let json = value.get();
         json.starts_with(['{', '['])

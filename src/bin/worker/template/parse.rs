@@ -15,8 +15,9 @@ pub enum Syntax {
     Fields,
     /// `-I`: this non-empty string is the only placeholder.
     Custom(String),
-    /// The syntax of `worker run`, where a task has one value from each of `count` input lists. It has the standard
-    /// placeholders, `{%}`, and `{1}`, `{2}` and so on for the values. `{}` is all values, each as a word of its own.
+    /// The syntax of `worker run`, where a task has one value from each of `count` input lists. Besides the standard
+    /// placeholders, it has `{%}` for the slot number, and `{1}`, `{2}` and so on for the single values. `{}` expands
+    /// to all values, each as a separate argument.
     Lists {
         count: usize,
         /// The value of `--colsep`, at which each input is split into columns.
@@ -34,8 +35,8 @@ pub(super) enum Segment {
     Body(Modifier),
     /// A column of the body, counted from 1.
     Column(usize, Modifier),
-    /// A field of a JSON body, as in `{name}`. The name still includes any path modifier, such as a final dot, since a
-    /// JSON key may itself end in a dot.
+    /// A field of a JSON body, as in `{name}`. The string is the whole text between the braces. A suffix such as the
+    /// `.` of `{name.}` (remove the extension) is not split off yet, because a JSON key may itself end in a dot.
     Field(String),
     /// `{#}`: the task's position in the input list.
     Number,

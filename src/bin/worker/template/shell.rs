@@ -124,8 +124,8 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
     None
 }
 
-/// Whether `script`, which is followed by `count` arguments, seems to assume that they start at `$1`. In fact the first
-/// becomes `$0`, so the script would read one parameter too many.
+/// Whether the `sh -c` `script` seems to assume that the `count` arguments after it start at `$1`. In fact the first
+/// argument becomes `$0`, so the last parameter that the script reads would be unset.
 fn is_off_by_one(script: &[u8], count: usize) -> bool {
     let uses = |parameter: &str| {
         let forms = [format!("${parameter}"), format!("${{{parameter}}}")];

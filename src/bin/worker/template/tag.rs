@@ -7,8 +7,9 @@ use work_queue::task::line;
 pub struct TagTemplate(Option<Arguments>);
 
 impl TagTemplate {
-    /// Builds the template for `tag`. `syntax` is the command's placeholder syntax. A persistent command has no
-    /// placeholders, but its tag may still have `{}`.
+    /// Builds the template for the prefix that `--tag` prints before each output line. The prefix uses the command's
+    /// placeholder `syntax`. If the command takes no placeholders (a persistent command), the prefix may still use the
+    /// standard placeholders such as `{}`.
     pub fn new(tag: &Tag, syntax: &Syntax) -> Self {
         let syntax = match syntax.without_output() {
             Syntax::Literal => &Syntax::Standard,
@@ -20,8 +21,8 @@ impl TagTemplate {
             other => other,
         };
         Self(match (tag, syntax) {
-            // With several input lists, the task's body holds its values in quotes. Fill `{}` instead of using the
-            // body, so that the tag shows no quotes.
+            // With several input lists, the task's body holds one quoted value from each list. Use the template `{}`,
+            // which expands to the unquoted values, so that the tag shows no quotes.
             (
                 Tag::Input,
                 &Syntax::Lists {

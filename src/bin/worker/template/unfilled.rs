@@ -1,7 +1,8 @@
 //! Recognises arguments that were meant as placeholders but were passed literally, so that the command did not get its
 //! task.
 //!
-//! A match may stop the worker, so braces that have a meaning in other languages do not count.
+//! Finding such an argument may stop the worker, so false alarms must be rare. Braces that have a meaning in other
+//! languages, such as Git's `HEAD@{1}`, are therefore ignored.
 
 use super::fields::Fields;
 use super::hints::braced_texts;
@@ -23,7 +24,8 @@ pub struct Invocation<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unfilled {
     pub placeholder: String,
-    /// The option that would fill the placeholder, or `None` if the worker would refuse the command with that option.
+    /// The option, such as `--fields`, that would make the worker fill this placeholder. `None` if that option cannot
+    /// be suggested, because the worker would then refuse the command.
     pub option: Option<&'static str>,
 }
 
@@ -37,9 +39,10 @@ pub struct Suspects {
 }
 
 impl Suspects {
-    /// Finds the texts in braces in `command` that may be meant as placeholders. Finds none if a placeholder or a
-    /// variable such as `$TASK_ID` already gives the command its task, if the user has said how to treat braces, or if
-    /// `{0}` or `{{` reveals a format string.
+    /// Finds the texts in braces in `command` that are passed literally but may be meant as placeholders. The result is
+    /// empty if the braces are probably intended. That is assumed if a placeholder or a variable such as `$TASK_ID`
+    /// already gives the command its task, if an option such as `-I` sets the syntax, or if `{0}` or `{{` reveals a
+    /// format string.
     pub fn find(command: &Invocation) -> Self {
         let syntax = command.syntax;
         let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());

@@ -65,8 +65,8 @@ impl<'a> Values<'a> {
         Self { staged, ..self }
     }
 
-    /// Returns the text for `segment`, a piece of an argument. There is one value, except that `{}` under
-    /// [`Syntax::Lists`] may have several, which become separate words.
+    /// Returns the text that `segment` (literal text or a placeholder) stands for in this task. The result has one
+    /// element, except for `{}` under [`Syntax::Lists`], which gives an element for each of the task's values.
     pub fn of(&self, segment: &Segment) -> Result<Vec<Vec<u8>>, String> {
         let value = match segment {
             Segment::Body(modifier) if matches!(self.syntax, Syntax::Lists { .. }) => {
@@ -111,8 +111,9 @@ impl<'a> Values<'a> {
         if name.len() >= MAX_PATH {
             return Err(format!("the name of its output has {} bytes", name.len()));
         }
-        // Drop a final slash only if the template has it, to mark a directory. In `dir/{}` with an empty value, the
-        // slash must stay, so that the name is refused instead of meaning `dir`.
+        // Drop a final slash only if the template itself ends with one, which marks the output as a directory. If
+        // `dir/{}` gets an empty value, the slash must stay, so that the check below refuses the name instead of taking
+        // `dir`.
         if template.text.ends_with(b"/") {
             name.pop();
         }

@@ -4,7 +4,8 @@ use super::MARK;
 use super::hole::{Hole, Number};
 use std::collections::{HashMap, HashSet};
 
-/// The shell variables that may receive a part of the task's input without an assignment in the command line.
+/// The variables that the shell sets by itself. They may hold a part of the task's input even though the command line
+/// never assigns them.
 const IMPLICIT: &str = "_ OPTARG BASH_REMATCH";
 
 /// What the scan of a shell command line has found so far.
@@ -13,11 +14,11 @@ pub(super) struct Findings {
     pub holes: Vec<Hole>,
     /// The first construct in the command line that would run a placeholder's value as code.
     pub evaluator: Option<Evaluator>,
-    /// The nesting depth and name of the command line's main program. That is the first of the least deeply nested
-    /// programs, apart from preparations such as `cd`.
+    /// The nesting depth and the name of the shell command line's main program. The main program is the first program
+    /// at the lowest depth of substitutions such as `$(…)`, not counting setup commands such as `cd`.
     pub program: Option<(usize, Vec<u8>)>,
-    /// How a part of the task's input may reach the shell's arithmetic, even if it is edited or printed on the way.
-    /// `None` if it cannot.
+    /// The most dangerous position in a shell arithmetic expression that a part of the task's input may reach, directly
+    /// or through variables and substitutions. `None` if the input cannot reach any arithmetic.
     pub exposure: Option<Exposure>,
     /// The names of the associative arrays that the command line declares.
     pub maps: HashSet<Vec<u8>>,
@@ -29,8 +30,8 @@ pub(super) struct Findings {
     pub functions: HashSet<Vec<u8>>,
     /// Whether some command gets a part of the task's input on its stdin, from where `read` may put it into a variable.
     pub has_input_on_stdin: bool,
-    /// How many times the scan has seen a part of the task's input being used. If this grows within a substitution, the
-    /// substitution's result may contain input.
+    /// How many uses of the task's input the scan of the command line has seen so far. If the count grows while a
+    /// substitution such as `$(…)` is scanned, the result of that substitution may contain input.
     pub uses: usize,
     /// Whether the scan is between `[[` and `]]`.
     pub is_in_test: bool,
@@ -63,9 +64,9 @@ impl Findings {
         found
     }
 
-    /// Returns the initial findings for the next pass over the command line. They keep the functions, the associative
-    /// arrays, and which variables get a part of the task's input, so that the pass knows these before it reaches their
-    /// definitions.
+    /// Returns the state with which the next scan of the same command line starts. It keeps the names of the functions,
+    /// of the associative arrays, and of the variables that get a part of the task's input. The next scan thus
+    /// recognises uses of these names that come before their definitions.
     pub fn next_pass(self) -> Self {
         let mut next = Self {
             are_inputs: self.are_inputs,

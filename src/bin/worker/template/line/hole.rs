@@ -1,5 +1,5 @@
-//! A *hole* is the position of a placeholder in a shell command line. Its quoting determines how a value must be
-//! referred to there.
+//! Describes the position of a placeholder in a shell command line, called a *hole*. The quotes around that position
+//! determine which shell syntax inserts a value there unchanged.
 
 use work_queue::base::quoted;
 
@@ -61,12 +61,12 @@ pub enum Reader {
 }
 
 impl Hole {
-    /// Returns the shell text that expands to exactly the value of `variable` at this placeholder's position. The text
-    /// has no byte that enclosing backquotes would change.
+    /// Returns the shell text that replaces this placeholder and expands to exactly the value of `variable`. The text
+    /// also works within backquotes, because it has no byte that they would change.
     ///
-    /// The expansion fails if the variable is unset, as in a function that the command line passes to another shell. In
-    /// a pipeline or `$(…)`, that failure would end only a subshell, so with `has_functions` the text also kills the
-    /// shell.
+    /// The text raises a shell error if `variable` is unset, which happens in a function that the command line exports
+    /// to another shell. In a pipeline or `$(…)`, that error would end only a subshell. So if the command line defines
+    /// functions (`has_functions`), the text also kills the whole shell.
     pub fn reference(&self, variable: &str, has_functions: bool) -> String {
         let variable = if has_functions {
             format!("{variable}?$(echo {UNSET} >&2; kill $$)")
@@ -102,8 +102,8 @@ impl Hole {
     }
 }
 
-/// Quotes `value` as one shell word. The spelling is that of `parallel --dry-run`, unless the value has control
-/// characters.
+/// Quotes `value` as one shell word, in the same way as GNU parallel's `--dry-run` does. Only values with control
+/// characters are quoted differently.
 pub fn quoted_value(value: &[u8]) -> String {
     let word = quoted(value);
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-./_".contains(byte);

@@ -44,8 +44,9 @@ pub struct Line {
     /// The quoting and role of each placeholder, in their order. `None` if the command is a lone `{}`, so that each
     /// input is itself a shell command line.
     holes: Option<Vec<Hole>>,
-    /// How a placeholder's value may reach the shell's arithmetic indirectly, as after being edited. If set, values
-    /// that could run a command there are refused.
+    /// The position in a shell arithmetic expression that a placeholder's value may reach, even indirectly through
+    /// variables or substitutions. If this is set, values that could run a command there, such as `a[$(cmd)]`, are
+    /// refused.
     exposure: Option<Exposure>,
     has_functions: bool,
     program: Option<Vec<u8>>,
@@ -101,8 +102,8 @@ impl Line {
         self.program.as_deref()
     }
 
-    /// Whether the last placeholder is an unquoted argument of a command. A `{}` that was appended to the user's
-    /// command line must end up in such a position.
+    /// Whether the last placeholder is an unquoted argument of a command. When `{}` is appended to a command line that
+    /// has no placeholder, this checks that the input will be passed as an argument.
     pub fn ends_with_argument(&self) -> bool {
         let last = self.holes.iter().flatten().next_back();
         last.is_some_and(|hole| hole.quoting == Quoting::None && hole.place != Place::Program)
@@ -131,8 +132,8 @@ impl Line {
             .map(|(segment, _)| segment)
     }
 
-    /// Returns the placeholders whose value is parsed by another shell or names a program, each with which of these
-    /// applies.
+    /// Returns the placeholders whose value is more than a plain argument. Each comes with a `Reader`, which says
+    /// whether another shell (as with ssh) parses the value, or the value is run as a program.
     pub(super) fn readers(&self) -> impl Iterator<Item = (&Segment, Reader)> {
         self.parts()
             .filter_map(|(segment, hole)| Some((segment, hole?.reader?)))
@@ -149,9 +150,9 @@ impl Line {
         if passed.is_empty() {
             return Ok(vec![line]);
         }
-        // Copy the shell's arguments into variables, which unlike `$1` keep their values in functions, and after
-        // `shift` or `set`. The assignments go on the script's first line, so that the shell's errors have the user's
-        // line numbers.
+        // Start the script by copying its arguments into variables, because `$1` would change within functions and
+        // after `shift` or `set`. Add no newline after these assignments, so that the line numbers in the shell's
+        // errors match the user's script.
         let assignments = (1..=passed.len()).map(|n| format!("{VARIABLE}{n}=${{{n}}}"));
         let assignments = assignments.collect::<Vec<_>>().join(" ");
         let script = [assignments.as_bytes(), b"; set --; ", &line].concat();

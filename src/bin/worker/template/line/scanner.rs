@@ -41,8 +41,9 @@ struct HereDocument {
     is_script: bool,
 }
 
-/// How many times a shell command line is scanned. In a loop or a function, a variable may be used earlier in the text
-/// than it is assigned. Each further pass follows a value through one more such assignment.
+/// How many times a shell command line is scanned to find the variables that may hold the task's input. One pass is not
+/// enough, because in a loop or a function a variable may be used earlier in the text than it is assigned. Each further
+/// pass follows the input through one more such assignment.
 const PASSES: usize = 4;
 
 /// Scans the shell command line `text`, in which [`MARK`] stands for each placeholder. `are_inputs` says for each
@@ -106,8 +107,8 @@ impl<'a> Scanner<'a> {
             let is_pipe = self.rest.starts_with(b"|") && !self.rest.starts_with(b"||");
             let prints_input = usage::prints_input(&words);
             self.found.is_input_piped = is_pipe && prints_input;
-            // Input that is printed into a pipe reaches another command's stdin. So may input that is printed within
-            // parentheses, since they may be a `<(…)` that a loop reads.
+            // If this command prints the task's input into a pipe, another command gets that input on stdin. Assume the
+            // same within parentheses, because they may be a `<(…)` that a loop reads.
             self.found.has_input_on_stdin |= prints_input && (is_pipe || end == End::Parenthesis);
             let function = usage::defined_function(&words, self.rest);
             self.found.functions.extend(function.map(<[u8]>::to_vec));

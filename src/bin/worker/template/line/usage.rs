@@ -22,8 +22,8 @@ const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
 /// Programs for which the name of a shell is only text, as in `grep bash -c FILE`.
 const TEXT_PROGRAMS: &str = "echo grep egrep fgrep rg zgrep";
 
-/// The names of the shell's positional parameters, one byte each. `set` fills them, and `shift` moves values among
-/// them.
+/// The names of the shell's positional parameters (`$1` to `$9`, and `$@`), one byte each. After `set` or `shift`, any
+/// of them may hold the task's input.
 const POSITIONAL: &[u8] = b"123456789@";
 
 /// Records in `found` what the shell command `words` does with placeholders, such as assigning their values to
@@ -160,8 +160,9 @@ fn follow_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
     }
 }
 
-/// Records that the variables of a `read` or `mapfile` command may receive the task's input from stdin. Returns
-/// `Evaluator::Name` if a placeholder is used as a variable's name. `valued` lists the options that take a value.
+/// Examines the `arguments` of a `read` or `mapfile` command, and records in `found` that its variables may receive the
+/// task's input from stdin. `valued` lists the command's options that take a value. Returns `Evaluator::Name` if a
+/// placeholder is used as a variable's name, which could run the input as code.
 fn examine_read(arguments: &[Word], valued: &str, found: &mut Findings) -> Option<Evaluator> {
     let is_value = |at: usize| at > 0 && is_one_of(&arguments[at - 1], valued);
     let names = arguments.iter().enumerate().filter(|it| !is_value(it.0));
@@ -246,8 +247,9 @@ fn assign(word: &Word, found: &mut Findings) {
     let Some(name) = assigned_name(word) else {
         return;
     };
-    // A placeholder in an array subscript is evaluated as arithmetic, unless the array is associative. `word.holes`
-    // does not say whether a placeholder is in the subscript or in the assigned value.
+    // Handle an assignment such as `a[{}]=…`, whose subscript the shell evaluates as arithmetic unless the array is
+    // associative. Split the text at the `=`, because `word.holes` (the word's placeholders) does not say on which side
+    // a placeholder is.
     let (target, value) = word.text.split_at(name_part(word).len());
     let has_index = target.contains(&MARK);
     if has_index && found.maps.contains(name) {
@@ -272,8 +274,8 @@ fn remember(name: &[u8], word: &Word, found: &mut Findings) {
     value.text.extend(word.has_input().then_some(MARK));
 }
 
-/// Records that the operands of `-eq` and the like within `[[ … ]]` must be numbers. The test may span several calls,
-/// because `&&`, `||` and parentheses split it into several commands.
+/// Records that the operands of `-eq` and the like within `[[ … ]]` must be numbers. `found.is_in_test` remembers an
+/// open `[[` between calls, because the scanner splits a test into several commands at `&&`, `||` and parentheses.
 fn examine_test(command: &[Word], found: &mut Findings) {
     found.is_in_test |= command.first().is_some_and(|word| word.text == b"[[");
     for words in command.windows(3) {

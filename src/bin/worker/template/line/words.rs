@@ -40,8 +40,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans the next byte into `word`, or the whole quoted string or substitution if the byte opens one. This is for
-    /// places where quote characters are special.
+    /// Scans the next byte into `word`. If the byte opens a quoted string or a substitution, scans all of that. Use
+    /// this where quote characters start a quoted string, and `part` where they are plain text.
     fn unquoted_part(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         if self.eat("'") {
             self.single_quoted(word, Quoting::Single)
@@ -155,9 +155,9 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Adds a stand-in for a shell substitution to `word`. `uses` is the value of `Findings::uses` before the
-    /// substitution. If that count has grown, the substitution has used the task's input, and so may yield a part of
-    /// it.
+    /// Appends one byte to `word` in place of the shell substitution that was just scanned: `MARK` if its result may
+    /// contain the task's input, and otherwise `$`. `uses` is the number of uses of the input that were seen before the
+    /// substitution, so a higher count means that the substitution has used the input.
     fn end_substitution(&mut self, word: &mut Word, uses: usize) {
         if self.found.uses > uses {
             self.add_input(word);
@@ -195,8 +195,8 @@ impl<'a> Scanner<'a> {
                 subscript.require_numbers(self.found);
             }
         }
-        // `${#name}` and `${name%…}` do not yield the variable's value unchanged, so its placeholders go into this
-        // discarded word instead of `word`.
+        // A scratch word for `${#name}` and `${name%…}`. These forms change the variable's value, so the placeholders
+        // that the variable holds must not be recorded in `word`, which lists only values that arrive unchanged.
         let mut operand = Word::default();
         if self.eat("}") {
             self.variable(if is_length { &mut operand } else { word }, name);
