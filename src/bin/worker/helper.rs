@@ -1,7 +1,7 @@
 //! Runs this executable as a helper process.
 //!
-//! Safe Rust cannot run code between `fork` and `exec`. So where a child needs such a step, as with `setsid`, a helper
-//! performs it on itself, and then executes the program in its arguments.
+//! Some child processes need a setup step such as `setsid`, but safe Rust cannot run code between `fork` and `exec`.
+//! This executable is therefore started as the child, performs the step on itself, and then executes the real program.
 
 use anyhow::{Context as _, Result};
 use std::ffi::OsString;

@@ -1,7 +1,7 @@
 //! Handles Ctrl+Z in a process whose children do not receive the terminal's signals, and must be suspended explicitly.
 //!
-//! The process stops in the same cases as a process without a handler. It keeps running if the signal is ignored, if no
-//! shell could continue the process, or if SIGCONT has arrived in the meantime.
+//! Ctrl+Z suspends the process only if it would also suspend a process without a signal handler. So the process keeps
+//! running if SIGTSTP is ignored, if no shell could continue it, or if SIGCONT has arrived in the meantime.
 
 use rustix::process::{Pid, WaitOptions, waitpid};
 use signal_hook::consts::{SIGCONT, SIGSTOP, SIGTSTP};
@@ -58,8 +58,9 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
 
 /// Whether this process may suspend itself, which requires that another process can continue it.
 ///
-/// If a worker runs this process as a task, without a terminal, that worker will continue it. Otherwise a child process
-/// sends SIGTSTP to itself as a test: the kernel discards that signal if no shell could continue the process group.
+/// That is so if a worker runs this process as a task, without a terminal, because the worker will continue it. In any
+/// other case, a child process sends SIGTSTP to itself as a test. The kernel discards that signal if no shell could
+/// continue the process group, so the answer is whether the child stops.
 fn may_stop() -> bool {
     if env::var_os("WORKER_SLOT").is_some() && File::open("/dev/tty").is_err() {
         return true;

@@ -19,7 +19,8 @@ use work_queue::task::{MAX_BATCH, Task};
 /// worker.
 pub const MAX_RANGES: usize = 1000;
 
-/// A function that wakes the worker's thread when a [`Notice`] has been sent to it. It must not block.
+/// A function that wakes the worker's thread when `worker run` has sent it a message, a [`Notice`]. The function must
+/// not block.
 pub type Waker = Box<dyn Fn() + Send>;
 
 /// Receives the outcomes and the output of a job's tasks from a worker.
@@ -29,8 +30,8 @@ pub trait OutcomeSink {
     /// Returns the positions, in the job's input list, of the inputs that are finished and must not run again.
     fn finished(&self) -> Vec<Range<u64>>;
 
-    /// Returns the channel on which the sink sends notices to the worker, and disconnects any earlier channel. The sink
-    /// calls `wake` when it sends a notice from another thread.
+    /// Returns a new channel on which the worker receives the messages of `worker run`, such as a halt, and disconnects
+    /// any earlier channel. `wake` is called whenever such a message is sent from another thread.
     fn subscribe(&self, wake: Waker) -> Receiver<Notice>;
 
     /// Delivers or stores the output of a task's last attempt, and records its outcome.
@@ -64,8 +65,8 @@ pub struct JobSettings {
     pub batches: Batches,
     pub tag: Option<Tag>,
     pub live: Live,
-    /// Whether a success (or, in the next field, a failure) may halt the job under `--halt`. If so, the worker starts
-    /// no further task until such an outcome is recorded.
+    /// Whether a successful task may halt the job under `--halt`. If so, after each success the worker starts no
+    /// further task until `worker run` has recorded the outcome. `halts_on_failure` is the same for failed tasks.
     pub halts_on_success: bool,
     pub halts_on_failure: bool,
     /// Whether the worker must include the details of the last [`Attempt`] in each outcome.
@@ -83,8 +84,8 @@ impl JobSettings {
     }
 }
 
-/// The batch IDs of a job's input lists. A job gets a new list when its inputs are replaced, and only the latest list
-/// is valid. Each list has the ID of the previous list plus one.
+/// The batch IDs of a job's input lists. Each time that the user replaces the job's inputs, the new list is sent as a
+/// batch whose ID is the previous ID plus one. Only the tasks of the latest batch are valid.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct Batches {
     latest: String,
@@ -146,19 +147,21 @@ pub enum Live {
 /// input in the job's list, as in [`TaskOutcome`].
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum Progress {
-    /// For the first time, the worker has started a task that is not from the job's input list, such as a task that
-    /// another task has sent.
+    /// The worker has started a task that is not from the job's input list, such as a task that another task has sent.
+    /// Only the first such task is reported.
     Added,
     /// The command starts for the input at this position. The text is the input, formatted as one line.
     Started(u64, String),
     /// The remote workers of `-S` have exited. Holds what has happened to each host.
     Hosts(HostFates),
-    /// The running command of the input at this position has printed whole lines, which accompany this event.
+    /// The command that is running for the input at this position of the job's list has printed more complete lines.
+    /// The lines are passed along with this event, as its `Output`.
     Lines(Option<u64>),
     /// An attempt at the input at this position has ended, and the task will run again. The failure is `None` if the
     /// attempt was interrupted.
     Retry(Option<u64>, Option<Box<Failure>>),
-    /// The inputs at these positions were reported as done, but the persistent command's replies to them may be wrong.
+    /// The inputs at these positions of the job's list were reported as done, but that may be wrong, because the
+    /// replies of the persistent command (one process that handles many tasks) to these inputs cannot be trusted.
     Suspect(Vec<u64>),
 }
 
@@ -245,7 +248,8 @@ pub enum Notice {
     Finished(Vec<Range<u64>>),
     /// The inputs at these positions have failed in an earlier invocation of `worker run` for this job.
     FailedEarlier(Vec<Range<u64>>),
-    /// How many of this worker's outcomes that got `Receipt::Pending` have been recorded so far, in total.
+    /// Confirms task outcomes that `worker run` could not record at once (`Receipt::Pending`). The value is the total
+    /// number of such outcomes from this worker that have been recorded so far.
     Recorded(u64),
     /// Every input has an outcome, so the worker exits as soon as it is idle.
     Complete,

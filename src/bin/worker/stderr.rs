@@ -11,8 +11,8 @@ use std::borrow::Cow;
 /// letter from another program, whose stored stderr may have any length.
 const MAX_LINES: usize = 1000;
 
-/// If shortening a command's stderr cuts off the line with the error, that line is put back at the start, after this
-/// prefix.
+/// The prefix that marks a rescued error line. If shortening a command's stderr cuts off the line that explains the
+/// failure, that line is put back at the start, with this prefix.
 const KEPT_ERROR: &[u8] = b"[earlier error] ";
 
 /// Returns the line of `stderr` that explains a failure.

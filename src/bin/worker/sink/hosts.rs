@@ -19,7 +19,8 @@ pub enum HostFate {
 pub struct HostFates(pub BTreeMap<String, HostFate>);
 
 impl HostFates {
-    /// Merges in what has happened to the hosts when workers were started on them again `later`.
+    /// Updates each host's state with `later`, which describes a later round of starting workers on the hosts. For
+    /// example, a host that was lost before and has worked in `later` becomes `Returned`.
     pub fn extend(&mut self, later: &Self) {
         for (name, later) in &later.0 {
             let fate = self.0.entry(name.clone()).or_insert(*later);

@@ -15,8 +15,8 @@ pub fn error(lines: &[&[u8]]) -> Option<Vec<u8>> {
             return Some(warning.trim_ascii().to_vec());
         }
     }
-    // If the error line ends with a colon, the message follows it. R puts a long message on the next line. The rlang
-    // package starts its messages with `! `, and the last of them is the cause.
+    // If R's error line ends with a colon, the message is on a later line, so append it. With the rlang package, that
+    // is the last line that starts with `! `, which states the cause. With plain R, it is the next line.
     let marked = rest.iter().rev().find_map(|line| line.strip_prefix(b"! "));
     match marked.or(rest.first().copied()) {
         Some(message) if error.ends_with(b":") => {
