@@ -68,6 +68,33 @@ fn two_channels_are_enough() {
 }
 
 #[test]
+fn a_worker_waits_for_a_free_channel_to_read_the_cancellations() {
+    let (tenant, job) = Tenant::new();
+    job.send(&["--id", "j", "unwanted"]);
+    job.send(&["wanted"]);
+    job.run(&["--cancel", "j"]).expect(0);
+    tenant.limit_user(r#"{"max-channels":2}"#);
+    let mut other_client = amiquip::Connection::insecure_open(&job.url).unwrap();
+    let _channel = other_client.open_channel(None).unwrap();
+    let mut worker = job.start(&["--exit-when-empty", "--", "true"]);
+    worker.message("cannot read which tasks are cancelled");
+    other_client.close().unwrap();
+    let ended = worker.ended().expect(0);
+    assert_eq!(ended.bodies("done"), ["wanted"], "{ended}");
+    assert_eq!(ended.bodies("cancelled"), ["unwanted"], "{ended}");
+}
+
+#[test]
+fn a_worker_with_a_single_channel_warns_and_works() {
+    let (tenant, job) = Tenant::new();
+    job.send(&["wanted"]);
+    tenant.limit_user(r#"{"max-channels":1}"#);
+    let ended = job.run(&["--exit-when-empty", "--", "true"]).expect(0);
+    assert_eq!(ended.bodies("done"), ["wanted"], "{ended}");
+    ended.says("cancelled tasks may run");
+}
+
+#[test]
 fn two_connections_are_enough() {
     expect_cancellation_and_dead_letter(r#"{"max-connections":2}"#);
 }

@@ -143,9 +143,12 @@ impl Fleet {
 
     pub(super) fn warn_unreadable(&mut self, fault: &Fault) {
         self.stream.error = (!is_deleted(fault)).then(|| fault.to_string());
-        let consequence = match self.stream.state.deadline() {
-            Some(_) => "waiting up to a minute before starting tasks",
-            None => "cancelled tasks may run",
+        let consequence = match self.stream.state {
+            StreamState::Probing { .. } => "waiting up to ten seconds before starting tasks",
+            StreamState::Reading { .. } => "waiting up to a minute before starting tasks",
+            StreamState::Absent | StreamState::UpToDate | StreamState::Unavailable => {
+                "cancelled tasks may run"
+            }
         };
         if !std::mem::replace(&mut self.stream.has_warned, true) {
             self.warn(format!("{UNREADABLE}: {fault}; {consequence}"));

@@ -54,11 +54,11 @@ impl StreamState {
     }
 
     /// Returns the state after a temporary failure to read the stream. Repeated failures do not make tasks wait longer.
+    /// A failure does not end a wait either, because it does not show that nothing is cancelled.
     pub fn after_failure(self, now: Instant) -> Self {
         match self {
             Self::UpToDate => Self::reading(now),
-            Self::Probing { .. } => Self::Absent,
-            Self::Absent | Self::Reading { .. } | Self::Unavailable => self,
+            Self::Probing { .. } | Self::Absent | Self::Reading { .. } | Self::Unavailable => self,
         }
     }
 

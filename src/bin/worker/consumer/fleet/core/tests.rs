@@ -347,6 +347,18 @@ fn scarce_channels_are_released_for_five_minutes() {
 }
 
 #[test]
+fn a_failed_poll_is_no_proof_that_the_stream_is_absent() {
+    let mut script = Script::new(settings());
+    script.request(Request::FreeResources {
+        resource: Limit::Channels,
+    });
+    script.on(Notice::Connected);
+    assert_eq!(script.stream(unreadable(Kind::Lost)), ["Warn"]);
+    assert_eq!(script.stream(unreadable(Kind::Lost)), NOTHING);
+    assert_eq!(script.wait(10), ["Warn", "EndHold(Stream)"]);
+}
+
+#[test]
 fn a_worker_with_no_declare_stays_out_of_the_fleet() {
     let mut script = Script::new(Settings {
         declare: Declare::No,
