@@ -187,7 +187,10 @@ impl Worker {
                 self.tasks.set_connect_time(distance.connect_time);
                 self.exit.on_round_trip(distance.round_trip);
             }
-            Input::LimitReached => self.exit.on_limit(),
+            Input::LimitReached => {
+                self.exit.on_limit();
+                self.readiness.on_limit();
+            }
             Input::Failed(fault) => self.fail(fault),
             Input::OutputLost(fault) => self.on_output_lost(fault),
             Input::Opened {

@@ -23,7 +23,7 @@ impl Worker {
             } else {
                 self.phase() == Phase::Consuming
                     || self.health.is_probing()
-                    || self.readiness.is_ready_without_consumer()
+                    || self.readiness.may_count_without_consumer()
             },
             may_count: self.consumer.may_count(),
         }

@@ -18,6 +18,8 @@ pub(super) struct Readiness {
     is_withheld: bool,
     /// When the worker reports that it is ready even if it still has no consumer; `None` if no such report is pending.
     announce_at: Option<Instant>,
+    /// Whether some worker has hit a broker limit, for example on channels.
+    is_limited: bool,
 }
 
 impl Readiness {
@@ -25,9 +27,16 @@ impl Readiness {
         self.is_withheld
     }
 
-    /// Whether the worker has reported that it is ready, and still waits for its consumer.
-    pub fn is_ready_without_consumer(&self) -> bool {
-        self.is_withheld && self.announce_at.is_none()
+    /// Whether the worker, which still waits for its consumer, may already check whether the queue is empty. It may
+    /// once it has reported that it is ready, except at a broker limit: counting the tasks of a quorum queue without
+    /// consumers takes a second channel, for which the broker could close the connection.
+    pub fn may_count_without_consumer(&self) -> bool {
+        self.is_withheld && self.announce_at.is_none() && !self.is_limited
+    }
+
+    /// Records that a worker has hit a broker limit.
+    pub fn on_limit(&mut self) {
+        self.is_limited = true;
     }
 
     pub fn wakes_at(&self) -> Option<Instant> {
@@ -44,7 +53,8 @@ impl Readiness {
 
     /// Records that a consumer has started. Returns whether the worker must now report that it is ready.
     pub fn on_consuming(&mut self, on: ConsumeOn) -> bool {
-        let was_pending = std::mem::take(self).announce_at.is_some();
+        self.is_withheld = false;
+        let was_pending = self.announce_at.take().is_some();
         was_pending || on == ConsumeOn::New
     }
 

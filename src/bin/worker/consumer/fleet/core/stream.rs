@@ -81,6 +81,7 @@ impl Fleet {
         let reading = StreamState::reading(self.now);
         match event {
             StreamEvent::Absent => {
+                self.stream.has_warned = false;
                 self.stream.error = None;
                 self.set_pause(None);
                 self.set_stream(StreamState::Absent);

@@ -359,6 +359,15 @@ fn a_failed_poll_is_no_proof_that_the_stream_is_absent() {
 }
 
 #[test]
+fn a_failure_after_a_successful_poll_gets_a_new_warning() {
+    let mut script = Script::new(settings());
+    script.on(Notice::Connected);
+    assert_eq!(script.stream(unreadable(Kind::Lost)), ["Warn"]);
+    assert_eq!(script.stream(StreamEvent::Absent), ["EndHold(Stream)"]);
+    assert_eq!(script.stream(unreadable(Kind::Lost)), ["Warn"]);
+}
+
+#[test]
 fn a_worker_with_no_declare_stays_out_of_the_fleet() {
     let mut script = Script::new(Settings {
         declare: Declare::No,
