@@ -62,10 +62,9 @@ pub enum Auxiliary<'a> {
     Roster,
     /// An empty queue with one consumer per paused worker.
     Paused,
-    /// An empty queue whose consumer count reveals workers that no other count includes. A worker consumes from it
-    /// while it is not consuming tasks (paused or draining), if it lacks permission for the `Roster` queue, which
-    /// normally counts workers. The name is that of a 0 ms delay queue, because every worker with a command may use
-    /// delay queues.
+    /// An empty queue that counts the paused or draining workers that lack permission for the `Roster` queue. Each such
+    /// worker consumes from this queue, so that clients see the worker in the queue's consumer count. The name is that
+    /// of a 0 ms delay queue, because every worker with a command may use delay queues.
     Unlisted,
     /// The queue that serves as the lock for `--rate`. The queue's single active consumer holds the lock.
     Rate,

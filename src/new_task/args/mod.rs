@@ -189,11 +189,11 @@ pub struct NewTaskArgs {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "receives", help_heading = "Results")]
     joblog: Option<PathBuf>,
 
-    /// Skip the tasks that the job log lists
+    /// Skip the tasks that the job log lists, even those that have failed
     #[arg(long, requires = "joblog", requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Results")]
     resume: bool,
 
-    /// Skip the tasks that the job log lists as successful
+    /// Like --resume, but send the failed tasks again
     #[arg(long, requires = "joblog", requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Results")]
     resume_failed: bool,
 
@@ -208,8 +208,8 @@ pub struct NewTaskArgs {
 
     /// Pause sending while N tasks have been sent but have no result yet [default: no limit; with --halt, 100]
     ///
-    /// With --keep-order, sending also pauses while 10000 tasks, or N if that is more, have been sent whose results
-    /// are not printed yet.
+    /// With --keep-order, results wait in memory for earlier results. Sending therefore also stays at most 10000
+    /// tasks ahead of printing, or N tasks if N is larger.
     #[arg(value_parser = positive::<NonZeroU32>, long, value_name = "N", requires = "wait", help_heading = "Results")]
     ahead: Option<NonZeroU32>,
 
@@ -312,8 +312,8 @@ impl CommandLine for NewTaskArgs {
     const COMMON_OPTIONS: &str = "words file csv each group unsent wait keep_order results \
         collect skip_sent priority delay url password_file queue history quiet";
     const FIRST_EXAMPLES: &str = concat!(
-        "  new_task --each *.mov        # a task per file, for `worker -- COMMAND {}`\n",
-        "  new_task --csv photos.csv    # a task per row, for `worker --fields -- COMMAND {name}`",
+        "  new_task --each *.mov      # a task per file, for `worker -- COMMAND {}`\n",
+        "  new_task --csv photos.csv  # a task per row, for `worker --fields`",
     );
     const HELP: &'static str = include_str!("../help.txt");
 

@@ -250,7 +250,7 @@ pub enum DeclaredBy {
     /// The publisher connects immediately and declares the work queue itself. It does so even if it sends only delayed
     /// messages, which would be dropped if the queue were missing when their delay expires.
     Publisher(Thoroughness),
-    /// A worker's consuming connection keeps the work queue declared. The publisher therefore connects only when it has
-    /// a message to publish.
+    /// The publisher belongs to a worker, which has already declared the work queue in order to consume from it. The
+    /// publisher therefore connects only when it has a message to publish.
     Consumer,
 }

@@ -82,6 +82,8 @@ fn help_fits_a_screen() {
         assert!(short.lines().count() <= 52, "{short}");
         assert!(short.contains("--queue <NAME>"), "{short}");
         assert_eq!(short.lines().nth(2), Some("Examples:"), "{short}");
+        let mut examples = short.lines().skip(3).take_while(|line| !line.is_empty());
+        assert!(examples.all(|line| line.len() <= 80), "{short}");
         for word in ["{}", "--fields", "--quiet"] {
             assert!(short.contains(word), "{word}: {short}");
         }

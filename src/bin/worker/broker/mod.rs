@@ -70,7 +70,8 @@ pub struct BrokerArgs {
     /// remembered. With this option, `worker broker` only stores the setting: it starts no broker and prints no
     /// URL.
     ///
-    /// Once `worker broker` has printed the URL, DUR does not apply, and the broker runs until you stop it.
+    /// If you call `worker broker` without this option, DUR no longer applies to the running broker. That broker
+    /// runs until `worker broker stop`, even if `worker run` has started it.
     #[arg(long, value_name = "DUR", conflicts_with = "listen")]
     idle_stop: Option<IdleStop>,
 }

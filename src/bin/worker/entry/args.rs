@@ -44,11 +44,11 @@ pub struct EntryArgs {
     #[command(flatten)]
     admin_flags: AdminFlags,
 
-    /// Select or join a job of `worker run`; `last` is this directory's latest
+    /// Select a job of `worker run`; `last` is the latest job that was started in this directory
     ///
     /// Without a subcommand, this worker joins the job: it runs the job's command, with the job's directory and
     /// options, until the job is done. With -S, the hosts join the job instead. A subcommand acts on the job's
-    /// queue and broker. If the job is not on the private broker (see `worker broker`), also give the broker's URL.
+    /// queue. If the job is not on the private broker (see `worker broker`), also give the URL of its broker.
     #[arg(long, value_name = "NAME", help_heading = "Queue")]
     pub(super) job: Option<QueueName>,
 
@@ -90,9 +90,9 @@ impl CommandLine for EntryArgs {
         timeout retries fail rate log_dir pass_url process_slot_var sshlogin url queue history quiet";
     const FIRST_EXAMPLES: &str = concat!(
         "  worker run gzip -kf ::: *.log          # a whole job; see `worker run -h`\n",
-        "  worker -j 4 -- gzip -kf {}             # the task replaces {}; without {}, it is on stdin\n",
-        "  worker -- ffmpeg -y -i {} {.}.mp4      # {.} no extension, {/} file name, {//} directory\n",
-        "  worker --fields -- cp {file} {folder}  # for JSON tasks, as from `new_task --csv`",
+        "  worker -j 4 -- gzip -kf {}             # without {}, the task goes to stdin\n",
+        "  worker -- ffmpeg -y -i {} {.}.mp4      # {.} no extension, {/} name, {//} dir\n",
+        "  worker --fields -- cp {file} {folder}  # for the tasks of `new_task --csv`",
     );
     const GLOBAL_OPTIONS: &[&str] = &[
         "job",
@@ -110,8 +110,15 @@ impl CommandLine for EntryArgs {
     }
 
     fn describe(command: Command) -> Command {
+        let url = command.get_arguments().find(|arg| arg.get_id() == "url");
+        let private_url = url.cloned().map(|arg| {
+            arg.help("URL of the broker [default: the private broker]")
+                .long_help(None)
+                .help_heading(None)
+        });
         command.mut_subcommands(|it| match it.get_name() {
             "run" => run::describe(it),
+            "jobs" => it.args(private_url.clone()),
             _ => it,
         })
     }

@@ -31,10 +31,10 @@ pub enum AdminCommand {
     ///
     /// Exits with 0, or with 1 if there are dead letters (tasks that have failed for good).
     ///
-    /// `wait` asks each consumer of the queue, normally a worker, for its tasks. A consumer that does not reply may
-    /// still hold tasks, so `wait` continues until that consumer replies or disconnects.
+    /// `wait` asks each consumer of the queue, normally a worker, how many tasks it holds. A consumer that does not
+    /// reply may still hold tasks, so `wait` continues until that consumer replies or disconnects.
     Wait {
-        /// Do not wait for consumers that do not reply, or for queues that cannot be read
+        /// Ignore tasks that cannot be counted, because a consumer does not reply or a queue cannot be read
         #[arg(long)]
         ignore_unknown: bool,
 
@@ -92,7 +92,9 @@ pub enum AdminCommand {
         selection: SelectionArgs,
     },
 
-    /// Summarize a job that ran with --history, or list its attempts
+    /// Summarize the recorded tasks of a queue, or list their attempts
+    ///
+    /// Tasks are recorded with --history, and always by `worker run`.
     ///
     /// Shows how many tasks were sent and how they ended, how long they took, and how many ran on each host. A task
     /// is counted as `unaccounted for` if it has left the queue without a recorded outcome. This command does not

@@ -71,7 +71,7 @@ pub struct CommandArgs {
     #[arg(long, group = "task_format")]
     fields: bool,
 
-    /// Replace STR in the arguments with the body; `{}` and all other placeholders stay literal
+    /// Replace STR in the arguments with the body; no other placeholder except `{out}` is replaced
     #[arg(short = 'I', long, value_name = "STR", value_parser = NonEmptyStringValueParser::new(), group = "task_format")]
     replace: Option<String>,
 

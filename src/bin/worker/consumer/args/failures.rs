@@ -32,11 +32,12 @@ pub struct FailureArgs {
     ///
     /// After five tasks in a row have failed on their first attempt, the worker backs off: it tries one task at a
     /// time, with growing delays of up to 30s, until a task succeeds. These attempts do not count towards
-    /// --retries. Without this option, the worker backs off only while tasks succeed on another worker of the
-    /// queue.
+    /// --retries. Without this option, the worker backs off only if its own host seems to be broken, because tasks
+    /// succeed on another worker of the queue.
     ///
-    /// DUR has a second use. A task's last attempt is left to a worker on which the task has not failed yet. If
-    /// that worker is busy, the attempt waits for up to DUR, or for 30s without this option.
+    /// DUR also limits another wait. In case a host is at fault, a task's last attempt is left to a worker on which
+    /// the task has not failed yet. If such workers complete no task for 30s, any worker runs the attempt. This
+    /// option changes the 30s to DUR.
     #[arg(long, value_name = "DUR", value_parser = breaker_mode)]
     pub circuit_breaker: Option<BreakerMode>,
 

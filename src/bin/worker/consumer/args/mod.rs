@@ -34,7 +34,7 @@ pub struct WorkerArgs {
 
     /// Retry for DUR, or `forever`, while the broker is unreachable [default: forever]
     ///
-    /// For subcommands other than `wait` and `status --watch`, the default is 10s.
+    /// For subcommands other than `run`, `wait` and `status --watch`, the default is 10s.
     #[arg(long, value_name = "DUR", help_heading = "Broker")]
     pub retry_for: Option<RetryFor>,
 

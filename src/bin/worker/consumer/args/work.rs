@@ -56,6 +56,8 @@ pub struct WorkArgs {
     dot: Option<Duration>,
 
     /// Allow results to be sent to queue NAME, if a task's `reply_to` property asks for it; may be repeated
+    ///
+    /// This option is for tasks from other AMQP programs. `new_task --wait` does not need it.
     #[arg(long = "reply-to", value_name = "NAME")]
     reply_to: Vec<QueueName>,
 
@@ -111,8 +113,9 @@ pub struct WorkArgs {
     /// The memory limit of a container or systemd unit counts too. While memory is short, the worker returns its
     /// prefetched tasks to the queue.
     ///
-    /// Slots come into use in steps: each second, the worker allows one additional task for each SIZE of available
-    /// memory. So choose a SIZE that is at least the memory of one task.
+    /// A new task takes time to fill its memory, so slots come into use in steps. With a SIZE of 2G and 8G
+    /// available, the worker adds at most four tasks per second. Choose a SIZE that is at least the memory of one
+    /// task.
     #[arg(long, value_name = "SIZE", value_parser = min_memory, help_heading = "Host")]
     min_memory: Option<MinMemory>,
 }
