@@ -14,7 +14,6 @@ pub(super) use state::{Consumer, Phase};
 
 use super::long_tasks::LongTasks;
 use super::prefetch::Estimator;
-use super::readiness::Readiness;
 use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
 use super::{Ack, Action, ConsumeOn, Event, PrefetchMode, Worker};
 use crate::terms::TASK;
@@ -285,7 +284,7 @@ impl Worker {
         };
         self.exit.on_connection_lost(detection_time, self.now);
         self.consumer = Consumer::default();
-        self.readiness = Readiness::default();
+        self.readiness.reset();
         self.exit.restart_check();
         self.long_tasks.forget_other_consumers();
         self.recently_finished.disconnected(self.now);

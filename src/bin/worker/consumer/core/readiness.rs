@@ -39,6 +39,12 @@ impl Readiness {
         self.is_limited = true;
     }
 
+    /// Ends the wait for a consumer. A broker limit is remembered, because it also applies to the next connection.
+    pub fn reset(&mut self) {
+        self.is_withheld = false;
+        self.announce_at = None;
+    }
+
     pub fn wakes_at(&self) -> Option<Instant> {
         self.announce_at
     }
@@ -53,8 +59,8 @@ impl Readiness {
 
     /// Records that a consumer has started. Returns whether the worker must now report that it is ready.
     pub fn on_consuming(&mut self, on: ConsumeOn) -> bool {
-        self.is_withheld = false;
-        let was_pending = self.announce_at.take().is_some();
+        let was_pending = self.announce_at.is_some();
+        self.reset();
         was_pending || on == ConsumeOn::New
     }
 

@@ -98,6 +98,8 @@ fn an_unreadable_stream_delays_neither_readiness_nor_the_exit_from_an_empty_queu
 fn at_a_broker_limit_the_tasks_are_not_counted_before_the_consumer_has_started() {
     let mut script = exiting_when_empty();
     script.on(Input::LimitReached);
+    script.disconnect();
+    connect(&mut script);
     assert_eq!(script.wait(2.0), ["consuming"]);
     assert_eq!(script.on(READ), ["consume"]);
     assert_eq!(script.on(Input::Consuming), ["count"]);
