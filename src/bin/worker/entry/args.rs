@@ -44,7 +44,7 @@ pub struct EntryArgs {
     #[command(flatten)]
     admin_flags: AdminFlags,
 
-    /// Select a job of `worker run`; `last` is the latest job that was started in this directory
+    /// Select a job of `worker run`; `last` is this directory's latest job
     ///
     /// Without a subcommand, this worker joins the job: it runs the job's command, with the job's directory and
     /// options, until the job is done. With -S, the hosts join the job instead. A subcommand acts on the job's
