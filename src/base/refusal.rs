@@ -93,10 +93,11 @@ pub fn is_unexplained_mismatch(reply: &Reply) -> bool {
 
 /// Whether `reply` says that the connected node has no replica of the stream that is being read. RabbitMQ 4 also sends
 /// this reply while the replica is starting.
-fn lacks_replica(reply: &Reply) -> bool {
+pub fn lacks_replica(reply: &Reply) -> bool {
     let detail = reply.detail();
     // With a long stream name, the broker truncates the end of the text, so the start is checked too.
-    detail.ends_with("replica on the local node") || detail.starts_with("stream queue '")
+    reply.code == 406
+        && (detail.ends_with("replica on the local node") || detail.starts_with("stream queue '"))
 }
 
 /// Returns the name of the queue that `reply` reports as missing, if any.

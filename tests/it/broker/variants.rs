@@ -154,20 +154,20 @@ fn a_name_that_rabbitmq_3_13_cannot_handle_causes_a_warning() {
     }
 }
 
-/// A node that refuses the consumers of streams until `has_replica` is set.
-fn added_node(has_replica: Arc<AtomicBool>) -> String {
+/// A node that refuses the consumers of the stream whose name ends with `suffix`, until `has_replica` is set.
+fn added_node(suffix: &'static str, has_replica: Arc<AtomicBool>) -> String {
     relay(&shared().url, move |mut method| {
         // Consuming from a misspelt name makes the broker close the channel.
         if method.starts_with(&BASIC_CONSUME) && !has_replica.load(Ordering::SeqCst) {
             let end = 7 + usize::from(method[6]);
-            if method[..end].ends_with(b".cancelled") {
+            if method[..end].ends_with(suffix.as_bytes()) {
                 method[end - 1] = b'?';
             }
         }
         reworded(method, |_, parts| {
             let name = parts.get(1)?.strip_suffix('?')?;
             let text = format!(
-                "PRECONDITION_FAILED - stream queue '{name}d' in vhost '/' does not have a \
+                "PRECONDITION_FAILED - stream queue '{name}' in vhost '/' does not have a \
                  running replica on the local node"
             );
             Some((406, text))
@@ -176,12 +176,27 @@ fn added_node(has_replica: Arc<AtomicBool>) -> String {
 }
 
 #[test]
+fn the_history_is_read_once_its_replica_has_started() {
+    let admin = Admin::with_queue(shared(), "starting", Kind::Plain);
+    run(&shared().url, &admin, "new_task --history a").expect(0);
+    let has_replica = Arc::new(AtomicBool::new(false));
+    let node = added_node(".history", Arc::clone(&has_replica));
+    let refused = run(&node, &admin, "worker history").expect(73);
+    refused.says("rabbitmq-streams add_replica");
+
+    let mut history = start(&node, &admin, "worker history");
+    history.message("waiting for the broker to start");
+    has_replica.store(true, Ordering::SeqCst);
+    history.ended().expect(0);
+}
+
+#[test]
 fn a_worker_without_a_replica_is_reported_until_it_has_one() {
     let admin = Admin::with_queue(shared(), "replica", Kind::Plain);
     let run = |line| run(&shared().url, &admin, line).expect(0);
     run("worker cancel earlier");
     let has_replica = Arc::new(AtomicBool::new(false));
-    let node = added_node(Arc::clone(&has_replica));
+    let node = added_node(".cancelled", Arc::clone(&has_replica));
     let mut worker = start(&node, &admin, "worker --log-format json -- true");
     worker.message("rabbitmq-streams add_replica");
 

@@ -33,7 +33,7 @@ use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
-use work_queue::base::{Fault, Kind};
+use work_queue::base::{Fault, Kind, refusal};
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
 
@@ -41,6 +41,9 @@ use work_queue::output::Report;
 /// read again every `CATCH_UP_INTERVAL`.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long to wait for the broker's node to start its replica of the history stream.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The part of the history that `--batch` and `--since` select.
 #[derive(Clone, Debug, Default)]
@@ -74,12 +77,14 @@ fn read(
     let mut reader =
         Reader::new(queue, period.scope.clone()).skipping_replaced(period.lists.clone());
     let mut read_new = |reader: &mut Reader, connection: &mut Connection| {
-        let exists = reader.read(connection, |header, attempt| {
-            let mut report = report.borrow_mut();
-            on_attempt(&mut report, header, attempt);
-            report
-                .failure()
-                .map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
+        let exists = await_replica(config, &report, || {
+            reader.read(connection, |header, attempt| {
+                let mut report = report.borrow_mut();
+                on_attempt(&mut report, header, attempt);
+                report
+                    .failure()
+                    .map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
+            })
         })?;
         report.borrow().result()?;
         exists.then_some(()).ok_or_else(|| {
@@ -150,6 +155,27 @@ fn read(
     };
     let retrying = |fault: &Fault| report.borrow().warn(&format!("{fault}; retrying"));
     config.connector.connect_with(None, reading, retrying)
+}
+
+/// Repeats `read` for up to [`REPLICA_TIMEOUT`] while the broker's node has no running replica of the history stream.
+/// Just after a restart, RabbitMQ 4 accepts connections before it has started its streams.
+fn await_replica<T>(
+    config: &Config,
+    report: &RefCell<&mut Report>,
+    mut read: impl FnMut() -> Result<T, Fault>,
+) -> Result<T, Fault> {
+    let lacks_replica = |fault: &Fault| fault.reply().is_some_and(refusal::lacks_replica);
+    let deadline = Instant::now() + REPLICA_TIMEOUT;
+    let mut result = read();
+    if result.as_ref().is_err_and(lacks_replica) {
+        let text = "waiting for the broker to start the stream that holds the history";
+        report.borrow().note(text);
+    }
+    while result.as_ref().is_err_and(lacks_replica) && Instant::now() < deadline {
+        config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
+        result = read();
+    }
+    result
 }
 
 /// Formats a duration with about three significant digits.
