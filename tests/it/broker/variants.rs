@@ -183,6 +183,8 @@ fn the_history_is_read_once_its_replica_has_started() {
     let node = added_node(".history", Arc::clone(&has_replica));
     let refused = run(&node, &admin, "worker history").expect(73);
     refused.says("rabbitmq-streams add_replica");
+    let impatient = run(&node, &admin, "worker history --retry-for 0").expect(73);
+    assert!(!impatient.stderr.contains("waiting"), "{impatient}");
 
     let mut history = start(&node, &admin, "worker history");
     history.message("waiting for the broker to start");

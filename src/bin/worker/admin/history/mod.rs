@@ -33,6 +33,7 @@ use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
+use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{Fault, Kind, refusal};
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
@@ -157,17 +158,21 @@ fn read(
     config.connector.connect_with(None, reading, retrying)
 }
 
-/// Repeats `read` for up to [`REPLICA_TIMEOUT`] while the broker's node has no running replica of the history stream.
-/// Just after a restart, RabbitMQ 4 accepts connections before it has started its streams.
+/// Repeats `read` while the broker's node has no running replica of the history stream, for at most [`REPLICA_TIMEOUT`]
+/// or `--retry-for`. Just after a restart, RabbitMQ 4 accepts connections before it has started its streams.
 fn await_replica<T>(
     config: &Config,
     report: &RefCell<&mut Report>,
     mut read: impl FnMut() -> Result<T, Fault>,
 ) -> Result<T, Fault> {
     let lacks_replica = |fault: &Fault| fault.reply().is_some_and(refusal::lacks_replica);
-    let deadline = Instant::now() + REPLICA_TIMEOUT;
+    let timeout = match config.connector.retry_for {
+        RetryFor::AtMost(limit) => limit.min(REPLICA_TIMEOUT),
+        RetryFor::Forever => REPLICA_TIMEOUT,
+    };
     let mut result = read();
-    if result.as_ref().is_err_and(lacks_replica) {
+    let deadline = Instant::now() + timeout;
+    if result.as_ref().is_err_and(lacks_replica) && !timeout.is_zero() {
         let text = "waiting for the broker to start the stream that holds the history";
         report.borrow().note(text);
     }
