@@ -88,16 +88,19 @@ fn a_worker_waits_for_a_free_channel_to_read_the_cancellations() {
 
 #[test]
 fn a_worker_with_a_single_channel_warns_and_works() {
-    // The broker counts channels with a delay, so it may allow a second channel.
-    let ended = env::with_set_up("a refused channel", || {
+    // The broker counts channels with a delay, so it may allow a second channel, and the worker then has no reason to
+    // warn. A worker that never warns fails the test, because the number of repeats is limited.
+    env::with_set_up("a refusal of every second channel", || {
         let (tenant, job) = Tenant::new();
         job.send(&["wanted"]);
         tenant.limit_user(r#"{"max-channels":1}"#);
         let ended = job.run(&["--exit-when-empty", "--", "true"]).expect(0);
         assert_eq!(ended.bodies("done"), ["wanted"], "{ended}");
-        (!ended.events("disconnected").is_empty()).then_some(ended)
+        ended
+            .stderr
+            .contains("cancelled tasks may run")
+            .then_some(())
     });
-    ended.says("cancelled tasks may run");
 }
 
 #[test]
