@@ -36,8 +36,8 @@ pub struct FailureArgs {
     /// succeed on another worker of the queue.
     ///
     /// DUR also limits another wait. In case a host is at fault, a task's last attempt is left to a worker on which
-    /// the task has not failed yet. If such workers complete no task for 30s, any worker runs the attempt. This
-    /// option changes the 30s to DUR.
+    /// the task has not failed yet. If such workers complete no task for 30s, another worker usually runs the
+    /// attempt. This option changes the 30s to DUR.
     #[arg(long, value_name = "DUR", value_parser = breaker_mode)]
     pub circuit_breaker: Option<BreakerMode>,
 
