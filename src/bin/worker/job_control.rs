@@ -58,9 +58,9 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
 
 /// Whether this process may suspend itself, which requires that another process can continue it.
 ///
-/// That is so if a worker runs this process as a task, without a terminal, because the worker will continue it. In any
-/// other case, a child process sends SIGTSTP to itself as a test. The kernel discards that signal if no shell could
-/// continue the process group, so the answer is whether the child stops.
+/// If a worker runs this process as a task, without a terminal, the worker will continue it. In any other case, a child
+/// process sends SIGTSTP to itself as a test. The kernel discards that signal if no shell could continue the process
+/// group, so the answer is whether the child stops.
 fn may_stop() -> bool {
     if env::var_os("WORKER_SLOT").is_some() && File::open("/dev/tty").is_err() {
         return true;

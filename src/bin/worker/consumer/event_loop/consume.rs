@@ -277,8 +277,8 @@ impl EventLoop<'_> {
     fn close(&mut self, mut connection: Connection, reason: StopReason) {
         let closed = if reason == StopReason::Done {
             // The last `--history` records are written, over a connection of their own, while this connection closes.
-            // That fits even under a connection limit of the broker, because the thread that watched for the end of the
-            // job has already closed its connections.
+            // Both connections fit even under a connection limit of the broker, because the thread that watched for the
+            // end of the job has already closed its connections.
             concurrently(move || connection.close(), || self.close_history(reason)).0
         } else {
             connection.close()

@@ -100,8 +100,8 @@ impl Supervisor {
     }
 
     /// Records when the tasks of the lost host `index` will return to the queue, and tells the user about the wait.
-    /// They return only after the host's time-limited permission to run commands has expired, because the host may not
-    /// know that it is disconnected, and may keep running them until then.
+    /// The tasks return only after the host's time-limited permission to run commands has expired, because the host may
+    /// not know that it is disconnected, and may keep running them until then.
     fn await_lease(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         // Assume the latest time at which the host's permission to run commands can have been renewed. That is a

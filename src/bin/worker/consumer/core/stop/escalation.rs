@@ -31,7 +31,7 @@ impl Worker {
         match self.stop.escalation {
             Escalation::None if self.running() == 0 => {
                 // No command is running, so the stopping worker is only waiting for the broker to cancel its consumer.
-                // It waits as long as sending TERM and then KILL to running commands could have taken.
+                // The worker waits as long as sending TERM and then KILL to running commands could have taken.
                 let kill_after = self.settings.exit.kill_after.unwrap_or_default();
                 self.stop.forbid_starts();
                 self.stop.escalation = Escalation::Idle;
