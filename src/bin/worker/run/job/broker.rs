@@ -1,8 +1,8 @@
 //! The broker that this invocation uses: how to reach it, and where its jobs are recorded.
 
 use super::destination;
+use super::next_step::whole_line;
 use super::store::{Job, Store, file_name};
-use super::whole_line::{redirection, whole_line};
 use crate::broker::ownership::check_state_owner;
 use crate::observe::JobQueues;
 use crate::run::line::name::Name;
@@ -145,7 +145,11 @@ impl Broker {
     /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns
     /// `None` if the job has not stored the hashes of its inputs, which are needed to match the list against the job.
     pub fn whole_line(&self, job: &Job) -> Option<String> {
-        whole_line(job, &self.access_options, &redirection())
+        whole_line(
+            job,
+            &self.access_options,
+            &destination::current_redirection(),
+        )
     }
 
     /// Returns the command line that continues `job` and appends to the job's recorded output file. If `needs_list` is

@@ -1,15 +1,15 @@
 //! Records where a job's output was written, and warns if that output may have been lost.
 
 use super::ledger::Totals;
+use super::record::word::{Word, display};
 use super::store::Job;
-use super::whole_line::{appending_to, stdout_path};
-use super::word::{Word, display};
 use rustix::fs::{OFlags, fcntl_getfl, fstat};
 use serde::{Deserialize, Serialize};
 use std::io::IsTerminal as _;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io};
-use work_queue::base::{counted, replace_file};
+use work_queue::base::{counted, quoted, replace_file};
 use work_queue::output::{Report, is_stdout_piped, stdout_file};
 
 const FILE: &str = "stdout.json";
@@ -138,6 +138,28 @@ pub fn warn_about_overwriting(report: &Report) {
 pub fn redirection(job: &Job) -> String {
     let file = job.record.stdout.as_ref();
     file.map_or_else(String::new, |path| appending_to(&path.to_path()))
+}
+
+/// Returns the shell redirection that appends to this process's stdout file, or an empty string if stdout is not a
+/// file.
+pub fn current_redirection() -> String {
+    if stdout_file().is_none() {
+        return String::new();
+    }
+    appending_to(&stdout_path().unwrap_or_else(|| "FILE".into()))
+}
+
+fn appending_to(path: &Path) -> String {
+    let directory = std::env::current_dir().unwrap_or_default();
+    let name = path.strip_prefix(directory).unwrap_or(path);
+    format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
+}
+
+/// Returns the path of stdout if it is a regular file. This reads `/proc`, so it works only on Linux.
+pub fn stdout_path() -> Option<PathBuf> {
+    fs::read_link("/proc/self/fd/1")
+        .ok()
+        .filter(|it| it.is_file())
 }
 
 /// Returns the message that `worker logs` prints for an input of `job` that has no log file.

@@ -1,13 +1,17 @@
-//! Executes this program again in the working directory of a job.
+//! Continues a job in its working directory: executes this program again there, or records that the directory has
+//! moved (`--resume --workdir DIR`).
 
+use super::record::transition::Transition;
 use super::store::Job;
 use crate::run::line::name::{Name, is_one_of};
-use crate::run::line::scope::Scope;
+use crate::run::line::scope::{Scope, within};
+use crate::run::line::work::Work;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
+use std::path::{self, Path, PathBuf};
 use std::process::Command;
-use std::{env, io, path};
-use work_queue::base::{Fault, Kind};
+use std::{env, io};
+use work_queue::base::{Fault, Kind, working_directory};
 use work_queue::cli::{CONCEALED, Common, GivenOption};
 
 /// Replaces this process with a new instance of this program in the working directory of `job`, so that the job's
@@ -54,4 +58,72 @@ pub fn restart_in_directory(
         directory.display()
     );
     Fault::new(Kind::Config, text)
+}
+
+/// Records the job's new working directory, if `--workdir` names one. Returns the `given` options that are left to
+/// apply.
+///
+/// If the job runs on hosts (`-S`), `--workdir` normally names the directory on those hosts. For such a job, a new
+/// local working directory is recorded only if the old local directory is gone.
+pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>, Fault> {
+    let mut given = given.to_vec();
+    let Some(workdir) = Name::Workdir.value(&given).map(PathBuf::from) else {
+        return Ok(given);
+    };
+    let mut work = job.record.work();
+    work.override_with(&given);
+    let hosts = within(&work.options, &[Scope::Hosts]);
+    if !hosts.is_empty() && job.record.list_directory().is_dir() {
+        return Ok(given);
+    }
+    let mut recorded = job.record.work();
+    let directory = if hosts.iter().all(|option| option.value() == ":") {
+        Name::Workdir.remove_from(&mut given);
+        let directory = existing(&workdir)?;
+        move_workdir(&mut recorded, &job.record.directory(), &directory);
+        directory
+    } else if workdir.is_absolute() && workdir.is_dir() {
+        workdir
+    } else {
+        working_directory()?
+    };
+    let joblog = job.record.joblog().map(|path| {
+        let name = path.strip_prefix(job.record.directory());
+        let moved = name.map_or_else(|_| path.clone(), |name| directory.join(name));
+        moved.into_os_string().into()
+    });
+    job.advance(Transition::Relocated {
+        directory: directory.into_os_string().into(),
+        work: recorded,
+        joblog,
+    })?;
+    Ok(given)
+}
+
+/// If `work` has a `--workdir` below the directory `from`, rewrites it to the same relative path below `to`.
+fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
+    for option in work
+        .options
+        .iter_mut()
+        .filter(|it| Name::Workdir.matches(it))
+    {
+        if let Ok(rest) = Path::new(option.value()).strip_prefix(from) {
+            *option = Name::Workdir.with_value(to.join(rest));
+        }
+    }
+}
+
+/// Returns the canonical path of `directory`, a job's new working directory, or fails if it does not exist. A missing
+/// directory is not created, because it would lack the job's input files.
+fn existing(directory: &Path) -> Result<PathBuf, Fault> {
+    let found = directory.canonicalize().and_then(|path| {
+        let is_directory = path.is_dir();
+        is_directory
+            .then_some(path)
+            .ok_or(io::ErrorKind::NotADirectory.into())
+    });
+    found.map_err(|error| {
+        let text = format!("cannot use --workdir {}: {error}", directory.display());
+        Fault::new(Kind::Config, text)
+    })
 }

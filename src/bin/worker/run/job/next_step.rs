@@ -1,10 +1,13 @@
-//! Prints how to continue a stopped job, for `worker status` and `worker jobs`.
+//! Tells the user how to continue a stopped job, or that nothing is left to do.
 
-use super::broker::{Broker, admin_config};
-use super::figures::{Figures, State};
+use super::broker::{Broker, admin_config, with_connection};
+use super::progress::figures::{Figures, State};
+use super::record::word::display;
 use super::store::Job;
 use crate::admin;
+use crate::observe::Leftovers;
 use work_queue::amqp::connector::Connector;
+use work_queue::base::{counted, working_directory};
 use work_queue::output::Report;
 
 /// Says why `job` has stopped and how to continue it, unless it is running or has ended.
@@ -49,4 +52,57 @@ pub(super) fn note_retries(
         let hint = broker.job_hint("history list --failed", &job.name);
         admin::note_awaiting_retry(count, "input", &hint, report);
     }
+}
+
+/// Prints that `job` is done if its queue has no workers and holds only tasks from a replaced input list, which will
+/// never run. Returns whether that was the case.
+///
+/// Such old tasks remain if every input of the newer list was already done, so that no worker ran, or if they are
+/// retries that were not due yet. `worker status` and `worker wait` must not count them as work.
+pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
+    let queues = &job.record.queues;
+    if !job.record.has_succeeded() || !queues.has_stale_tasks {
+        return false;
+    }
+    let count = |connection: &mut _| Leftovers::count(connection, &job.name);
+    let leftovers = with_connection(&connector.without_retries(), report, count);
+    let idle = leftovers.ok().flatten().filter(|it| it.consumers == 0);
+    let stale = idle.map(|it| it.tasks + it.dead);
+    let Some(count) = stale.filter(|count| (1..=queues.stale_tasks).contains(count)) else {
+        return false;
+    };
+    report.note(&format!(
+        "job {} is done; its queue still has {} of an earlier list, which will not run",
+        job.name,
+        counted(count, "task")
+    ));
+    true
+}
+
+/// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
+/// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line
+/// includes `access_options` (the broker's URL and credentials, each after a space), and ends in `redirection`.
+pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
+    let record = &job.record;
+    let source = record.source.as_ref().filter(|_| job.has_digests())?;
+    let mut options = record.typed_options();
+    options.retain(|option| !source.options().contains(option));
+    options.extend_from_slice(source.options());
+    let name = (!record.consults_others).then(|| format!(" {}", job.name.as_option("-q")));
+    let run = format!(
+        "worker run --resume{}{access_options}",
+        name.unwrap_or_default()
+    );
+    let (options, command) = (display(&options), display(&record.command));
+    let mut parts = vec![&run, &options, "--", &command, source.lists()];
+    parts.retain(|part| !part.is_empty());
+    let line = parts.join(" ");
+    Some(
+        if working_directory().is_ok_and(|it| record.continues_in(&it)) {
+            line + redirection
+        } else {
+            let directory = display(&[record.list_directory().as_path().into()]);
+            format!("(cd {directory} && {line}){redirection}")
+        },
+    )
 }

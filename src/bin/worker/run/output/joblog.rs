@@ -2,7 +2,7 @@
 
 use crate::consumer::CommandArgs;
 use crate::run::job::record::Record;
-use crate::run::job::word::Word;
+use crate::run::job::record::word::Word;
 use crate::sink::Attempt;
 use crate::template::{CommandDisplay, Input};
 use std::fs::OpenOptions;

@@ -3,12 +3,12 @@
 use super::failures::Failures;
 use crate::admin::{self, columns::compact};
 use crate::run::job::broker::Broker;
-use crate::run::job::figures::{DOUBTFUL, Figures, INCOMPLETE, State};
+use crate::run::job::destination::current_redirection;
 use crate::run::job::ledger::{Counts, Totals};
+use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, State};
+use crate::run::job::progress::restarts::Restarted;
 use crate::run::job::record::End;
-use crate::run::job::restarts::Restarted;
 use crate::run::job::store::Job;
-use crate::run::job::whole_line::redirection;
 use crate::run::line::name::Name;
 use crate::sink::HostFates;
 use std::time::Duration;
@@ -168,7 +168,7 @@ impl Summary<'_> {
             if only_failed && has_dead {
                 let start = self.broker.resume_hint(&self.job.name);
                 lines.push("or with a corrected command:".to_owned());
-                lines.push(format!("  {start} 'COMMAND'{}", redirection()));
+                lines.push(format!("  {start} 'COMMAND'{}", current_redirection()));
             }
         }
         lines.push(self.details(if has_dead { "dead list" } else { "status" }));
@@ -200,7 +200,7 @@ impl Summary<'_> {
     /// Returns the command line that continues the job, if any. This is `worker run --resume NAME` if the broker has
     /// all the remaining inputs, and otherwise a line that repeats the job's command and input list.
     fn next_line(&self) -> Option<String> {
-        let short = || self.broker.resume_hint(&self.job.name) + &redirection();
+        let short = || self.broker.resume_hint(&self.job.name) + &current_redirection();
         let short = self.may_resume().then(short);
         let whole = || self.broker.whole_line(self.job);
         if self.job.record.sent.is_none() || self.failures.suspects() > 0 {

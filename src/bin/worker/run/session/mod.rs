@@ -19,11 +19,11 @@ mod sink;
 pub(super) mod start;
 
 use super::job::broker::{Broker, admin_config, with_connection};
-use super::job::crowding;
+use super::job::cleanup::crowding;
+use super::job::destination::stdout_path;
+use super::job::record::transition::Transition;
+use super::job::record::word::Word;
 use super::job::store::{Job, Lock};
-use super::job::transition::Transition;
-use super::job::whole_line::stdout_path;
-use super::job::word::Word;
 use super::line::name::Name;
 use super::output::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};

@@ -6,17 +6,16 @@ use super::{Origin, Session};
 use crate::admin::{self, Action, Selection};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
-use crate::run::job::choice::{self, Choice};
 use crate::run::job::destination;
-use crate::run::job::directory::restart_in_directory;
-use crate::run::job::line_jobs;
+use crate::run::job::directory::{relocate, restart_in_directory};
+use crate::run::job::lookup::choice::{self, Choice};
 use crate::run::job::lookup::select_job;
-use crate::run::job::needs::Needs;
-use crate::run::job::place::Place;
-use crate::run::job::relocation::relocate;
+use crate::run::job::progress::other_jobs;
+use crate::run::job::record::environment::Needs;
+use crate::run::job::record::place::Place;
+use crate::run::job::record::transition::{Correction, Transition};
+use crate::run::job::record::word::display;
 use crate::run::job::store::Job;
-use crate::run::job::transition::{Correction, Transition};
-use crate::run::job::word::display;
 use crate::run::line::name::Name;
 use crate::run::line::request::Request;
 use crate::run::output::joblog;
@@ -75,7 +74,7 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
         return Err(restart_in_directory(&job, &call, &given, &request.words, common).into());
     }
     warn_about_changed_link(&job, report);
-    line_jobs::warn_if_superseded(&job, report);
+    other_jobs::warn_if_superseded(&job, report);
     destination::report_losses(&job, job.read_ledger()?.totals(), report);
     let Some(leftovers) = leftovers else {
         return Err(queue_is_gone(&job, &broker, report)?.into());

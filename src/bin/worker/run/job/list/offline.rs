@@ -3,7 +3,7 @@
 use super::{Row, print};
 use crate::observe::Leftovers;
 use crate::run::job::broker::store;
-use crate::run::job::figures::{Figures, Progress};
+use crate::run::job::progress::figures::{Figures, Progress};
 use crate::run::job::store::Job;
 use work_queue::cli::Common;
 use work_queue::output::Report;

@@ -2,7 +2,7 @@
 //! `--resume` is read as the command, although the user may mean it as the job's name.
 
 use crate::run::job::lookup;
-use crate::run::job::word::{Word, display};
+use crate::run::job::record::word::{Word, display};
 use crate::run::line::request::Request;
 use crate::run::line::request::is_separator;
 use crate::run::line::spellings::is_program;

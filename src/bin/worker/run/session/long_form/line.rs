@@ -2,9 +2,9 @@
 
 use crate::run::job::lookup::{self, Reach};
 use crate::run::job::record::Record;
-use crate::run::job::source::Source;
+use crate::run::job::record::source::Source;
+use crate::run::job::record::word::display;
 use crate::run::job::store::Job;
-use crate::run::job::word::display;
 use crate::run::line::name::{Name, is_among, is_internal};
 use crate::run::line::request::Request;
 use work_queue::base::{Fault, escape};

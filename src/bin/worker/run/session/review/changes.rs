@@ -4,7 +4,7 @@ use super::directories::Directories;
 use super::previous::{Previous, Seen, write_private};
 use crate::run::job::ledger::matching::Match;
 use crate::run::job::record::Record;
-use crate::run::job::source::Source;
+use crate::run::job::record::source::Source;
 use crate::run::job::store::Job;
 use crate::template::Syntax;
 use std::cell::RefCell;

@@ -1,7 +1,7 @@
 //! Fingerprints the directories of a list's files, to detect a changed link or a replaced directory.
 
 use super::previous::Seen;
-use crate::run::job::place::Identity;
+use crate::run::job::record::place::Identity;
 use crate::run::job::store::file_name;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,9 @@
 //! Keeps accumulated jobs from exhausting the broker, by reminding the user and refusing new jobs. This module deletes
 //! no job.
 
-use super::broker::Broker;
-use super::store::Job;
 use crate::broker as private;
+use crate::run::job::broker::Broker;
+use crate::run::job::store::Job;
 use std::fs;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;

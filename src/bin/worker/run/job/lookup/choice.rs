@@ -1,13 +1,13 @@
 //! Chooses the job that `--resume` continues.
 
-use super::broker::Broker;
-use super::figures::INCOMPLETE;
-use super::lookup::{jobs_elsewhere, on_other_machine};
-use super::store::Job;
-use super::word::display;
+use super::{jobs_elsewhere, on_other_machine};
 use crate::admin::columns::compact;
 use crate::broker as private;
 use crate::observe::{Leftovers, hold_time};
+use crate::run::job::broker::Broker;
+use crate::run::job::progress::figures::INCOMPLETE;
+use crate::run::job::record::word::display;
+use crate::run::job::store::Job;
 use crate::run::line::form::as_command;
 use std::io::{self, IsTerminal as _};
 use std::thread;

@@ -5,7 +5,7 @@
 //! new tasks of a job that is resumed with an input list. Only the final summary uses the result, so errors are
 //! ignored.
 
-use super::store::Job;
+use crate::run::job::store::Job;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;

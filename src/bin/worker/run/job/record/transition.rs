@@ -7,10 +7,10 @@
 //!     └────────────────────┴─── ListReplaced ───┴──────────────────┘
 //! ```
 
-use super::needs::Needs;
+use super::environment::Needs;
 use super::place::Place;
-use super::record::{End, Record};
 use super::word::Word;
+use super::{End, Record};
 use crate::run::line::work::Work;
 
 /// The reason why a job has stopped, as written to its record in advance when a run starts. The end of the run replaces

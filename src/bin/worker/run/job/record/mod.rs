@@ -1,18 +1,27 @@
 //! The record of a job, which stores its command, its options and its state. The outcomes are in the job's ledger,
 //! and the tasks are in the broker. Only a `transition` changes a stored record.
+//!
+//! A record holds each `word` of the command, the names that the command takes from the `environment`, the `source` of
+//! the list, and the `place` in which the job runs.
 
-use super::needs::Needs;
-use super::place::{Place, Relation};
-use super::source::Source;
-use super::word::Word;
+pub mod environment;
+pub mod place;
+pub mod source;
+pub mod transition;
+pub mod word;
+
 use crate::run::line::name::{Name, is_internal};
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use crate::sink::Batches;
+use environment::Needs;
+use place::{Place, Relation};
 use serde::{Deserialize, Serialize};
+use source::Source;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use word::Word;
 use work_queue::history::now_ms;
 
 /// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no

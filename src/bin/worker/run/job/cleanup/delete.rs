@@ -1,10 +1,10 @@
 //! Deletes the jobs that the user asks for, whatever their state, and whether or not a broker has their queues.
 
-use super::broker::{deletion_config, store_of, with_connection};
-use super::lookup::{Reach, find_job};
-use super::store::Job;
 use crate::admin::{self, Action, Consent};
 use crate::observe::Leftovers;
+use crate::run::job::broker::{deletion_config, store_of, with_connection};
+use crate::run::job::lookup::{Reach, find_job};
+use crate::run::job::store::Job;
 use serde_json::json;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, counted};

@@ -1,13 +1,18 @@
 //! The store: a directory with the user's jobs on one broker. Each job has its state directory in the store.
+//!
+//! A `lock` with its `heartbeat` keeps two calls from starting or running the same job.
 
-use super::heartbeat::MAX_SILENCE;
+mod heartbeat;
+pub mod lock;
+
 use super::ledger::matching::{Digest, Matcher};
 use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order};
-pub use super::lock::Lock;
-use super::lock::LockFile;
 use super::record::Record;
-use super::source::Source;
-use super::transition::Transition;
+use super::record::source::Source;
+use super::record::transition::Transition;
+use heartbeat::MAX_SILENCE;
+pub use lock::Lock;
+use lock::LockFile;
 use ring::digest::{SHA256, digest};
 use std::cmp::Reverse;
 use std::fmt::Write as _;

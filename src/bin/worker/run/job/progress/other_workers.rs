@@ -1,9 +1,9 @@
 //! Reads the outcomes of workers that `worker run` did not start from the job's history stream, and adds them to the
 //! job's ledger (its stored outcomes).
 
-use super::ledger::{Entry, Ledger};
-use super::record::Record;
 use crate::admin;
+use crate::run::job::ledger::{Entry, Ledger};
+use crate::run::job::record::Record;
 use crate::sink::Ending;
 use crate::table::Table;
 use std::collections::{BTreeSet, HashMap};

@@ -1,9 +1,13 @@
 //! Finds a job among the recorded jobs of all brokers, for `--job` and `--resume COMMAND`.
+//!
+//! `choice` finds the job for `--resume` without a command.
+
+pub mod choice;
 
 use super::broker::store_of;
 use super::destination;
+use super::next_step::whole_line;
 use super::store::{Job, Store};
-use super::whole_line::whole_line;
 use crate::broker as private;
 use crate::run::line::name::Name;
 use std::fs;

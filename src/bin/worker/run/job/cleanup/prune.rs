@@ -1,10 +1,10 @@
 //! Deletes old jobs that have succeeded. If `--resume` may still need a job's outcomes, only its queues are deleted.
 
-use super::broker::deletion_config;
-use super::record::Kinship;
-use super::store::Job;
-use super::transition::Transition;
 use crate::admin;
+use crate::run::job::broker::deletion_config;
+use crate::run::job::record::Kinship;
+use crate::run::job::record::transition::Transition;
+use crate::run::job::store::Job;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::Fault;
 use work_queue::output::Report;

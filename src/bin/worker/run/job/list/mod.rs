@@ -3,14 +3,14 @@
 mod offline;
 
 use super::broker::{Broker, admin_config, store, with_connection};
-use super::delete::delete_jobs;
-use super::figures::{Figures, Progress, State};
+use super::cleanup::delete::delete_jobs;
+use super::cleanup::prune::{KEPT_JOBS, is_pruned};
 use super::lookup::jobs_elsewhere;
 use super::next_step;
-use super::other_workers::Others;
-use super::prune::{KEPT_JOBS, is_pruned};
+use super::progress::figures::{Figures, Progress, State};
+use super::progress::other_workers::Others;
+use super::record::word::display;
 use super::store::Job;
-use super::word::display;
 use crate::admin::columns::{self, Column, compact};
 use crate::admin::management::{Address, Management};
 use crate::admin::{self, Consent, terminal_size};

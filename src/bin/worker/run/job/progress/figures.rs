@@ -1,9 +1,9 @@
 //! Computes the state and the counts of a job from its ledger (the stored outcomes of its inputs). No I/O.
 
-use super::ledger::Totals;
-use super::record::{End, Record};
-use super::word::display;
 use crate::observe::Leftovers;
+use crate::run::job::ledger::Totals;
+use crate::run::job::record::word::display;
+use crate::run::job::record::{End, Record};
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::base::ExitCode;

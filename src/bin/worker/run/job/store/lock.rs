@@ -1,13 +1,18 @@
-//! Lets one process at a time work on a job. This uses a file lock, which unlike a stored process ID is never stale.
+//! Lets one process at a time start a job or work on it. This uses file locks, which unlike a stored process ID are
+//! never stale.
 
 use super::heartbeat::{self, Heartbeat, IsHeld};
-use std::fs::File;
+use super::{cannot_use, create_directory, file_name};
+use crate::run::job::record::Record;
+use crate::run::job::record::source::Source;
+use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{process, thread};
-use work_queue::base::{ExitCode, try_lock};
+use work_queue::base::{ExitCode, Fault, Kind, state_home, try_lock};
+use work_queue::queues::QueueName;
 
 /// How long to retry a job's busy lock before concluding that the job is running. The retries are needed because
 /// `worker jobs` also takes the lock briefly, to see whether it is free.
@@ -117,4 +122,42 @@ fn exit_after_takeover() {
     let text = "error: another `worker run` has taken over the job while this run was suspended or cut off\n";
     let _ = io::stderr().write_all(text.as_bytes());
     process::exit(ExitCode::NOT_ACCEPTED.0.into());
+}
+
+/// Keeps two processes with the same command line from both starting a job, while there is no job to lock yet.
+pub struct LineLock {
+    path: PathBuf,
+    lock: Lock,
+}
+
+impl LineLock {
+    /// Takes the lock that keeps two processes from starting the same job. The lock is keyed by the job's `name` or,
+    /// without a name, by the command line in `record`. Fails if another process holds the lock.
+    pub fn take(name: Option<&QueueName>, record: &Record) -> Result<Self, Fault> {
+        let line = (
+            record.directory().canonicalize().ok(),
+            record.workdir_place().map(|place| place.latest()),
+            &record.command,
+            record.format(),
+            record.source.as_ref().map(Source::reading),
+        );
+        let key = name.map_or_else(|| format!("{line:?}"), ToString::to_string);
+        let directory = state_home()?.join("starting");
+        create_directory(&directory)?;
+        let path = directory.join(file_name(&key));
+        let text = "another `worker run` is just starting this job";
+        let lock = LockFile(path.clone())
+            .lock_line()
+            .map_err(|error| cannot_use(&path, &error))?;
+        let lock = lock.ok_or_else(|| Fault::new(Kind::NotAccepted, text))?;
+        Ok(Self { path, lock })
+    }
+
+    /// Releases the lock and removes its file. Call this only after the job has been created. Removing the file lets
+    /// two other processes hold the lock at once, on different files of the same name, which is harmless only if both
+    /// then find the job instead of creating it.
+    pub fn release(self) {
+        drop(self.lock);
+        let _ = fs::remove_file(&self.path);
+    }
 }

@@ -1,10 +1,10 @@
 //! Combines the recorded outcomes of all jobs that were started with the same command line.
 
-use super::ledger::merging::{Merger, Verdicts};
-use super::ledger::{Entry, Ledger};
-use super::lookup::all_jobs;
-use super::record::Kinship;
-use super::store::Job;
+use crate::run::job::ledger::merging::{Merger, Verdicts};
+use crate::run::job::ledger::{Entry, Ledger};
+use crate::run::job::lookup::all_jobs;
+use crate::run::job::record::Kinship;
+use crate::run::job::store::Job;
 use work_queue::base::{Fault, counted};
 use work_queue::output::Report;
 

@@ -1,0 +1,11 @@
+//! How far a job has got.
+//!
+//! - `figures` computes the job's state and counts from its ledger.
+//! - `other_workers` and `other_jobs` add the outcomes that the ledger lacks: those in the broker's history, and those
+//!   of jobs with the same command line.
+//! - `restarts` finds the inputs that were started again.
+
+pub mod figures;
+pub mod other_jobs;
+pub mod other_workers;
+pub mod restarts;
