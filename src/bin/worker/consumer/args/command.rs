@@ -155,11 +155,14 @@ impl CommandArgs {
     /// Returns the placeholder that the command lacks: the one for the whole body, `{}` or the value of `-I`. Returns
     /// `None` if the command already has a placeholder for its task, or if an option passes the task on stdin.
     pub fn missing_placeholder(&self) -> Option<&str> {
-        let (syntax, mut words) = (self.syntax(), self.command.iter());
-        let is_given = self.stdin
-            || self.protocol().is_some()
-            || words.any(|word| syntax.has_task_placeholder(word.as_encoded_bytes()));
-        (!is_given).then(|| self.replace.as_deref().unwrap_or("{}"))
+        let syntax = self.syntax();
+        let has_placeholder =
+            |word: &OsString| syntax.has_task_placeholder(word.as_encoded_bytes());
+        if self.stdin || self.protocol().is_some() || self.command.iter().any(has_placeholder) {
+            return None;
+        }
+
+        Some(self.replace.as_deref().unwrap_or("{}"))
     }
 
     /// Whether `{}` stands for the whole row of `--colsep`, so that the command gets all columns as one word.
@@ -182,14 +185,17 @@ impl CommandArgs {
     /// Compiles the command into a shell line. Returns `None` if no shell runs the command, and the text of a usage
     /// error if the line is invalid.
     pub fn line(&self) -> Result<Option<Line>, String> {
+        if !self.shell {
+            return Ok(None);
+        }
+
         let evaluation = if self.body_as_code {
             Evaluation::Allowed
         } else {
             Evaluation::Refused
         };
         let text = self.command.join(" ".as_ref());
-        let compile = || Line::compile(text.as_encoded_bytes(), &self.syntax(), evaluation);
-        self.shell.then(compile).transpose()
+        Line::compile(text.as_encoded_bytes(), &self.syntax(), evaluation).map(Some)
     }
 
     /// Fails if the command cannot run on this machine.
@@ -203,8 +209,10 @@ impl CommandArgs {
 
     /// Builds the formatter that prints a task's command.
     pub fn display(&self) -> Result<CommandDisplay, Fault> {
-        let (line, syntax) = (self.line().map_err(usage_fault)?, self.syntax());
+        let line = self.line().map_err(usage_fault)?;
+        let syntax = self.syntax();
         let arguments = self.command.get(1..).unwrap_or_default();
+
         Ok(CommandDisplay {
             program: self.command.first().filter(|_| line.is_none()).cloned(),
             arguments: match line {
@@ -222,10 +230,18 @@ impl CommandArgs {
         let Some((program, arguments)) = self.command.split_first() else {
             return Ok(None);
         };
+
+        let line = self.line().map_err(usage_fault)?;
+        let url = if self.pass_url {
+            Some(common.url_with_password()?)
+        } else {
+            None
+        };
+
         Ok(Some(CommandConfig {
             program: program.clone(),
             arguments: arguments.to_vec(),
-            line: self.line().map_err(usage_fault)?,
+            line,
             is_for_run: false,
             mode: match self.protocol() {
                 Some(protocol) => Mode::Persistent(protocol),
@@ -242,10 +258,7 @@ impl CommandArgs {
             },
             environment: EnvironmentConfig {
                 queue: common.work_queue().name.as_str().to_owned(),
-                url: self
-                    .pass_url
-                    .then(|| common.url_with_password())
-                    .transpose()?,
+                url,
                 slot_variable: self.process_slot_var.clone(),
                 secret_files: secret_files(common),
             },
@@ -269,24 +282,32 @@ impl CommandArgs {
             let text = "--output needs a command per task, so it cannot be used with --lines or --json-lines";
             return Some(text.to_owned());
         }
+
+        if let Some(mistake) = template.mistake() {
+            return Some(mistake);
+        }
+
         // Without a shell the first word is skipped, because placeholders are not replaced in the program's name.
-        let (syntax, mut words) = (
-            self.syntax(),
-            self.command.iter().skip((!self.shell).into()),
-        );
-        let has_out = words.any(|word| syntax.has_out(word.as_encoded_bytes()));
+        let mut words = self.command.iter().skip((!self.shell).into());
+        let syntax = self.syntax();
+        if words.any(|word| syntax.has_out(word.as_encoded_bytes())) {
+            return None;
+        }
+
         let text =
             "with --output, COMMAND must write to `{out}`, as in: --output {}.bak cp {} {out}";
-        template
-            .mistake()
-            .or_else(|| (!has_out).then(|| text.to_owned()))
+        Some(text.to_owned())
     }
 
     fn command_mistake(&self) -> Option<String> {
         if self.shell && self.protocol().is_none() {
             return self.line().err();
         }
+
         if self.protocol().is_some() {
+            if !self.command.iter().any(|word| word == "{}") {
+                return None;
+            }
             let option = if self.lines {
                 "--lines"
             } else {
@@ -295,14 +316,16 @@ impl CommandArgs {
             let text = format!(
                 "with {option} COMMAND reads its tasks from stdin, so `{{}}` cannot be used"
             );
-            return self.command.iter().any(|word| word == "{}").then_some(text);
+            return Some(text);
         }
+
         let default = if self.fields { "{name}" } else { "{}" };
         let placeholder = match script_mistake(&self.command, &self.input_syntax()) {
             Some(_) => self.replace.as_deref().unwrap_or(default),
             None => "{out}",
         };
         let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
+
         match script_mistake(&self.command, &self.syntax())? {
             ScriptMistake::RunsTask if self.body_as_code => None,
             ScriptMistake::RunsTask => Some(format!(
@@ -318,10 +341,13 @@ impl CommandArgs {
 
     fn protocol(&self) -> Option<Protocol> {
         if self.json_lines {
-            return Some(Protocol::JsonLines);
+            Some(Protocol::JsonLines)
+        } else if self.lines {
+            let terminator = if self.null { b'\0' } else { b'\n' };
+            Some(Protocol::Lines { terminator })
+        } else {
+            None
         }
-        let terminator = if self.null { b'\0' } else { b'\n' };
-        self.lines.then_some(Protocol::Lines { terminator })
     }
 
     fn syntax(&self) -> Syntax {
@@ -361,11 +387,12 @@ fn usage_fault(text: String) -> Fault {
 /// Returns the files that may hold the broker's password or the client's private key. The file of `--cacert` is
 /// left out, because a CA certificate is public.
 fn secret_files(common: &Common) -> Vec<PathBuf> {
-    let files = common
+    common
         .files()
         .into_iter()
-        .filter(|(option, _)| *option != "--cacert");
-    files.filter_map(|(_, path)| path.clone()).collect()
+        .filter(|(option, _)| *option != "--cacert")
+        .filter_map(|(_, path)| path.clone())
+        .collect()
 }
 
 fn column_separator(text: &str) -> Result<String, &'static str> {
@@ -375,6 +402,7 @@ fn column_separator(text: &str) -> Result<String, &'static str> {
         .replace("\\t", "\t")
         .replace("\\|", "|")
         .replace("\\.", ".");
+
     if text.is_empty() || text.contains('\\') {
         return Err("it must be plain text, not a regular expression");
     }

@@ -49,6 +49,7 @@ impl WorkerArgs {
             let text = "--metrics cannot name a Unix socket with -S, as hosts may share the path";
             return Some(text.to_owned());
         }
+
         self.work.mistake().or_else(|| self.command.mistake())
     }
 
@@ -100,9 +101,12 @@ impl WorkerArgs {
     /// Builds the settings for running workers on the SSH hosts of `-S`. Returns `None` if there are no hosts, or in a
     /// dry run.
     pub(super) fn remote_config(&self) -> Option<remote::Config<'_>> {
-        let is_remote = self.has_hosts() && self.command.dry_run.is_none();
+        if !self.has_hosts() || self.command.dry_run.is_some() {
+            return None;
+        }
+
         let retry_for = self.retry_for.unwrap_or(RetryFor::Forever);
-        is_remote.then(|| remote::Config {
+        Some(remote::Config {
             args: &self.remote,
             options: &self.given,
             command: self.command.words(),

@@ -128,6 +128,7 @@ impl WorkArgs {
                 "with --ack never no task is ever finished, so --until-done cannot work".to_owned(),
             );
         }
+
         let option = match self.failures.circuit_breaker {
             _ if self.ack == Ack::After => return None,
             _ if self.prefetch == Some(PrefetchOption::Auto) => "--prefetch auto",
@@ -170,15 +171,8 @@ impl WorkArgs {
         hosted: Option<&Hosted>,
     ) -> Result<Config, Fault> {
         let queue = common.work_queue();
-        let slots = hosted.and_then(|it| {
-            NonZeroU16::new(
-                self.concurrency
-                    .get()
-                    .saturating_mul(it.shares)
-                    .saturating_add(it.slots),
-            )
-        });
-        let slots = slots.unwrap_or(self.concurrency);
+        let slots = self.slots(hosted);
+
         let core = Settings {
             queue: queue.name.clone(),
             dead_letters: self.dead_letters(&queue.name)?,
@@ -188,7 +182,7 @@ impl WorkArgs {
             slots: slots.get().into(),
             is_simulated: command.is_none(),
             is_persistent: command.is_some_and(TaskCommand::is_persistent),
-            has_outputs: command.is_some_and(|it| it.output().is_some()),
+            has_outputs: command.is_some_and(|command| command.output().is_some()),
             prefetch: self.initial_prefetch(slots),
             prefetch_mode: match self.prefetch {
                 Some(PrefetchOption::Auto) => PrefetchMode::Auto,
@@ -208,7 +202,11 @@ impl WorkArgs {
             max_redeliveries: command.map_or(0, |_| self.failures.max_redeliveries),
             exit: ExitSettings {
                 exit_when_empty: self.exit_when_empty,
-                until_done: self.until_done.then(new_watcher_id),
+                until_done: if self.until_done {
+                    Some(new_watcher_id())
+                } else {
+                    None
+                },
                 idle_timeout: self.idle_timeout,
                 max_tasks: self.max_tasks,
                 grace: self.grace,
@@ -218,6 +216,7 @@ impl WorkArgs {
             // interval is added because the timer may notice the silence one interval late.
             loss_detection_time: connector.options.heartbeat * 3,
         };
+
         Ok(Config {
             queue,
             connector,
@@ -236,6 +235,16 @@ impl WorkArgs {
                 min_memory: self.min_memory,
             },
         })
+    }
+
+    /// Returns how many tasks the worker runs at once. A host of `-S` may have a share or a number of its own.
+    fn slots(&self, hosted: Option<&Hosted>) -> NonZeroU16 {
+        let Some(hosted) = hosted else {
+            return self.concurrency;
+        };
+
+        let shared = self.concurrency.get().saturating_mul(hosted.shares);
+        NonZeroU16::new(shared.saturating_add(hosted.slots)).unwrap_or(self.concurrency)
     }
 
     /// Returns the dead-letter queue of the work queue `work`. Fails if both would be the same queue.
@@ -294,6 +303,7 @@ fn prefetch(text: &str) -> Result<PrefetchOption, String> {
     if text == "auto" {
         return Ok(PrefetchOption::Auto);
     }
+
     let count = text.parse().map(PrefetchOption::Count);
     count.map_err(|_| "it must be a number up to 65535, or `auto`".to_owned())
 }
@@ -301,6 +311,7 @@ fn prefetch(text: &str) -> Result<PrefetchOption, String> {
 /// Parses a rate such as `5/s` or `3/10m` into the time between two starts.
 fn start_interval(text: &str) -> Result<Duration, String> {
     const FORMAT: &str = "write it as `5/s`, `100/m`, `1000/h` or `3/10s`";
+
     let (count, period) = text.split_once('/').ok_or(FORMAT)?;
     let count: f64 = count.trim().parse().map_err(|_| FORMAT)?;
     let period = match period.trim() {
@@ -311,6 +322,7 @@ fn start_interval(text: &str) -> Result<Duration, String> {
         unit if unit.starts_with(char::is_alphabetic) => duration(&format!("1{unit}")),
         period => duration(period),
     };
+
     let seconds = period.map_err(|_| FORMAT)?.as_secs_f64() / count;
     let interval = Duration::try_from_secs_f64(seconds).unwrap_or_default();
     let range = Duration::from_micros(100)..=Duration::from_secs(24 * 60 * 60);

@@ -55,13 +55,13 @@ impl Environment {
         inherited: impl Iterator<Item = (OsString, OsString)>,
         config: EnvironmentConfig,
     ) -> Self {
-        let inherited =
-            inherited.filter(|(name, value)| !is_withheld(&name.to_string_lossy(), value, &config));
         let mut common: Vec<_> = inherited
+            .filter(|(name, value)| !is_withheld(&name.to_string_lossy(), value, &config))
             .map(|(name, value)| variable(name, value))
             .collect();
         common.push(variable("TASK_QUEUE", config.queue));
         common.extend(config.url.map(|url| variable("AMQP_URL", url)));
+
         Self {
             common,
             slot_variable: config.slot_variable,
@@ -77,12 +77,12 @@ impl Environment {
     /// command, which is started once for many tasks.
     pub fn specific(&self, slot: usize, job: Option<&DeliveredTask>) -> Vec<CString> {
         let mut all = vec![variable("WORKER_SLOT", (slot + 1).to_string())];
-        all.extend(
-            self.slot_variable
-                .iter()
-                .map(|name| variable(name, slot.to_string())),
-        );
-        all.extend(job.into_iter().flat_map(job_variables));
+        if let Some(name) = &self.slot_variable {
+            all.push(variable(name, slot.to_string()));
+        }
+        if let Some(job) = job {
+            all.extend(job_variables(job));
+        }
         all
     }
 }
@@ -103,6 +103,7 @@ fn is_withheld(name: &str, value: &OsStr, config: &EnvironmentConfig) -> bool {
             .iter()
             .any(|file| is_inside(file, Path::new(value)));
     }
+
     WITHHELD.contains(&name)
         || is_task_variable(name)
         || config.slot_variable.as_deref() == Some(name)
@@ -122,13 +123,17 @@ fn job_variables(job: &DeliveredTask) -> Vec<CString> {
     for (name, value) in NUMBERS {
         all.extend(value(job).map(|number| variable(name, number.to_string())));
     }
+
     // If the names of several headers map to the same variable name, the last header wins.
-    let headers = job.task.properties.headers();
-    let headers = headers.filter(|(name, _)| !headers::is_ours(name));
-    let headers: BTreeMap<_, _> = headers
+    let headers: BTreeMap<_, _> = job
+        .task
+        .properties
+        .headers()
+        .filter(|(name, _)| !headers::is_ours(name))
         .map(|(name, value)| (header_variable(name), value))
         .collect();
     all.extend(headers.iter().map(|(name, value)| variable(name, value)));
+
     for (header, name) in TRACE_CONTEXT {
         // Drop an invalid tracing value: commands copy it into HTTP headers, where a newline would inject another
         // header.

@@ -14,20 +14,42 @@ const NO_SHELL: &str = "COMMAND is not run by a shell; pass its words as separat
 
 /// Resolves `name` along `PATH`, as a shell would.
 pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
-    let path = env::var_os("PATH").unwrap_or_else(|| OsString::from("/usr/bin:/bin"));
-    let is_path = name.as_bytes().contains(&b'/');
-    let directories = env::split_paths(&path);
-    let found: Vec<PathBuf> = if is_path {
-        vec![name.into()]
-    } else {
-        directories.map(|directory| directory.join(name)).collect()
-    };
-    if let Some(program) = found.iter().find(|path| check_executable(path).is_ok()) {
+    let candidates = candidates(name);
+    if let Some(program) = candidates
+        .iter()
+        .find(|path| check_executable(path).is_ok())
+    {
         return Ok(program.clone());
     }
+
+    let reason = why_unusable(name, &candidates);
+    let text = format!("cannot run `{}`: {reason}", escape(name.as_bytes()));
+    Err(Fault::new(Kind::Config, text))
+}
+
+fn is_path(name: &OsStr) -> bool {
+    name.as_bytes().contains(&b'/')
+}
+
+/// Returns the paths at which a shell would look for the program `name`, in order.
+fn candidates(name: &OsStr) -> Vec<PathBuf> {
+    if is_path(name) {
+        return vec![name.into()];
+    }
+
+    let path = env::var_os("PATH").unwrap_or_else(|| OsString::from("/usr/bin:/bin"));
+    env::split_paths(&path)
+        .map(|directory| directory.join(name))
+        .collect()
+}
+
+/// Explains why none of the `candidates` for the program `name` can run, and what to do about it.
+fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
     let shown = escape(name.as_bytes());
-    let unusable = found.iter().find(|path| is_path || path.is_file());
-    let reason = match unusable.and_then(|path| Some((path, check_executable(path).err()?))) {
+    let is_path = is_path(name);
+    let unusable = candidates.iter().find(|path| is_path || path.is_file());
+
+    match unusable.and_then(|path| Some((path, check_executable(path).err()?))) {
         Some((path, reason)) if is_path && path.exists() => reason,
         Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
         _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),
@@ -48,17 +70,16 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         None => format!(
             "not found in PATH; an alias cannot run, and a function needs `export -f {shown}` in bash"
         ),
-    };
-    let text = format!("cannot run `{shown}`: {reason}");
-    Err(Fault::new(Kind::Config, text))
+    }
 }
 
 /// Returns the name and value of the environment variable in which `export -f` has stored the function `name`.
 pub fn exported_function(name: &str) -> Option<(String, OsString)> {
     // The suffix depends on the distribution's build of bash.
     let variables = ["%%", "()"].map(|suffix| format!("BASH_FUNC_{name}{suffix}"));
-    let mut variables = variables.into_iter();
-    variables.find_map(|variable| env::var_os(&variable).map(|value| (variable, value)))
+    variables
+        .into_iter()
+        .find_map(|variable| env::var_os(&variable).map(|value| (variable, value)))
 }
 
 fn check_executable(path: &Path) -> Result<(), String> {

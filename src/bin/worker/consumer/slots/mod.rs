@@ -74,10 +74,12 @@ impl Slots {
             ));
         });
         let watchdog = watchdog.ok();
+
         let mut shared = Shared::new(command, output, outbox);
         if shared.output.is_for_run() || shared.command.output().is_some() {
             shared.witness = watchdog.as_ref().map(Watchdog::witness);
         }
+
         let controls = Arc::<Controls>::default();
         let mut slots = Self {
             requests: Vec::new(),
@@ -115,20 +117,26 @@ impl Slots {
         // writes to.
         let directories = self.shared.command.output().map_or(0, |_| count as u64);
         open_files::raise_limit(count, self.other_files + directories)?;
+
         if count > 1 {
             self.shared.output.set_concurrent();
         }
-        (self.controls.len()..count).try_for_each(|index| self.add_slot(index))
+
+        for index in self.controls.len()..count {
+            self.add_slot(index)?;
+        }
+        Ok(())
     }
 
     fn add_slot(&mut self, index: usize) -> Result<(), Fault> {
-        let (sender, requests) = unbounded();
         let registration = self
             .watchdog
             .as_ref()
             .and_then(|watchdog| watchdog.register(index));
         let control = Arc::new(Control::new(registration, self.suspension()));
         self.suspendable.add(&control);
+
+        let (sender, requests) = unbounded();
         let slot = Slot::new(index, Arc::clone(&control), Arc::clone(&self.shared));
         let serve = move || match slot.command().protocol() {
             Some(protocol) => persistent::serve(&slot, &requests, protocol),
@@ -142,6 +150,7 @@ impl Slots {
             );
             return Err(Fault::new(Kind::Config, text));
         }
+
         self.requests.push(sender);
         self.controls.push(control);
         Ok(())
@@ -150,7 +159,9 @@ impl Slots {
     /// Closes the persistent commands of slot `first` and of all later slots, each after its current task. A slot
     /// that gets another task starts its command again.
     pub fn retire_from(&self, first: usize) {
-        (first..self.controls.len()).for_each(|slot| self.send(slot, Request::Retire));
+        for slot in first..self.controls.len() {
+            self.send(slot, Request::Retire);
+        }
     }
 
     /// Gets the persistent command of an idle slot ready for a task. The slot reports when the command is ready.
@@ -216,6 +227,7 @@ impl Slots {
         let control = Arc::clone(&self.controls[slot]);
         let kill_after = self.shared.command.kill_after();
         control.signal_task(&task, Signal::TERM);
+
         // If no thread can be started for the delayed KILL, the command only gets TERM.
         let _ = spawn("kill", move || {
             thread::sleep(kill_after);

@@ -15,6 +15,7 @@ const PER_WORKER: u64 = 48;
 pub(super) fn raise_limit(slots: usize, other_files: u64) -> Result<(), Fault> {
     let reserved = PER_WORKER + other_files;
     let needed = reserved + PER_SLOT * slots as u64;
+
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: Some(needed),
@@ -25,6 +26,7 @@ pub(super) fn raise_limit(slots: usize, other_files: u64) -> Result<(), Fault> {
     if is_enough || setrlimit(Resource::Nofile, raised).is_ok() {
         return Ok(());
     }
+
     let allowed = limit.maximum.or(limit.current).unwrap_or_default();
     let fits = allowed.saturating_sub(reserved) / PER_SLOT;
     let text = format!(

@@ -62,6 +62,7 @@ impl ReadyQueue {
         let has_jobs = !state.jobs.is_empty();
         let was_expected = std::mem::replace(&mut state.expects_offer, has_jobs);
         drop(state);
+
         if was_expected {
             self.offered.notify_all();
         }
@@ -119,6 +120,7 @@ impl ReadyQueue {
         // Wake the event loop at once if the output is in a temporary file, so that such files do not pile up while it
         // sleeps.
         let holds_file = run.as_ref().is_ok_and(|run| run.output.holds_file());
+
         let mut state = lock(&self.state);
         let next = if may_continue {
             state = self.await_offer(state);
@@ -126,6 +128,7 @@ impl ReadyQueue {
         } else {
             None
         };
+
         match (run, &next) {
             (Ok(run), Some(job)) => {
                 // Assign the task while the lock is held, because the event loop may cancel it as soon as the lock is
@@ -141,6 +144,7 @@ impl ReadyQueue {
             }
             (run, _) => self.outbox.send(Incoming::Ended { slot, run }),
         }
+
         state.finished += 1;
         let is_half_done = state.finished > state.jobs.len();
         if !state.should_wake && (is_half_done || holds_file || !may_continue) {

@@ -22,9 +22,12 @@ impl Shell {
             is_bash: bash.is_ok(),
             path: bash.or_else(|_| find_program("/bin/sh".as_ref()))?,
         };
+
         let script = line.skeleton();
         shell.check_syntax(&script)?;
-        first_program(&script).map_or(Ok(()), |name| shell.check_program(name))?;
+        if let Some(name) = first_program(&script) {
+            shell.check_program(name)?;
+        }
         Ok(shell)
     }
 
@@ -49,6 +52,7 @@ impl Shell {
         let Some(failure) = self.failure(options, &[OsStr::from_bytes(script)]) else {
             return Ok(());
         };
+
         let reason = failure.stderr.split(|byte| *byte == b'\n').next();
         let reason = escape(reason.unwrap_or_default());
         let text = format!("the shell cannot read COMMAND: {reason}");
@@ -68,11 +72,16 @@ impl Shell {
     /// `None` if the shell cannot start, because the tasks will report that.
     fn failure(&self, options: &[&str], arguments: &[&OsStr]) -> Option<Output> {
         let mut command = Command::new(&self.path);
-        command.args(self.is_bash.then_some("--norc"));
+        if self.is_bash {
+            command.arg("--norc");
+        }
         command.args(options).args(["-c", "--"]).args(arguments);
+
         let output = command.stdin(Stdio::null()).output().ok()?;
-        output.status.code().filter(|code| *code != 0)?;
-        Some(output)
+        match output.status.code()? {
+            0 => None,
+            _ => Some(output),
+        }
     }
 }
 
@@ -81,8 +90,12 @@ impl Shell {
 fn first_program(text: &[u8]) -> Option<&OsStr> {
     let text = text.trim_ascii();
     let name = text.split(u8::is_ascii_whitespace).next()?;
+
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-./_".contains(byte);
     let continues = text.windows(2).any(|pair| pair == b"||" || pair == b"()")
         || text.iter().any(|byte| b";\n".contains(byte));
-    (!name.is_empty() && name.iter().all(is_plain) && !continues).then(|| OsStr::from_bytes(name))
+    if name.is_empty() || !name.iter().all(is_plain) || continues {
+        return None;
+    }
+    Some(OsStr::from_bytes(name))
 }

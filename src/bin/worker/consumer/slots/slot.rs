@@ -137,14 +137,9 @@ impl Slot {
         let plan = &self.shared.output;
         let timeout = self.command().limits().timeout;
         let begin = |logs| LogDir::begin(logs, self.index, &job.task, &self.control, timeout);
-        Capture::new(
-            plan,
-            self.index,
-            job,
-            plan.logs().and_then(begin),
-            self.outbox(),
-            &self.control,
-        )
+        let log = plan.logs().and_then(begin);
+
+        Capture::new(plan, self.index, job, log, self.outbox(), &self.control)
     }
 
     /// Returns the position of `task` in the input list of the `worker run` that started this worker, or `None` if the
@@ -207,19 +202,19 @@ impl Slot {
 
     /// Reports the result of a task to the event loop. Returns the slot's next task, if a prefetched task is ready.
     pub fn complete(&self, mut run: Result<RunOutput, CannotRun>) -> Option<DeliveredTask> {
-        if let Some(run) = run
-            .as_mut()
-            .ok()
-            .filter(|_| self.was_signalled_with_worker())
-        {
-            run.outcome.status = ExitStatus::Signal(Signal::TERM.as_raw());
+        if let Ok(run) = &mut run {
+            if self.was_signalled_with_worker() {
+                run.outcome.status = ExitStatus::Signal(Signal::TERM.as_raw());
+            }
         }
+
         let was_stopped = run.as_ref().is_ok_and(|run| run.outcome.status.is_stop());
         if was_stopped && !self.control.is_stopping() {
             // The command seems to have been ended by a stop signal, which may be on its way to the worker too. Wait
             // for that signal, so that the worker does not count the command as failed.
             thread::sleep(STOP_SIGNAL_LAG);
         }
+
         self.shared.ready.complete(self.index, &self.control, run)
     }
 }

@@ -40,6 +40,7 @@ impl Relay {
         let Some(tagger) = &mut self.tagger else {
             return bytes.into();
         };
+
         let mut text = Vec::new();
         // Writing to memory cannot fail.
         let _ = tagger.write(bytes, &mut text);
@@ -56,9 +57,12 @@ impl Relay {
             self.is_mid_line = !bytes.ends_with(b"\n");
             return (bytes, &[]);
         }
+
         self.is_buffered = true;
-        let newline = memchr::memchr(b'\n', bytes).filter(|_| self.is_mid_line);
-        bytes.split_at(newline.map_or(0, |at| at + 1))
+        match memchr::memchr(b'\n', bytes) {
+            Some(newline) if self.is_mid_line => bytes.split_at(newline + 1),
+            _ => (&[], bytes),
+        }
     }
 }
 
@@ -91,7 +95,18 @@ impl<'a> Capture<'a> {
             tagger,
             ..Relay::default()
         };
+
+        let live = if plan.is_live() {
+            Some(LiveOutput {
+                control,
+                job: job.clone(),
+                outbox: outbox.clone(),
+            })
+        } else {
+            None
+        };
         let wants_result = plan.wants_result(&job.task);
+
         Self {
             plan,
             wants_result,
@@ -100,17 +115,17 @@ impl<'a> Capture<'a> {
             stderr: relay(tagger),
             run: ExitStatus::Exit(0).into(),
             log,
-            live: plan.is_live().then(|| LiveOutput {
-                control,
-                job: job.clone(),
-                outbox: outbox.clone(),
-            }),
+            live,
         }
     }
 
     /// Returns the worker's stream that the command inherits as its stdout, or `None` if the command needs a pipe.
     pub fn inherited_stdout(&self) -> Option<OutputStream> {
-        self.inherits_stdout.then_some(self.plan.destination())
+        if self.inherits_stdout {
+            Some(self.plan.destination())
+        } else {
+            None
+        }
     }
 
     pub fn is_for_run(&self) -> bool {
@@ -131,6 +146,7 @@ impl<'a> Capture<'a> {
 
     pub fn stdout(&mut self, bytes: &[u8]) {
         self.write_log(bytes);
+
         let RunOutput {
             outcome, output, ..
         } = &mut self.run;
@@ -143,10 +159,12 @@ impl<'a> Capture<'a> {
                 .extend_from_slice(&bytes[..bytes.len().min(room)]);
             outcome.is_truncated |= bytes.len() > room;
         }
+
         let bytes = self.stdout.tagged(bytes);
         if let Some(live) = self.live.as_ref().filter(|_| self.plan.has_live_stdout()) {
             return live.push(OutputStream::Stdout, &mut output.stdout, &bytes);
         }
+
         let (relayed, buffered) = self.stdout.split(&bytes, self.plan.buffers_stdout());
         output.stdout.push(buffered);
         if relayed.is_empty() {
@@ -159,15 +177,18 @@ impl<'a> Capture<'a> {
 
     pub fn stderr(&mut self, bytes: &[u8]) {
         self.write_log(bytes);
+
         let RunOutput {
             outcome, output, ..
         } = &mut self.run;
         output.size = output.size.saturating_add(bytes.len());
         push_to_tail(&mut outcome.stderr, bytes);
+
         let bytes = self.stderr.tagged(bytes);
         if let Some(live) = &self.live {
             return live.push(OutputStream::Stderr, &mut output.stderr, &bytes);
         }
+
         let (relayed, buffered) = self.stderr.split(&bytes, self.plan.is_concurrent());
         output.stderr.push(buffered);
         if !relayed.is_empty() {
@@ -215,12 +236,11 @@ impl<'a> Capture<'a> {
             outcome, output, ..
         } = &mut self.run;
         if let Some((stdout, stderr)) = self.stdout.tagger.zip(self.stderr.tagger) {
-            let _ = (
-                stdout.finish(&mut output.stdout),
-                stderr.finish(&mut output.stderr),
-            );
+            let _ = stdout.finish(&mut output.stdout);
+            let _ = stderr.finish(&mut output.stderr);
             output.is_line_open = false;
         }
+
         outcome.has_lost_terminal = self.inherits_stdout && self.plan.has_lost_terminal();
         outcome.status = status;
         outcome.log = self.log.and_then(AttemptLog::finish);

@@ -35,22 +35,29 @@ impl LiveOutput<'_> {
         let (lines, rest) = bytes.split_at(end_of_lines(bytes));
         if !lines.is_empty() {
             buffer.push(lines);
-            let mut text = Output::default();
-            match stream {
-                OutputStream::Stdout => text.stdout = std::mem::take(buffer),
-                OutputStream::Stderr => text.stderr = std::mem::take(buffer),
-            }
-            let sent = Instant::now();
-            let (pending, handled) = bounded(0);
-            self.outbox.send(Incoming::Lines(Box::new(Lines {
-                job: self.job.clone(),
-                text,
-                _pending: pending,
-            })));
-            let _ = handled.recv();
-            *lock(&self.control.blocked) += sent.elapsed().saturating_sub(USUAL_WAIT);
+            self.print(stream, std::mem::take(buffer));
         }
         buffer.push(rest);
+    }
+
+    /// Sends `lines` to the event loop, and waits until it has printed them.
+    fn print(&self, stream: OutputStream, lines: SpillBuffer) {
+        let mut text = Output::default();
+        match stream {
+            OutputStream::Stdout => text.stdout = lines,
+            OutputStream::Stderr => text.stderr = lines,
+        }
+
+        let sent = Instant::now();
+        let (pending, handled) = bounded(0);
+        self.outbox.send(Incoming::Lines(Box::new(Lines {
+            job: self.job.clone(),
+            text,
+            _pending: pending,
+        })));
+        let _ = handled.recv();
+
+        *lock(&self.control.blocked) += sent.elapsed().saturating_sub(USUAL_WAIT);
     }
 }
 
@@ -59,8 +66,12 @@ impl LiveOutput<'_> {
 /// since it may be the first half of a CRLF.
 fn end_of_lines(bytes: &[u8]) -> usize {
     let is_data = || bytes.len() >= BULK_SIZE || memchr::memmem::find(bytes, b"\r\n").is_some();
-    let known = bytes.strip_suffix(b"\r").filter(|_| is_data());
-    memchr::memrchr2(b'\n', b'\r', known.unwrap_or(bytes)).map_or(0, |end| end + 1)
+    let known = match bytes.strip_suffix(b"\r") {
+        Some(stripped) if is_data() => stripped,
+        _ => bytes,
+    };
+
+    memchr::memrchr2(b'\n', b'\r', known).map_or(0, |end| end + 1)
 }
 
 #[cfg(test)]

@@ -49,8 +49,10 @@ impl LogDir {
             let text = format!("cannot use {} as --log-dir: {error}", path.display());
             Fault::new(Kind::Config, text)
         })?;
+
         // Install a handler for SIGXFSZ, so that a write beyond `ulimit -f` fails instead of killing the worker.
         let _ = signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default());
+
         Ok(Self {
             directory: Arc::new(Directory::new(path, outbox)),
             writers: Mutex::default(),
@@ -77,6 +79,7 @@ impl LogDir {
             self.directory.warn(NO_RESPONSE);
             return None;
         }
+
         let path = LogPath::default();
         lock(&self.open).insert(slot, Arc::clone(&path));
         writer.send(Operation::Create {
@@ -84,6 +87,7 @@ impl LogDir {
             path: Arc::clone(&path),
         });
         writer.wait(0, || control.is_interrupted());
+
         Some(AttemptLog {
             logs: self,
             slot,
@@ -101,6 +105,7 @@ impl LogDir {
         if let Some(writer) = writers.get(&slot) {
             return Ok(writer.clone());
         }
+
         let writer = LogWriter::start(Arc::clone(&self.directory))?;
         writers.insert(slot, writer.clone());
         Ok(writer)
@@ -125,6 +130,7 @@ impl AttemptLog<'_> {
         if self.is_closed || bytes.is_empty() {
             return;
         }
+
         self.is_empty = false;
         if self.writer.wait(THROTTLE_BYTES, || self.is_urgent()) > MAX_BACKLOG_BYTES {
             self.logs.directory.warn(NO_RESPONSE);
@@ -137,6 +143,7 @@ impl AttemptLog<'_> {
     /// Closes the log file and returns its path, or `None` if the file has not been created.
     pub fn finish(mut self) -> Option<String> {
         self.close_with(Operation::Close);
+
         let began = Instant::now();
         let gives_up = || began.elapsed() >= CLOSE_GRACE && self.is_urgent();
         if self.writer.wait(0, gives_up) > 0 {
@@ -152,7 +159,8 @@ impl AttemptLog<'_> {
     }
 
     fn close_with(&mut self, operation: Operation) {
-        if !std::mem::replace(&mut self.is_closed, true) {
+        if !self.is_closed {
+            self.is_closed = true;
             self.writer.send(operation);
         }
     }
@@ -164,6 +172,7 @@ impl Drop for AttemptLog<'_> {
         if self.is_closed {
             return;
         }
+
         // The log is dropped without a call of `finish`, for example because the command could not be started. The
         // worker keeps retrying such a command, so an empty log file is removed. Otherwise each try would leave one.
         self.close_with(if self.is_empty {
@@ -177,20 +186,20 @@ impl Drop for AttemptLog<'_> {
 
 /// Turns a task's `id` into a file name that needs no quoting, and is neither a path, an option nor a hidden file.
 fn safe_name(id: &str) -> String {
+    if id.is_empty() {
+        return "task".to_owned();
+    }
+
     let safe = |(index, c): (usize, char)| match c {
         '-' if index > 0 => c,
         _ if c.is_ascii_alphanumeric() => c,
         _ => '_',
     };
-    match id {
-        "" => "task".to_owned(),
-        _ => id
-            .chars()
-            .take(MAX_ID_LENGTH)
-            .enumerate()
-            .map(safe)
-            .collect(),
-    }
+    id.chars()
+        .take(MAX_ID_LENGTH)
+        .enumerate()
+        .map(safe)
+        .collect()
 }
 
 #[cfg(test)]

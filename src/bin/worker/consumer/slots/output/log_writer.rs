@@ -155,6 +155,7 @@ impl LogWriter {
             since: Instant::now(),
         };
         let backlog = Arc::new((Mutex::new(empty), Condvar::new()));
+
         let shared = Arc::clone(&backlog);
         spawn("log", move || {
             let (backlog, has_shrunk) = &*shared;
@@ -165,6 +166,7 @@ impl LogWriter {
                     directory.warn(error);
                     None
                 });
+
                 let mut backlog = lock(backlog);
                 backlog.bytes -= size;
                 backlog.since = Instant::now();
@@ -172,6 +174,7 @@ impl LogWriter {
                 has_shrunk.notify_one();
             }
         })?;
+
         Ok(Self {
             operations,
             backlog,
@@ -186,6 +189,7 @@ impl LogWriter {
         }
         backlog.bytes += operation.size();
         drop(backlog);
+
         let _ = self.operations.send(operation);
     }
 

@@ -59,6 +59,7 @@ impl OutputPlan {
     /// worker's stdout or stderr.
     pub fn for_run(self, settings: &JobSettings, slots: usize, command: &TaskCommand) -> Self {
         self.set_concurrent();
+
         let is_live =
             settings.live == Live::Always || (settings.live == Live::WithOneSlot && slots == 1);
         let tag = settings.tag.as_ref().map(|tag| command.tag_template(tag));

@@ -72,10 +72,13 @@ impl Decoder {
         if self.has_overflowed() {
             return;
         }
+
         match self.protocol {
             Protocol::Lines { terminator } => {
-                let length = || memchr(terminator, bytes).map(|at| self.pending.len() + at + 1);
-                self.line_length = self.line_length.or_else(length);
+                if self.line_length.is_none() {
+                    self.line_length =
+                        memchr(terminator, bytes).map(|at| self.pending.len() + at + 1);
+                }
                 self.pending.extend_from_slice(bytes);
             }
             Protocol::JsonLines => self.push_json(bytes, log),
@@ -94,6 +97,7 @@ impl Decoder {
             self.pending.clear();
         }
         self.pending.extend_from_slice(bytes);
+
         if !log_lines.is_empty() {
             log(&log_lines);
         }
@@ -106,7 +110,10 @@ impl Decoder {
 
     /// Returns the ID that the reply must carry, or `None` under `--lines`, where replies have no ID.
     pub fn request_id(&self) -> Option<&str> {
-        (!self.is_positional()).then_some(&self.id)
+        match self.protocol {
+            Protocol::Lines { .. } => None,
+            Protocol::JsonLines => Some(&self.id),
+        }
     }
 
     pub fn has_reply(&self) -> bool {
@@ -134,11 +141,13 @@ impl Decoder {
         if self.line_length != Some(self.received) {
             return self.json_reply.take();
         }
+
         let mut line = std::mem::take(&mut self.pending);
         // A reply keeps its final newline as part of the task's output, but not the NUL byte that ends it under `-0`.
         if line.ends_with(b"\0") {
             line.pop();
         }
+
         Some(match &line[..] {
             [NAK, reason @ ..] => Reply::refusal(reason),
             _ => Reply::Output(line),
@@ -150,6 +159,7 @@ impl Decoder {
         if self.pending.is_empty() {
             return;
         }
+
         self.pending.truncate(MAX_LOGGED);
         if !self.pending.ends_with(b"\n") {
             self.pending.push(b'\n');

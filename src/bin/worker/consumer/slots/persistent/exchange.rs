@@ -119,6 +119,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             Ok(reply) => (Conclusion::Replied(reply), Some(program)),
             Err(problem) => (self.shut_down(program, problem), None),
         };
+
         self.decoder.log_rest(|rest| {
             if matches!(result.0, Conclusion::Replied(_)) {
                 self.second_replies.scan(rest);
@@ -138,6 +139,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Err(Problem::Stray(Stray::Early));
             }
         }
+
         self.await_reply(program, stall)?;
         if self.decoder.is_positional() {
             self.verify_plain_reply(program)?;
@@ -145,12 +147,14 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             // Collect the stderr that was written just before the reply, since it belongs to this task.
             program.read_for(Duration::ZERO, self);
         }
+
         if !program.child().is_connected() || !self.unwritten.is_empty() {
             return Err(Problem::Disconnected);
         }
         if !self.slot.control().try_release() {
             return Err(Problem::Interrupted);
         }
+
         program.count_reply();
         self.decoder.take_reply().ok_or(Problem::Disconnected)
     }
@@ -163,15 +167,18 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         let limits = self.slot.command().limits();
         let mut deadline = Deadline::for_task(limits, self.slot.control());
         let mut is_unread = limits.timeout.is_some();
+
         // Set a deadline by which the command must read the request. A process that has not replied yet gets no
         // deadline, because it may take any time to load.
         let read_by = deadline.due().filter(|_| program.replies() > 0);
         let mut read_by = read_by.and_then(|due| due.checked_add(limits.kill_after));
+
         loop {
             self.unwritten = program.child().write(self.unwritten);
             if !program.child().is_connected() {
                 return Err(Problem::Disconnected);
             }
+
             let due = if is_unread {
                 Some(Instant::now() + READ_POLL_INTERVAL)
             } else {
@@ -181,6 +188,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             let mut interest = PollFlags::IN;
             interest.set(PollFlags::OUT, !self.unwritten.is_empty());
             program.poll(interest, until, self);
+
             if self.decoder.has_reply() {
                 return Ok(());
             }
@@ -188,9 +196,11 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 self.slot.control().signal(Signal::KILL);
                 return Err(Problem::Failed(ExitStatus::Refused(reason)));
             }
+
             let pause = deadline.skip_suspension(self.slot.control());
             read_by = read_by.map(|at| at + pause);
             stall.postpone(pause);
+
             if is_unread {
                 deadline = Deadline::for_task(limits, self.slot.control());
                 is_unread = !self.was_read(program);
@@ -202,12 +212,14 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 self.slot.control().signal(Signal::TERM);
                 return Err(Problem::StoppedReading);
             }
+
             if let Some(status) = deadline.timed_out() {
                 return Err(Problem::Failed(status));
             }
             if self.slot.control().is_interrupted() {
                 return Err(Problem::Interrupted);
             }
+
             if stall.is_overdue() {
                 // Print the buffered stderr at once, because it may explain why the reply is overdue. With several
                 // slots, it would otherwise stay in the buffer until the task ends.
@@ -234,6 +246,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         if !self.was_read(program) {
             return Err(Problem::Stray(Stray::Early));
         }
+
         if program.replies() == 0 {
             program.read_for(FIRST_REPLY_DELAY, self);
         }
@@ -249,32 +262,40 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         self.unwritten.is_empty() && program.child().unread_input() == 0
     }
 
-    /// Ends a program that cannot continue, and decides what that means for the task.
-    fn shut_down(&mut self, mut program: Program, problem: Problem) -> Conclusion {
+    /// Gives a program that cannot continue the time to show what `problem` means, while its stdin is still open.
+    fn observe_before_closing(&mut self, program: &mut Program, problem: &Problem) {
         let is_first_task = program.replies() == 0;
+
         if matches!(problem, Problem::Stray(_)) {
             // See whether the program crashes after its unexpected line. Keep its stdin open meanwhile, because even a
             // healthy program may fail at the end of its input.
+            let delay = if is_first_task {
+                FIRST_CRASH_DELAY
+            } else {
+                CRASH_DELAY
+            };
             program.wait_until_idle(self);
-            program.read_for(
-                if is_first_task {
-                    FIRST_CRASH_DELAY
-                } else {
-                    CRASH_DELAY
-                },
-                self,
-            );
+            program.read_for(delay, self);
         }
+
         let may_resend = matches!(problem, Problem::Disconnected | Problem::StoppedReading);
-        if may_resend && !is_first_task && !self.was_read(&mut program) {
+        if may_resend && !is_first_task && !self.was_read(program) {
             // Wait for the program to exit before closing its stdin. It might still read the request, and the worker
             // can check whether it has done so only while the pipe is open.
             program.await_exit(self.slot, self);
         }
+    }
+
+    /// Ends a program that cannot continue, and decides what that means for the task.
+    fn shut_down(&mut self, mut program: Program, problem: Problem) -> Conclusion {
+        let is_first_task = program.replies() == 0;
+        self.observe_before_closing(&mut program, &problem);
+
         let exited_by_itself = program.child().has_exited();
         let was_read = self.was_read(&mut program);
         let unread = self.unwritten.len() as u64 + program.child().unread_input();
         let exit = program.close(self.slot, self);
+
         let succeeded = exit.status == ExitStatus::Exit(0);
         let refused = |reason: &str| Conclusion::Failed(ExitStatus::Refused(reason.to_owned()));
         match problem {
@@ -289,6 +310,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             }
             Problem::Stray(_) | Problem::Disconnected | Problem::Interrupted => {}
         }
+
         // Under `--lines`, if the program writes a line and then exits with a failure, the line is taken for a crash
         // message and not for a reply. The exception is a line that starts with the NAK byte, which marks a deliberate
         // failure reply.
@@ -298,12 +320,14 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Conclusion::Replied(reply);
             }
         }
+
         if unread == self.request_size as u64
             && !exit.was_killed
             && !self.slot.command_has_replied()
         {
             self.capture.mark_unread();
         }
+
         // Resend only a task that the program has not read. A task that was read may have had effects, even if the
         // program then exited with status 0.
         if !is_first_task && !was_read {

@@ -37,22 +37,28 @@ fn present<'de, D: Deserializer<'de>>(value: D) -> Result<Option<&'de RawValue>,
 /// Encodes the request line for a task.
 pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
     let body = std::str::from_utf8(&task.body).ok();
+    let body_base64 = match body {
+        Some(_) => None,
+        None => Some(BASE64_STANDARD.encode(&task.body)),
+    };
     let headers = task.properties.headers();
     let mut line = serde_json::to_string(&Request {
         id,
         body,
-        body_base64: body.is_none().then(|| BASE64_STANDARD.encode(&task.body)),
+        body_base64,
         attempt: headers::attempt(task),
         headers: headers
             .filter(|(name, _)| !headers::is_ours(name))
             .collect(),
     })?;
+
     // Escape Unicode's line separators. JSON allows them unescaped, but some programs would split the line there.
     if !line.is_ascii() {
         for separator in ['\u{85}', '\u{2028}', '\u{2029}'] {
             line = line.replace(separator, &format!("\\u{:04x}", u32::from(separator)));
         }
     }
+
     line.push('\n');
     Ok(line.into_bytes())
 }
@@ -71,6 +77,7 @@ pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
     if response.id != id {
         return None;
     }
+
     let reply = if let Some(error) = response.error {
         text(error).map(|reason| Reply::refusal(reason.as_bytes()))
     } else if let Some(encoded) = response.output_base64 {
@@ -98,7 +105,10 @@ pub(super) fn replied_id(line: &[u8]) -> Option<String> {
 /// an array of the fields.
 fn parse(line: &[u8]) -> Option<serde_json::Result<Response<'_>>> {
     let line = line.trim_ascii();
-    line.starts_with(b"{").then(|| serde_json::from_slice(line))
+    if !line.starts_with(b"{") {
+        return None;
+    }
+    Some(serde_json::from_slice(line))
 }
 
 /// Whether `line`, which is not valid JSON, seems meant as a reply: it contains the request's `id` and one of a reply's

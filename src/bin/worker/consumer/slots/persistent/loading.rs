@@ -46,6 +46,7 @@ pub(super) fn wait_until_ready(
         let is_ready = child
             .stdin_inode()
             .is_some_and(|inode| awaits_input(child.pid(), inode));
+
         let waited = started.elapsed();
         let interval = if is_ready {
             Duration::ZERO
@@ -53,6 +54,7 @@ pub(super) fn wait_until_ready(
             (waited / 8).clamp(MIN_INTERVAL, MAX_INTERVAL)
         };
         program.read_for(interval, output);
+
         if output.has_stray_line || !program.child().is_connected() {
             return Wait::Unusable;
         } else if is_ready {

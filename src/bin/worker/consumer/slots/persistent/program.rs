@@ -134,18 +134,19 @@ impl Program {
     /// be on any descriptor, because a program that reopens stdin under another number would otherwise be delayed at
     /// every start.
     pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
-        if !self.is_loaded {
-            let (pid, stdin) = (self.child.pid(), self.child.stdin_inode());
-            // Under a wrapper such as `timeout`, the first process never reads stdin, so check whether a descendant
-            // does.
-            let is_wrapped = |state| {
-                state != State::Running && stdin.is_some_and(|inode| awaits_input(pid, inode))
-            };
-            self.wait_until(
-                |state| state == State::Idle || state.is_reading() || is_wrapped(state),
-                sink,
-            );
+        if self.is_loaded {
+            return;
         }
+
+        let pid = self.child.pid();
+        let stdin = self.child.stdin_inode();
+        // Under a wrapper such as `timeout`, the first process never reads stdin, so check whether a descendant does.
+        let is_wrapped =
+            |state| state != State::Running && stdin.is_some_and(|inode| awaits_input(pid, inode));
+        self.wait_until(
+            |state| state == State::Idle || state.is_reading() || is_wrapped(state),
+            sink,
+        );
     }
 
     fn wait_until(&mut self, is_ready: impl Fn(State) -> bool, sink: &mut impl Sink) -> State {
@@ -155,6 +156,7 @@ impl Program {
             }
             thread::yield_now();
         }
+
         let started = Instant::now();
         let mut previous = State::Running;
         let mut changed_at = started;
@@ -163,12 +165,14 @@ impl Program {
             if is_ready(state) || self.child.has_exited() {
                 return State::Idle;
             }
+
             if state != previous {
                 previous = state;
                 changed_at = Instant::now();
             } else if state != State::Running && changed_at.elapsed() >= BLOCKED_TIMEOUT {
                 return state;
             }
+
             self.read_for(MIN_SAMPLE_INTERVAL.max(started.elapsed() / 8), sink);
         }
         State::Running
@@ -188,6 +192,7 @@ impl Program {
         self.child.close_stdin();
         let was_killed = self.await_exit(slot, sink);
         let status = self.child.reap(slot.control());
+
         // Wait twice, for stdout and for stderr, because one wait may return as soon as either pipe is closed.
         for _ in 0..2 {
             if self.child.has_open_output() {
@@ -195,6 +200,7 @@ impl Program {
             }
         }
         self.child.close();
+
         Exit { status, was_killed }
     }
 
@@ -203,6 +209,7 @@ impl Program {
     pub fn await_exit(&mut self, slot: &Slot, sink: &mut impl Sink) -> bool {
         let kill_after = slot.command().kill_after();
         self.read_for(kill_after, sink);
+
         let was_killed = !self.child.has_exited();
         if was_killed {
             slot.control().signal(Signal::KILL);

@@ -65,6 +65,7 @@ pub(in crate::consumer::slots) fn serve(
         accepted: AcceptedReplies::default(),
         deferred_fault: None,
     };
+
     for request in requests {
         match request {
             Request::Run(job) => runner.run_until_idle(job),
@@ -77,18 +78,8 @@ pub(in crate::consumer::slots) fn serve(
             Request::Retire => runner.retire(runner.idle_output()),
         }
     }
-    let closed = runner.close(runner.idle_output());
-    report_suspects(slot, &runner.second_replies.take_suspects());
-    let has_replied_twice = runner.second_replies.has_found();
-    let second_reply = has_replied_twice.then(|| Fault::new(Kind::NotAccepted, SECOND_REPLY));
-    let faults = [closed.err(), runner.deferred_fault, second_reply]
-        .into_iter()
-        .flatten();
-    // Report only one fault. Prefer any kind to `Kind::Other`, which is a mere warning and does not affect the exit
-    // code.
-    let fault = faults.min_by_key(|fault| fault.kind == Kind::Other);
-    slot.outbox()
-        .send(Incoming::CommandClosed(fault.map_or(Ok(()), Err)));
+
+    slot.outbox().send(Incoming::CommandClosed(runner.finish()));
 }
 
 struct Runner<'a> {
@@ -115,20 +106,42 @@ struct Runner<'a> {
 }
 
 impl Runner<'_> {
+    /// Closes the command for good. Fails if that or an earlier problem of the command is worth reporting.
+    fn finish(mut self) -> Result<(), Fault> {
+        let closed = self.close(self.idle_output());
+        report_suspects(self.slot, &self.second_replies.take_suspects());
+
+        let mut faults = Vec::from_iter(closed.err());
+        faults.extend(self.deferred_fault);
+        if self.second_replies.has_found() {
+            faults.push(Fault::new(Kind::NotAccepted, SECOND_REPLY));
+        }
+
+        // Report only one fault. Prefer any kind to `Kind::Other`, which is a mere warning and does not affect the exit
+        // code.
+        let fault = faults
+            .into_iter()
+            .min_by_key(|fault| fault.kind == Kind::Other);
+        fault.map_or(Ok(()), Err)
+    }
+
     /// Starts the persistent command if necessary, and waits until it is ready for the next task. If a new process
     /// fails here, nothing is reported, because the next task starts the command again and reports the problem.
     fn prepare(&mut self, requests: &Receiver<Request>) {
         self.wait_for_restart(|| loading::has_request(requests));
+
         while !self.hides_readiness && !loading::has_request(requests) {
             let Ok(mut program) = self.take_or_start() else {
                 return;
             };
             let is_new = program.replies() == 0;
+
             let mut output = self.idle_output();
             let wait = loading::wait_until_ready(&mut program, self.slot, requests, &mut output);
             program.is_loaded = wait == Wait::Ready;
             self.program = Some(program);
             self.hides_readiness = is_new && wait == Wait::TimedOut;
+
             if wait == Wait::Unusable {
                 self.retire(output);
             }
@@ -141,6 +154,7 @@ impl Runner<'_> {
     fn run_until_idle(&mut self, job: DeliveredTask) {
         self.check_idle_program();
         self.register(Entry::Running);
+
         let mut next = Some(job);
         while let Some(job) = next {
             let mut capture = self.slot.capture(&job);
@@ -149,12 +163,14 @@ impl Runner<'_> {
             if let Ok(run) = &mut run {
                 self.time_unread_exits(&mut run.outcome);
             }
+
             if self.second_replies.has_found() {
                 self.slot.warn_always_once(SECOND_REPLY);
             }
             next = self.slot.complete(run);
             report_suspects(self.slot, &self.second_replies.take_suspects());
         }
+
         self.register(Entry::Idle);
     }
 
@@ -166,6 +182,7 @@ impl Runner<'_> {
             self.unread_since = None;
             return;
         }
+
         let since = *self.unread_since.get_or_insert_with(Instant::now);
         outcome.unread_for = since.elapsed();
         if outcome.unread_for < Outcome::STARTUP_GRACE {
@@ -186,6 +203,7 @@ impl Runner<'_> {
         let Some(program) = &mut self.program else {
             return;
         };
+
         program.read_for(Duration::ZERO, &mut output);
         if output.has_stray_line || !program.child().is_connected() {
             self.retire(output);
@@ -202,8 +220,11 @@ impl Runner<'_> {
                 return Err(broken_protocol());
             }
             self.wait_for_restart(|| self.slot.control().is_interrupted());
-            let encoded = output_file::conflict(&job.task)
-                .map_or_else(|| codec::encode(self.protocol, &job.task), Err);
+
+            let encoded = match output_file::conflict(&job.task) {
+                Some(reason) => Err(reason),
+                None => codec::encode(self.protocol, &job.task),
+            };
             let is_interrupted = match encoded {
                 Ok(_) => self.slot.control().is_interrupted(),
                 Err(_) => !self.slot.control().try_release(),
@@ -216,6 +237,7 @@ impl Runner<'_> {
                 Ok(encoded) => encoded,
                 Err(reason) => return Ok(ExitStatus::Impossible(reason)),
             };
+
             let program = match self.take_or_start() {
                 Ok(program) => program,
                 Err(error) => return self.slot.command().spawn_failure(job, &error),
@@ -225,12 +247,14 @@ impl Runner<'_> {
             if let Some(id) = decoder.request_id() {
                 self.second_replies.record_request(id, position);
             }
+
             let started = Instant::now();
             let exchange =
                 Exchange::new(self.slot, &request, decoder, capture, &self.second_replies);
             let (conclusion, program) =
                 exchange.run(program, StallDetector::new(self.slowest_reply));
             self.program = program;
+
             match conclusion {
                 Conclusion::Replied(reply) => {
                     self.record_reply(earlier_replies, started.elapsed());
@@ -284,6 +308,7 @@ impl Runner<'_> {
             self.slowest_reply = self.slowest_reply.max(elapsed);
             self.early_shifts = 0;
         }
+
         // Check whether the command has threads only after replies 1, 2, 4, 8 and so on. The check is repeated because
         // threads may start at any time, but rarely, because it costs more than a short task.
         let is_due =
@@ -306,6 +331,7 @@ impl Runner<'_> {
         } else if stray == Stray::Early || !self.slot.command_has_replied() {
             return Err(broken_protocol());
         }
+
         let reason = match stray {
             Stray::Early => "COMMAND wrote a line before it had read the task",
             Stray::Surplus => "COMMAND wrote more than one line for the task",
@@ -320,6 +346,7 @@ impl Runner<'_> {
             self.early_shifts += 1;
         }
         self.accepted.suspect_all(self.slot);
+
         let text = format!(
             "COMMAND writes more than one line for a task; the results \
              that this process gave earlier ({replies}) are \
@@ -341,6 +368,7 @@ impl Runner<'_> {
             }
             Protocol::JsonLines => (Kind::Other, ""),
         };
+
         let status = status.describe();
         Fault::new(
             kind,
@@ -373,6 +401,7 @@ impl Runner<'_> {
         let Some(program) = self.program.take() else {
             return Ok(());
         };
+
         let replies = program.replies();
         if replies == 0 && !program.is_loaded {
             // Terminate a process that is still loading. It has had no task, and would notice its closed stdin only
@@ -380,6 +409,7 @@ impl Runner<'_> {
             self.slot.control().signal(Signal::TERM);
         }
         let exit = program.close(self.slot, &mut output);
+
         if replies == 0 || self.slot.control().is_stopping() || exit.status.is_stop() {
             Ok(())
         } else if output.has_stray_line {

@@ -26,6 +26,21 @@ struct State {
     suspects: Vec<u64>,
 }
 
+impl State {
+    /// Checks whether the line that has just been completed replies to one of the latest requests.
+    fn finish_line(&mut self) {
+        let line = std::mem::take(&mut self.incomplete_line);
+        let Some(replied_id) = json::replied_id(&line) else {
+            return;
+        };
+
+        if let Some((_, position)) = self.requests.iter().find(|(id, _)| *id == replied_id) {
+            self.has_found = true;
+            self.suspects.extend(position);
+        }
+    }
+}
+
 impl SecondReplyDetector {
     pub fn record_request(&self, id: &str, position: Option<u64>) {
         let requests = &mut self.0.borrow_mut().requests;
@@ -40,12 +55,7 @@ impl SecondReplyDetector {
                 state.incomplete_line.extend_from_slice(part);
             }
             if part.ends_with(b"\n") {
-                let id = json::replied_id(&std::mem::take(&mut state.incomplete_line));
-                let request = id.and_then(|id| state.requests.iter().find(|(it, _)| *it == id));
-                if let Some((_, position)) = request {
-                    state.has_found = true;
-                    state.suspects.extend(position);
-                }
+                state.finish_line();
             }
         }
     }

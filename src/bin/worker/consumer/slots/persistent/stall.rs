@@ -76,6 +76,7 @@ impl StallDetector {
             return false;
         }
         self.next_check = now + MIN_CHECK_INTERVAL.max((now - self.sent_at) / 16);
+
         if child.unread_input() > 0 {
             self.waiting_since = now;
             if now - self.sent_at >= WARN_AFTER && !slot.command_has_replied() {
@@ -83,6 +84,7 @@ impl StallDetector {
             }
             return false;
         }
+
         let waited = now - self.waiting_since;
         if !slot.command_has_replied() {
             // If the command has never replied, warn but do not fail the task. The command may merely buffer its
@@ -92,10 +94,12 @@ impl StallDetector {
             }
             return false;
         }
+
         let is_slow = waited >= self.stall_timeout();
         if is_slow && !self.slowest_reply.is_zero() && slot.command().limits().timeout.is_none() {
             slot.warn_once(UNUSUALLY_SLOW);
         }
+
         let previous = self.input_wait.take();
         self.input_wait = child
             .stdin_inode()

@@ -73,6 +73,7 @@ impl Activity {
     /// Makes `sample` check the process `leader` and its current descendants.
     pub fn attach(&mut self, leader: Pid) {
         self.probes.clear();
+
         let mut pids = vec![leader.to_string()];
         for index in 0..MAX_PROCESSES {
             let Some(pid) = pids.get(index) else { break };
@@ -83,6 +84,7 @@ impl Activity {
                 .extend(open_state(&thread).map(|file| Probe { file, is_wrapper }));
             pids.extend(children.split_whitespace().map(String::from));
         }
+
         self.probes.reverse();
         self.pids = pids;
     }
@@ -136,6 +138,7 @@ impl Probe {
     fn sample(&self) -> Option<State> {
         let mut start = [0; 32];
         self.file.read_at(&mut start, 0).ok()?;
+
         // A `stat` file begins with `PID (NAME) STATE`.
         if let Some(name_end) = memchr::memrchr(b')', &start) {
             let is_running = matches!(start.get(name_end + 2), Some(b'R' | b'D'));
@@ -145,6 +148,7 @@ impl Probe {
                 State::Idle
             });
         }
+
         // A `syscall` file begins with `running` or with the number of the call and its arguments.
         let mut words = std::str::from_utf8(&start).ok()?.split(' ');
         let call = words.next()?;

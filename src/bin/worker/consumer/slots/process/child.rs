@@ -67,13 +67,19 @@ impl Child {
         inherited: Option<OutputStream>,
         spawn: impl FnOnce(Stdio<'_>) -> io::Result<Pid>,
     ) -> io::Result<Self> {
-        let pipes_stdin = !matches!(source, Stdin::File(_));
-        let (child_stdin, stdin) = pipes_stdin.then(pipe).transpose()?.unzip();
-        let (stdout, child_stdout) = inherited.is_none().then(pipe).transpose()?.unzip();
+        let (child_stdin, stdin) = match source {
+            Stdin::File(_) => (None, None),
+            Stdin::Pipe | Stdin::RetainedPipe => Some(pipe()?).unzip(),
+        };
+        let (stdout, child_stdout) = match inherited {
+            Some(_) => (None, None),
+            None => Some(pipe()?).unzip(),
+        };
         let (stderr, child_stderr) = pipe()?;
         for end in stdin.iter().chain(&stdout).chain([&stderr]) {
             fcntl_setfl(end, OFlags::NONBLOCK)?;
         }
+
         let input = match source {
             Stdin::File(file) => Some(file),
             Stdin::Pipe | Stdin::RetainedPipe => child_stdin.as_ref().map(AsFd::as_fd),
@@ -84,12 +90,14 @@ impl Child {
             Some(OutputStream::Stderr) => Some(worker_stderr.as_fd()),
             None => child_stdout.as_ref().map(AsFd::as_fd),
         };
+
         let stderr = File::from(stderr);
         let stderr_inode = stderr.metadata()?.ino();
         control.register(Entry::Starting { stderr_inode });
         let spawned = spawn([input, output, Some(child_stderr.as_fd())]);
         let pid = spawned.inspect_err(|_| control.register(Entry::Empty))?;
         control.attach(pid);
+
         let retained = child_stdin.filter(|_| matches!(source, Stdin::RetainedPipe));
         Ok(Self {
             pid,
@@ -137,7 +145,8 @@ impl Child {
     /// Writes `bytes` to stdin without blocking, and returns the part that is still unwritten. It is not an error if
     /// the command ignores or closes its stdin.
     pub fn write<'b>(&mut self, mut bytes: &'b [u8]) -> &'b [u8] {
-        while let Some(stdin) = self.stdin.as_mut().filter(|_| !bytes.is_empty()) {
+        while !bytes.is_empty() {
+            let Some(stdin) = &mut self.stdin else { break };
             match stdin.write(bytes) {
                 Ok(count) => bytes = &bytes[count..],
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -160,6 +169,7 @@ impl Child {
             };
             limit = Some(limit.map_or(interval, |limit| limit.min(interval)));
         }
+
         let mut fds = Vec::with_capacity(4);
         // The descriptor that signals the process's exit (the pidfd) comes first, so that `poll` checks it before the
         // pipes. A `poll` that reports the exit then also reports all output that was written before the exit.
@@ -167,9 +177,11 @@ impl Child {
         watch(&mut fds, self.stdin.as_ref(), interest & PollFlags::OUT);
         let stdout = watch(&mut fds, self.stdout.as_ref(), interest & PollFlags::IN);
         let stderr = watch(&mut fds, self.stderr.as_ref(), interest & PollFlags::IN);
+
         let timeout = limit.and_then(|limit| Timespec::try_from(limit).ok());
         // Ignore an error such as `EINTR`: no descriptor is then marked as ready, and the caller polls again.
         let _ = poll(&mut fds, timeout.as_ref());
+
         let is_ready = |index: Option<usize>| index.is_some_and(|at| !fds[at].revents().is_empty());
         self.has_exited |= is_ready(exit);
         Readable {
@@ -198,16 +210,18 @@ impl Child {
     pub fn await_late_output(&mut self, limit: Duration) -> bool {
         let mut fds = Vec::with_capacity(2);
         let indexes =
-            [&self.stdout, &self.stderr].map(|it| watch(&mut fds, it.as_ref(), PollFlags::IN));
-        let _ = poll(
-            &mut fds,
-            Some(&Timespec::try_from(limit).unwrap_or_default()),
-        );
+            [&self.stdout, &self.stderr].map(|pipe| watch(&mut fds, pipe.as_ref(), PollFlags::IN));
+        let timeout = Timespec::try_from(limit).unwrap_or_default();
+        let _ = poll(&mut fds, Some(&timeout));
+
         let events = indexes.map(|at| at.map_or(PollFlags::empty(), |at| fds[at].revents()));
         for (stream, events) in [&mut self.stdout, &mut self.stderr].into_iter().zip(events) {
-            stream.take_if(|_| !events.is_empty() && !events.contains(PollFlags::IN));
+            let has_ended = !events.is_empty() && !events.contains(PollFlags::IN);
+            if has_ended {
+                *stream = None;
+            }
         }
-        events.iter().any(|it| it.contains(PollFlags::IN))
+        events.iter().any(|flags| flags.contains(PollFlags::IN))
     }
 
     pub fn has_open_output(&self) -> bool {
@@ -216,10 +230,9 @@ impl Child {
 
     /// Discards any further output of the command's background processes.
     pub fn close(self) {
-        self.stdout
-            .iter()
-            .chain(&self.stderr)
-            .for_each(discard_in_background);
+        for pipe in self.stdout.iter().chain(&self.stderr) {
+            discard_in_background(pipe);
+        }
     }
 }
 
@@ -273,6 +286,7 @@ fn discard_in_background(pipe: &File) {
     if is_closed || fcntl_setfl(pipe, OFlags::empty()).is_err() {
         return;
     }
+
     // The shell exits at once, which leaves it to init to reap `cat`.
     let arguments = [c"sh", c"-c", c"cat <&1 >/dev/null 2>&1 &"];
     let stdio = [None, Some(pipe.as_fd()), None];

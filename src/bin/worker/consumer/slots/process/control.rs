@@ -116,6 +116,7 @@ impl Control {
             state.stop_signal = Some(signal);
             state.is_terminating = state.leader.is_some();
         }
+
         let leaders = states.iter().filter_map(|state| state.leader).collect();
         session::signal(&leaders, signal);
     }
@@ -134,6 +135,7 @@ impl Control {
         self.register(Entry::Running(leader));
         let mut state = lock(&self.state);
         state.leader = Some(leader);
+
         if self.suspension.is_active() {
             session::signal(&[leader].into(), Signal::STOP);
         }
@@ -149,9 +151,11 @@ impl Control {
         if state.is_terminating || has_crashed(leader) {
             state.signal(Signal::KILL);
         }
+
         state.is_terminating = false;
         state.leader = None;
         self.register(Entry::Empty);
+
         match wait_for(leader) {
             Ok(status) => match status.exit_status() {
                 Some(code) => ExitStatus::Exit(code),
@@ -185,7 +189,10 @@ impl Controls {
     /// CONT.
     pub fn signal(&self, signal: Signal) {
         let controls: Vec<_> = lock(&self.0).iter().filter_map(Weak::upgrade).collect();
-        let states: Vec<_> = controls.iter().map(|it| lock(&it.state)).collect();
+        let states: Vec<_> = controls
+            .iter()
+            .map(|control| lock(&control.state))
+            .collect();
         let leaders = states.iter().filter_map(|state| state.leader).collect();
         session::signal(&leaders, signal);
     }

@@ -57,6 +57,7 @@ impl Deadline {
         if self.due.is_none_or(|due| Instant::now() < due) {
             return;
         }
+
         if self.has_timed_out {
             control.signal(Signal::KILL);
             self.due = None;

@@ -20,10 +20,12 @@ impl InputWait {
         // Check the command's first process before the others. Usually it is not blocked, and the scan of all processes
         // can then be skipped.
         BlockedProcess::observe(leader)?;
+
         let leaders = HashSet::from([leader]);
         let processes: Vec<_> = session::members(&leaders)
             .map(BlockedProcess::observe)
             .collect::<Option<_>>()?;
+
         let reads_stdin = processes
             .iter()
             .any(|process| process.pipe == Some(stdin_inode));
@@ -33,7 +35,12 @@ impl InputWait {
         let is_complete = processes
             .iter()
             .all(|process| process.children.is_subset(&members));
-        (reads_stdin && is_complete).then_some(Self(processes))
+
+        if reads_stdin && is_complete {
+            Some(Self(processes))
+        } else {
+            None
+        }
     }
 }
 
@@ -57,12 +64,14 @@ impl BlockedProcess {
                 .find_map(|line| line.strip_prefix(name))
                 .map(str::trim)
         };
+
         let caught = u64::from_str_radix(field("SigCgt:")?, 16).ok()?;
         let may_have_timer =
             caught & ALARM_MASK != 0 || read("timers").is_some_and(|timers| !timers.is_empty());
         if field("Threads:")? != "1" || may_have_timer {
             return None;
         }
+
         let pipe = match read("wchan")?.as_str() {
             "do_wait" => None,
             "pipe_read" | "anon_pipe_read" => {
@@ -74,12 +83,14 @@ impl BlockedProcess {
             }
             _ => return None,
         };
+
         let context_switches = field("voluntary_ctxt_switches:")?.parse().ok()?;
         let children = read(&format!("task/{pid}/children")).unwrap_or_default();
         let children = children
             .split_whitespace()
             .filter_map(|child| Pid::from_raw(child.parse().ok()?))
             .collect();
+
         Some(Self {
             pid,
             children,

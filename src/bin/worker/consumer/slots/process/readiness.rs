@@ -41,25 +41,34 @@ pub fn awaits_input(leader: Pid, stdin_inode: u64) -> bool {
 
 fn process_awaits(pid: Pid, inode: u64) -> bool {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
-    threads.flatten().flatten().any(|thread| {
-        let state = fs::read_to_string(thread.path().join("syscall")).unwrap_or_default();
-        let Some((call, argument)) = blocked_call(&state) else {
-            return false;
-        };
-        if POLL_CALLS.contains(&call) {
-            // Only a poll in the main thread counts as waiting for stdin, because the background threads of libraries
-            // poll all the time.
-            let is_main = thread.file_name() == *pid.to_string();
-            return is_main && argument != 0 && session::pipe_inode(pid, 0) == Some(inode);
-        }
-        u32::try_from(argument).is_ok_and(|fd| {
-            if READ_CALLS.contains(&call) {
-                session::pipe_inode(pid, fd) == Some(inode)
-            } else {
-                epoll_watches(pid, fd, inode)
-            }
-        })
-    })
+    threads
+        .flatten()
+        .flatten()
+        .any(|thread| thread_awaits(pid, &thread, inode))
+}
+
+/// Whether `thread`, an entry of `/proc/PID/task`, is waiting to read the pipe with this inode.
+fn thread_awaits(pid: Pid, thread: &fs::DirEntry, inode: u64) -> bool {
+    let state = fs::read_to_string(thread.path().join("syscall")).unwrap_or_default();
+    let Some((call, argument)) = blocked_call(&state) else {
+        return false;
+    };
+
+    if POLL_CALLS.contains(&call) {
+        // Only a poll in the main thread counts as waiting for stdin, because the background threads of libraries poll
+        // all the time.
+        let is_main = thread.file_name() == *pid.to_string();
+        return is_main && argument != 0 && session::pipe_inode(pid, 0) == Some(inode);
+    }
+
+    let Ok(fd) = u32::try_from(argument) else {
+        return false;
+    };
+    if READ_CALLS.contains(&call) {
+        session::pipe_inode(pid, fd) == Some(inode)
+    } else {
+        epoll_watches(pid, fd, inode)
+    }
 }
 
 /// Parses the content of a `syscall` file into the number and first argument of the system call. Returns `None` if

@@ -26,6 +26,7 @@ pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
     if signal == Signal::STOP {
         suspend_runs(leaders);
     }
+
     // Repeat the scan only for KILL and STOP. A handler of TERM may start processes to clean up, which must not get
     // TERM in turn.
     let rounds = if [Signal::KILL, Signal::STOP].contains(&signal) {
@@ -40,6 +41,7 @@ pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
         if groups.is_subset(&signalled) {
             return;
         }
+
         for group in groups.difference(&signalled) {
             // Ignore an error, because the group may have exited since the scan.
             let _ = kill_process_group(*group, signal);
@@ -51,28 +53,30 @@ pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
 /// Sends TSTP to each `worker run` in the Unix sessions of `leaders`, and waits for it to stop. Unlike STOP, TSTP lets
 /// such a process first suspend its own commands, which are in other sessions.
 fn suspend_runs(leaders: &HashSet<Pid>) {
-    let is_run = |pid: &Pid| {
-        let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let mut words = words.split(|byte| *byte == 0);
-        let program = words
-            .next()
-            .unwrap_or_default()
-            .rsplit(|byte| *byte == b'/')
-            .next();
-        program == Some(b"worker") && words.any(|word| word == b"run")
-    };
-    let is_running = |pid: &Pid| {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
-        stat.is_ok_and(|stat| !stat.contains(") T ") && !stat.contains(") Z "))
-    };
-    let runs: Vec<Pid> = members(leaders).filter(is_run).collect();
+    let runs: Vec<Pid> = members(leaders).filter(|pid| is_worker_run(*pid)).collect();
     for run in &runs {
         let _ = kill_process(*run, Signal::TSTP);
     }
+
     let deadline = Instant::now() + RUN_STOP_TIMEOUT;
-    while runs.iter().any(is_running) && Instant::now() < deadline {
+    while runs.iter().copied().any(is_running) && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
     }
+}
+
+fn is_worker_run(pid: Pid) -> bool {
+    let command_line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let mut words = command_line.split(|byte| *byte == 0);
+    let path = words.next().unwrap_or_default();
+    let program = path.rsplit(|byte| *byte == b'/').next();
+
+    program == Some(b"worker") && words.any(|word| word == b"run")
+}
+
+/// Whether the process exists, and has neither stopped nor exited.
+fn is_running(pid: Pid) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
+    stat.is_ok_and(|stat| !stat.contains(") T ") && !stat.contains(") Z "))
 }
 
 /// Returns the processes in the sessions of `leaders`.

@@ -39,6 +39,7 @@ pub fn spawn(
             actions.add_dup2(stream.as_raw_fd(), number)?;
         }
     }
+
     let mut attributes = PosixSpawnAttr::init()?;
     let signals = PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK;
     attributes.set_flags(DETACH | signals)?;
@@ -48,6 +49,7 @@ pub fn spawn(
     // Restore the default action of these signals in the new process: Rust's runtime ignores PIPE, and the worker uses
     // USR1 and USR2 for itself.
     attributes.set_sigdefault(&(SIGPIPE | SIGUSR1 | SIGUSR2))?;
+
     let pid = posix_spawn(path, &actions, &attributes, arguments, environment)?;
     Pid::from_raw(pid.as_raw()).ok_or(Errno::SRCH.into())
 }

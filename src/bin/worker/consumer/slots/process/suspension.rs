@@ -39,6 +39,7 @@ impl Suspension {
         state.since.get_or_insert_with(Instant::now);
         state.is_requested = true;
         drop(state);
+
         (self.signal)(Signal::STOP);
     }
 
@@ -66,12 +67,15 @@ impl Suspension {
     }
 
     fn end_if_due(&self, mut state: MutexGuard<State>) {
-        let is_due = !state.is_requested && !state.is_held;
-        let Some(since) = state.since.take_if(|_| is_due) else {
+        if state.is_requested || state.is_held {
+            return;
+        }
+        let Some(since) = state.since.take() else {
             return;
         };
         state.total += since.elapsed();
         drop(state);
+
         (self.signal)(Signal::CONT);
         self.resumed.notify_all();
     }

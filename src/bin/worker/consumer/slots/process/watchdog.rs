@@ -115,10 +115,12 @@ impl Watchdog {
         let libraries = env::var("LD_LIBRARY_PATH").ok();
         let libraries =
             libraries.and_then(|path| CString::new(format!("LD_LIBRARY_PATH={path}")).ok());
+
         let table = create_table()?;
         let (stdin, trigger) = pipe()?;
         let (reports, stderr) = pipe()?;
         let streams = [stdin.as_fd(), table.as_fd(), stderr.as_fd()].map(Some);
+
         Ok(Self {
             pid: spawn(&path, &[NAME], libraries.as_deref().as_slice(), streams)?,
             table: Arc::new(table),
@@ -137,8 +139,12 @@ impl Watchdog {
     pub fn register(&self, slot: usize) -> Option<Registration> {
         let offset = slot as u64 * ENTRY_SIZE;
         let size_limit = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
+        if offset + ENTRY_SIZE > size_limit {
+            return None;
+        }
+
         let table = Arc::clone(&self.table);
-        (offset + ENTRY_SIZE <= size_limit).then_some(Registration { table, offset })
+        Some(Registration { table, offset })
     }
 }
 
@@ -162,7 +168,11 @@ fn create_table() -> io::Result<File> {
 /// `None`.
 pub fn run_if_watchdog() -> Option<ExitCode> {
     let is_watchdog = env::args_os().next()?.as_encoded_bytes() == NAME.to_bytes();
-    is_watchdog.then(|| watch().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
+    if !is_watchdog {
+        return None;
+    }
+
+    Some(watch().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS))
 }
 
 fn watch() -> io::Result<()> {
@@ -172,23 +182,30 @@ fn watch() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_name(NAME);
     let table = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+
     // A failure to start this thread is tolerated. The only effect is that the worker cannot tell a stop signal that
     // was sent to all processes from a signal that was sent to the worker alone.
     let _ = thread::Builder::new().spawn(report_stop_signal);
     io::copy(&mut io::stdin(), &mut io::sink())?;
 
-    let entries = read_table(&table);
-    let busy = entries
-        .iter()
-        .filter(|entry| !matches!(entry, Entry::Idle(_)));
-    let busy: HashSet<Pid> = busy.filter_map(|entry| entry.leader()).collect();
-    let all: HashSet<Pid> = entries.into_iter().filter_map(Entry::leader).collect();
-    if !all.is_empty() {
-        session::signal(&busy, Signal::TERM);
-        thread::sleep(GRACE);
-        session::signal(&all, Signal::KILL);
-    }
+    terminate_commands(read_table(&table));
     Ok(())
+}
+
+fn terminate_commands(entries: Vec<Entry>) {
+    let busy: HashSet<Pid> = entries
+        .iter()
+        .filter(|entry| !matches!(entry, Entry::Idle(_)))
+        .filter_map(|entry| entry.leader())
+        .collect();
+    let all: HashSet<Pid> = entries.into_iter().filter_map(Entry::leader).collect();
+    if all.is_empty() {
+        return;
+    }
+
+    session::signal(&busy, Signal::TERM);
+    thread::sleep(GRACE);
+    session::signal(&all, Signal::KILL);
 }
 
 fn report_stop_signal() {
