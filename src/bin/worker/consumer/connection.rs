@@ -92,6 +92,7 @@ impl<'a> QueueConnection<'a> {
             let assumed_type = self.queue_type.unwrap_or(QueueType::Quorum);
             options.timeout = consumer_timeout(assumed_type, self.connection.version());
         }
+
         match channel.consume(self.connection, self.queue.name.as_str(), options) {
             Ok(consumer) => Ok(Some(Subscription {
                 owner: self,
@@ -198,6 +199,7 @@ impl Subscription<'_, '_> {
         for queue in delay_queues {
             delayed = delayed.saturating_add(self.count_delayed(queue)?);
         }
+
         // The queue is counted on the consumer's own channel, so that the reply arrives after all earlier deliveries.
         let found = self
             .consumer
@@ -205,6 +207,7 @@ impl Subscription<'_, '_> {
             .count(self.owner.queue.name.as_str());
         let found = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
         let found = self.owner.verified(found)?;
+
         Ok(Counts {
             ready: found.ready,
             delayed,
@@ -234,6 +237,7 @@ impl Subscription<'_, '_> {
             (None, Declare::No) => "was deleted; checking whether it exists again",
             (Some(_), _) => "moved to another node; consuming again",
         };
+
         Ok(format!(
             "the broker cancelled the consumer: queue `{name}` {reason}"
         ))

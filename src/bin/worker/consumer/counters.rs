@@ -78,16 +78,18 @@ pub struct RecentWork {
 impl Throughput {
     /// Records the total number of `done` tasks. This is called whenever a task starts.
     pub fn sample(&mut self, done: u64, now: Instant) {
-        if self
+        let is_due = self
             .samples
             .back()
-            .is_none_or(|last| now >= last.at + SAMPLE_INTERVAL)
-        {
-            if self.samples.len() == MAX_SAMPLES {
-                self.samples.pop_front();
-            }
-            self.samples.push_back(Sample { at: now, done });
+            .is_none_or(|last| now >= last.at + SAMPLE_INTERVAL);
+        if !is_due {
+            return;
         }
+
+        if self.samples.len() == MAX_SAMPLES {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(Sample { at: now, done });
     }
 
     /// Discards all samples, so that a pause does not lower the rate afterwards.

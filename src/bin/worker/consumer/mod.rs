@@ -66,9 +66,12 @@ pub enum JobEnd {
 
 /// Runs the worker on this machine or on the SSH hosts of `-S`. With `--dry-run`, only prints the command.
 pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
-    let uplink = args.hosted.as_ref().map(|it| Uplink::open(it, report));
-    let uplink = uplink.transpose()?.flatten();
-    run_with(args, uplink.as_ref().map(|it| it as _), report)
+    let uplink = match &args.hosted {
+        Some(hosted) => Uplink::open(hosted, report)?,
+        None => None,
+    };
+
+    run_with(args, uplink.as_ref().map(|uplink| uplink as _), report)
 }
 
 /// Runs the workers for the job of a `worker run`, and passes the outcome of each task to `sink`.
@@ -96,10 +99,12 @@ fn run_with(
             "no COMMAND follows `--`, so work is only simulated: tasks are removed without being run",
         );
     }
+
     // With `-S` this returns before the command is looked up, because the command may exist only on the SSH hosts.
     if let Some(config) = args.remote_config() {
         return ssh::run(&config, sink, report);
     }
+
     // `is_for_run` enables the warning about an input that the command would take as an option. Only `worker run`
     // warns, because its inputs are mostly file names, whereas the body of any other task may be meant as an option.
     let config = args
@@ -114,6 +119,7 @@ fn run_with(
     for hint in args.command.hints() {
         report.warn(&hint);
     }
+
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {
         return dry_run(command, body.as_encoded_bytes(), report);
     }
@@ -130,6 +136,7 @@ fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Resul
     let words = command.words(input, None);
     let words = words.map_err(|why| Fault::new(Kind::Other, why))?;
     let words: Vec<String> = words.iter().map(|word| quoted(word.to_bytes())).collect();
+
     if command.reads_body() {
         report.note("the command gets the task's body on stdin");
     }

@@ -78,8 +78,11 @@ impl<'a> Outcomes<'a> {
     }
 
     fn on_notice(&mut self, notice: Notice) {
-        self.inputs.push_back(match notice {
-            Notice::Recorded(count) => return self.recorded = count,
+        let input = match notice {
+            Notice::Recorded(count) => {
+                self.recorded = count;
+                return;
+            }
             Notice::Finished(positions) => {
                 Input::FinishedInputs(self.sink.settings().batches.clone(), positions)
             }
@@ -90,7 +93,8 @@ impl<'a> Outcomes<'a> {
                 self.is_closed = true;
                 Input::Halt(Halt::Terminate)
             }
-        });
+        };
+        self.inputs.push_back(input);
     }
 
     pub fn on_lines(&self, job: &DeliveredTask, lines: &Output) {
@@ -116,6 +120,7 @@ impl<'a> Outcomes<'a> {
                 Vec::new()
             },
         };
+
         if let Some(earlier) = self.exited.insert(slot, exited) {
             self.report_retry(None, None, earlier.output);
         }
@@ -138,15 +143,10 @@ impl<'a> Outcomes<'a> {
     pub fn on_event(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
-            if position.is_none() && !std::mem::replace(&mut self.has_seen_added_task, true) {
-                self.sink.report(&Progress::Added, &Output::default());
-            }
-            if let Some(position) = position.filter(|_| self.sink.settings().wants_starts) {
-                let started = Progress::Started(position, job.task.line());
-                self.sink.report(&started, &Output::default());
-            }
+            self.report_start(job, position);
             return;
         }
+
         let exited = job.slot.and_then(|slot| self.exited.remove(&slot));
         let Exited {
             mut output,
@@ -157,26 +157,29 @@ impl<'a> Outcomes<'a> {
         if is_line_open && !ending.is_some_and(Ending::is_success) {
             output.stdout.push(b"\n");
         }
+
         let failure = describe::failure(job, event, &stderr).map(Box::new);
         if let Some(ending) = ending {
-            let wants_attempt = self.sink.settings().wants_attempts;
-            let attempt = wants_attempt.then(|| describe::attempt(job, event, &self.host).into());
-            self.record(
-                &TaskOutcome {
-                    position,
-                    ending,
-                    is_up_to_date: matches!(
-                        event,
-                        TaskEvent::Done {
-                            is_up_to_date: true,
-                            ..
-                        }
-                    ),
-                    failure,
-                    attempt,
-                },
-                &output,
+            let attempt = if self.sink.settings().wants_attempts {
+                Some(describe::attempt(job, event, &self.host).into())
+            } else {
+                None
+            };
+            let is_up_to_date = matches!(
+                event,
+                TaskEvent::Done {
+                    is_up_to_date: true,
+                    ..
+                }
             );
+            let outcome = TaskOutcome {
+                position,
+                ending,
+                is_up_to_date,
+                failure,
+                attempt,
+            };
+            self.record(&outcome, &output);
         } else {
             if self.is_live && failure.is_some() && !output.is_empty() {
                 self.on_lines(job, &std::mem::take(&mut output));
@@ -185,10 +188,29 @@ impl<'a> Outcomes<'a> {
         }
     }
 
+    /// Reports the start of the input at `position`, if the `worker run` wants that. Of the tasks that are not among the
+    /// run's inputs, only the first is reported.
+    fn report_start(&mut self, job: &DeliveredTask, position: Option<u64>) {
+        match position {
+            Some(position) if self.sink.settings().wants_starts => {
+                let started = Progress::Started(position, job.task.line());
+                self.sink.report(&started, &Output::default());
+            }
+            None if !self.has_seen_added_task => {
+                self.has_seen_added_task = true;
+                self.sink.report(&Progress::Added, &Output::default());
+            }
+            _ => {}
+        }
+    }
+
     /// Passes `outcome` to the `worker run`. If the outcome may halt the job, waits until the run has recorded it, or
     /// until the SSH session of `-S` ends.
     fn record(&mut self, outcome: &TaskOutcome, output: &Output) {
-        self.pending += u64::from(self.sink.record(outcome, output) == Receipt::Pending);
+        if self.sink.record(outcome, output) == Receipt::Pending {
+            self.pending += 1;
+        }
+
         let settings = self.sink.settings();
         let may_halt = if outcome.ending.is_success() {
             settings.halts_on_success
@@ -212,8 +234,11 @@ impl<'a> Outcomes<'a> {
     /// outcomes.
     pub fn release(&mut self) -> Option<Vec<AckToken>> {
         let (pending, _) = self.held.front()?;
-        let is_recorded = *pending <= self.recorded;
-        is_recorded.then(|| self.held.pop_front().map(|(_, tokens)| tokens))?
+        if *pending > self.recorded {
+            return None;
+        }
+
+        self.held.pop_front().map(|(_, tokens)| tokens)
     }
 
     /// Whether some acknowledgements still wait for the `worker run` to confirm that it has recorded their tasks'

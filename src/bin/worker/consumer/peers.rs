@@ -47,6 +47,7 @@ impl Peers {
             let outbox = peers.outbox.clone();
             let interrupt = peers.connector.options.when_interrupted.clone();
             let timeout = CHECK_TIMEOUT + peers.connector.options.route.time_for(CHECK_ROUND_TRIPS);
+
             let survey = run_with_timeout(timeout, &interrupt, move || peers.survey());
             outbox.input(Input::Peers(
                 survey.and_then(Result::ok).unwrap_or_default(),
@@ -60,6 +61,7 @@ impl Peers {
     fn survey(self) -> Result<PeerSurvey, Fault> {
         let mut client = Client::new(self.connector, self.queue);
         let survey = client.broadcast(&Request::Status, REPLY_TIMEOUT)?;
+
         let is_conclusive = survey.unreached() == 0 && survey.alarm.is_none();
         let workers = survey.replies.into_iter().map(|reply| reply.status);
         Ok(PeerSurvey {

@@ -61,10 +61,16 @@ impl Publishing {
             retry_for: RetryFor::Forever,
             ..config.connector.clone()
         };
-        let mut delays = config.core.policy.retry_delays();
-        delays.retain(|delay| *delay < NEW_QUEUE_SYNC_TIME);
+        let short_delays = if config.is_embedded {
+            let mut delays = config.core.policy.retry_delays();
+            delays.retain(|delay| *delay < NEW_QUEUE_SYNC_TIME);
+            Some(delays)
+        } else {
+            None
+        };
+
         Self {
-            short_delays: config.is_embedded.then_some(delays),
+            short_delays,
             queue: config.queue.clone(),
             connector,
             outbox,
@@ -90,6 +96,7 @@ impl Publishing {
         if self.short_delays.is_some() {
             payload.start_delay_now();
         }
+
         if self.requests.is_none() {
             self.requests = Some(self.start(queue_type)?);
         }
@@ -108,7 +115,11 @@ impl Publishing {
 
     /// Sends the buffered requests to the publisher thread.
     pub(super) fn flush(&mut self) {
-        if let (Some(requests), false) = (&self.requests, self.buffered.is_empty()) {
+        if self.buffered.is_empty() {
+            return;
+        }
+
+        if let Some(requests) = &self.requests {
             // A failure to send is ignored: while this sender exists, the publisher thread ends only if the user wants
             // to stop at once.
             let _ = requests.send(std::mem::take(&mut self.buffered));
@@ -126,6 +137,7 @@ impl Publishing {
             losses: 0,
             has_reported_limit: false,
         };
+
         let connector = self.connector.clone();
         let config = Config {
             work: self.queue.clone(),
@@ -140,6 +152,7 @@ impl Publishing {
             keep_channel: Duration::ZERO,
         };
         let core = Core::new(config, Instant::now());
+
         spawn("publisher", move || {
             let (mut core, ended) = Driver::new(connector, core, &mut relay).run();
             if let Err(fault) = ended {
@@ -211,15 +224,21 @@ impl MessageSource for Relay {
     type Item = Requests;
 
     fn inbox(&self) -> Option<&Receiver<Requests>> {
-        (!self.is_closed).then_some(&self.requests)
+        if self.is_closed {
+            None
+        } else {
+            Some(&self.requests)
+        }
     }
 
     fn accept(&mut self, item: Option<Requests>, core: &mut Core<Payload>, now: Instant) {
-        match item {
-            Some(inputs) => inputs
-                .into_iter()
-                .for_each(|input| self.pass(input, core, now)),
-            None => self.is_closed = true,
+        let Some(inputs) = item else {
+            self.is_closed = true;
+            return;
+        };
+
+        for input in inputs {
+            self.pass(input, core, now);
         }
     }
 
@@ -277,7 +296,8 @@ impl ConfirmHandler<Payload> for Relay {
 
     fn on_notice(&mut self, notice: Notice) {
         self.losses += u32::from(matches!(notice, Notice::Lost { .. }));
-        self.outbox.warn(match notice {
+
+        let warning = match notice {
             Notice::Lost {
                 fault,
                 republished: 1..,
@@ -292,7 +312,8 @@ impl ConfirmHandler<Payload> for Relay {
                 format!("the broker accepts no messages for now ({why}); {SUBJECT} are waiting")
             }
             Notice::Lost { .. } | Notice::Unblocked => return,
-        });
+        };
+        self.outbox.warn(warning);
     }
 
     /// Reports all waiting messages as refused, after a permanent error. The publisher keeps running, and tries again

@@ -102,6 +102,7 @@ impl Reconnector {
             // is not hammered.
             self.delay = self.backoff.step();
         }
+
         let since = self.lost_at().unwrap_or_else(Instant::now);
         self.outage = Some(Outage { since, cause });
     }

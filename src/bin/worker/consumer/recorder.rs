@@ -79,6 +79,7 @@ impl Recorder {
                 "cannot write the history: {fault}; tasks still run"
             ));
         };
+
         Ok(Self {
             writer: Writer::start(origin, &config.queue, &config.connector, warn)?,
             ack: config.core.ack,
@@ -123,10 +124,12 @@ impl Recorder {
         if !self.has_consumed {
             return Ok(());
         }
+
         self.record_unsettled();
         for run in std::mem::take(&mut self.slots).into_iter().flatten() {
             self.record_if_ended(run, Outcome::Interrupted);
         }
+
         self.writer.close(timeout)
     }
 
@@ -139,6 +142,7 @@ impl Recorder {
                 _ => self.record_if_ended(run, Outcome::Failed),
             }
         }
+
         match event {
             TaskEvent::Received => self.begin(job),
             TaskEvent::Done { elapsed, .. } => {
@@ -177,16 +181,16 @@ impl Recorder {
             }
             // A task is skipped if its `worker run` has since sent a newer list of inputs that replaces the task.
             // Record such a task as cancelled, because it would otherwise be missing from the history.
-            TaskEvent::Skipped
-                if self
-                    .batches
-                    .as_ref()
-                    .is_some_and(|it| it.is_stale(&job.task)) =>
-            {
+            TaskEvent::Skipped if self.is_stale(job) => {
                 self.record_without_run(job, Outcome::Cancelled, None);
             }
             TaskEvent::Retried { .. } | TaskEvent::Skipped => {}
         }
+    }
+
+    fn is_stale(&self, job: &DeliveredTask) -> bool {
+        let batches = self.batches.as_ref();
+        batches.is_some_and(|batches| batches.is_stale(&job.task))
     }
 
     fn begin(&mut self, job: &DeliveredTask) {
@@ -194,6 +198,7 @@ impl Recorder {
         if self.slots.len() <= slot {
             self.slots.resize_with(slot + 1, || None);
         }
+
         let run = Run {
             job: job.clone(),
             started: Instant::now(),
@@ -241,6 +246,12 @@ impl Recorder {
             ExitStatus::Signal(signal) => (None, Some(signal)),
             _ => (None, None),
         };
+        let error = if outcome.is_failure() {
+            Some(end.status.describe())
+        } else {
+            None
+        };
+
         self.writer.record(&Attempt {
             outcome,
             start_ms: end.at_ms.saturating_sub(milliseconds(end.elapsed)),
@@ -248,7 +259,7 @@ impl Recorder {
             slot: run.job.slot.map(|slot| slot as u64 + 1),
             exit_code,
             signal,
-            error: outcome.is_failure().then(|| end.status.describe()),
+            error,
             stderr: end.stderr,
             log: end.log,
             ..Attempt::of(&run.job.task)
@@ -279,5 +290,9 @@ fn stderr_end(outcome: &RunOutcome) -> Option<String> {
             CUT_MARK,
         ),
     };
-    (!text.is_empty()).then(|| String::from_utf8_lossy(&text).into_owned())
+
+    if text.is_empty() {
+        return None;
+    }
+    Some(String::from_utf8_lossy(&text).into_owned())
 }

@@ -36,7 +36,8 @@ pub fn run(
     let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
     let mut connector = args.common.connector(name, retry_for, interrupt, None)?;
     let hosted = args.hosted.as_ref();
-    connector.options.is_supervised = hosted.is_some_and(|it| it.is_tunnelled);
+    connector.options.is_supervised = hosted.is_some_and(|hosted| hosted.is_tunnelled);
+
     let mut config = args.work.config(
         &args.common,
         connector,
@@ -54,11 +55,13 @@ pub fn run(
         report.warn_always(hint);
     }
     let open = |path: &Path| {
-        let (path, outbox) = (path.to_owned(), outbox.clone());
+        let path = path.to_owned();
+        let outbox = outbox.clone();
         let interrupt = &config.connector.options.when_interrupted;
         interruptible(interrupt, move || LogDir::open(&path, outbox))
     };
     let logs = logs.map(open).transpose()?;
+
     let executor = start_executor(&config, command, logs, sink, report, outbox.clone())?;
     Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)
 }
@@ -74,6 +77,7 @@ fn start_executor(
     let Some(command) = command else {
         return Ok(Executor::Simulated(Simulator::new(config.dot)));
     };
+
     let other_files = config
         .metrics
         .as_ref()
@@ -84,6 +88,7 @@ fn start_executor(
     if let Some(sink) = sink {
         output = output.for_run(sink.settings(), count, &command);
     }
+
     let slots = Slots::open(count, command, output, other_files, report, outbox.clone())?;
     if config.hosted.is_some() {
         forward_suspension_signals(slots.suspension(), outbox)?;

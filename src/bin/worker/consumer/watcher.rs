@@ -69,6 +69,7 @@ impl Thread {
         };
         let worker = config.core.worker_id.clone();
         let connector = config.connector.without_retries();
+
         spawn("watcher", move || {
             connector.prefer_responsive_node();
             let role = Role::Watcher { id, worker };

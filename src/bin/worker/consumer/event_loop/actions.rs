@@ -38,11 +38,13 @@ impl EventLoop<'_> {
             if let Some(subscription) = subscription.as_deref_mut() {
                 self.acknowledge_recorded(subscription)?;
             }
+
             let action = self.core.poll();
             // The publisher is flushed only at the end of a series of `Publish` actions, so that they form one batch.
             if !matches!(action, Some(Action::Publish(_))) {
                 self.publishing.flush();
             }
+
             if let Some(action) = action {
                 if let Some(transition) = self.execute(action, subscription.as_deref_mut())? {
                     return Ok(Some(transition));
@@ -119,17 +121,20 @@ impl EventLoop<'_> {
                 return;
             }
         }
+
         self.executor.start(slot, job);
     }
 
     fn publish(&mut self, outgoing: Outgoing) {
         self.flush_and_detect_loss();
+
         // If Ctrl+C has closed stdout, results are still published, so that a finished task stays finished. Retries and
         // dead letters are not published then, since the closed pipe may be why the task failed.
         let is_result = matches!(outgoing.to, Destination::Reply(_) | Destination::Results(_));
         // With `--ack auto` the message is the only copy of a task that has not run, so it is published even if stdout
         // has failed.
         let is_only_copy = self.config.core.ack == Ack::Auto;
+
         let number = outgoing.number;
         let published = match self.reporter.write_error() {
             Some(fault) if !(is_only_copy || (is_result && self.core.was_signalled())) => {
@@ -158,10 +163,12 @@ impl EventLoop<'_> {
             self.input(Input::NotAcknowledged(tokens.len()));
             return Ok(());
         }
+
         if let Some(outcomes) = &mut self.outcomes {
             outcomes.hold(tokens);
             return Ok(());
         }
+
         let sent = subscription.acknowledge(&tokens);
         if sent.is_err() {
             self.input(Input::NotAcknowledged(tokens.len()));
@@ -172,6 +179,7 @@ impl EventLoop<'_> {
     fn cancel_consumer(&mut self, subscription: &mut Subscription) -> Result<(), Fault> {
         // Monitoring is updated first, so that it shows a shutdown even if the broker is slow to confirm the cancel.
         self.refresh();
+
         for delivery in subscription.cancel()? {
             self.on_delivery(delivery);
         }
@@ -196,7 +204,7 @@ impl EventLoop<'_> {
         self.reporter.flush();
         match self.reporter.write_error() {
             Some(fault) if !self.core.has_lost_output() => {
-                self.wait_until(SIGNAL_DELAY, |this| this.core.was_signalled());
+                self.wait_until(SIGNAL_DELAY, |event_loop| event_loop.core.was_signalled());
                 self.input(Input::OutputLost(fault));
                 true
             }

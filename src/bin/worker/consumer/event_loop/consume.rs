@@ -29,28 +29,34 @@ impl EventLoop<'_> {
                 Continue(connection) => connection,
                 Break(exit) => return exit,
             };
+
             match self.run_channels(&mut connection) {
                 Ok(exit) => {
                     self.close(connection, exit.reason);
                     return exit;
                 }
-                Err(fault) => {
-                    self.hold_lost_tasks();
-                    let fault = connection.diagnose(fault);
-                    self.reconnector.disconnected(fault.clone());
-                    self.statistics.forget_queue_length();
-                    self.input(Input::ConnectionLost(fault.clone()));
-                    self.steer(Notice::Disconnected);
-                    self.steer(Notice::Failed(fault));
-                }
+                Err(fault) => self.on_connection_lost(&mut connection, fault),
             }
         }
+    }
+
+    fn on_connection_lost(&mut self, connection: &mut Connection, fault: Fault) {
+        self.hold_lost_tasks();
+
+        let fault = connection.diagnose(fault);
+        self.reconnector.disconnected(fault.clone());
+        self.statistics.forget_queue_length();
+
+        self.input(Input::ConnectionLost(fault.clone()));
+        self.steer(Notice::Disconnected);
+        self.steer(Notice::Failed(fault));
     }
 
     /// Waits for a connection while running tasks continue.
     fn connect(&mut self) -> ControlFlow<Exit, Connection> {
         let mut attempt_timer = never();
         let mut progress = never();
+
         loop {
             self.tick_fleet();
             while let Some(transition) = self.execute_without_consumer() {
@@ -65,6 +71,7 @@ impl EventLoop<'_> {
                     Transition::Consume(_) => {}
                 }
             }
+
             self.refresh();
             select! {
                 recv(attempt_timer) -> _ => match self.reconnector.start() {
@@ -102,11 +109,13 @@ impl EventLoop<'_> {
         if !self.core.has_consumed() {
             self.preflight(connection)?;
         }
+
         self.input(Input::HoldTime(hold_time(connection)));
         self.input(Input::Connected);
         if let Some(Transition::Exit(exit)) = self.execute_without_consumer() {
             return Ok(exit);
         }
+
         let route = &self.config.connector.options.route;
         self.input(Input::Distance(Distance {
             round_trip: connection.round_trip(),
@@ -115,12 +124,14 @@ impl EventLoop<'_> {
         if self.core.has_seen_outage() {
             self.read_index(connection);
         }
+
         let mut connection = QueueConnection::new(connection, &self.config.queue, self.queue_type);
         let mut channel = self.open_channel(&mut connection)?;
         self.fleet_threads
             .set_connection(connection.amqp(), self.queue_type);
         self.steer(Notice::Connected);
         self.look_for_takers();
+
         loop {
             match self.run_consumer(&mut connection, &channel)? {
                 Transition::Exit(exit) => {
@@ -151,11 +162,13 @@ impl EventLoop<'_> {
     fn open_channel(&mut self, connection: &mut QueueConnection) -> Result<Channel, Fault> {
         let (channel, known) = connection.open_channel()?;
         self.queue_type = connection.queue_type();
+
         if known.was_created && !self.config.core.is_simulated && !self.core.has_consumed() {
             let queue = &self.config.queue.name;
             self.reporter
                 .note(&format!("created queue `{queue}`, which did not exist"));
         }
+
         self.input(connection.opened(&known));
         Ok(channel)
     }
@@ -179,21 +192,25 @@ impl EventLoop<'_> {
             self.input(Input::ConsumerWithheld);
             connection.without_consumer(channel)
         };
+
         loop {
             if let Some(transition) = self.execute_actions(Some(&mut subscription))? {
                 return Ok(transition);
             }
+
             // The actions above may have changed the state of the worker, so update the thread that listens for control
             // requests (such as `worker status`).
             self.update_visibility();
             self.execute_fleet_actions();
             self.update_queue_length(&subscription)?;
             self.refresh();
+
             self.offer_ready_tasks();
             let event = subscription.wait(self.inbox, self.timeout());
             // The tasks that slots have started by themselves must be recorded before any other input is handled,
             // because an input may change which tasks are next.
             self.collect_continued_tasks();
+
             self.on_consumer_event(&mut subscription, event)?;
             self.receive_deliveries(&mut subscription, MAX_DELIVERY_BATCH)?;
             self.drain_inbox();
@@ -207,10 +224,15 @@ impl EventLoop<'_> {
         // If the outcome of a task may halt the whole job, slots must not start prefetched tasks on their own: each
         // task has to wait until the previous task's outcome is recorded.
         let may_halt = self.outcomes.as_ref().is_some_and(Outcomes::may_halt);
-        if let Some(slots) = self.executor.slots().filter(|_| !may_halt) {
-            if slots.offer(self.core.next_tasks()) {
-                slots.wait_for_progress(self.timeout());
-            }
+        if may_halt {
+            return;
+        }
+        let Some(slots) = self.executor.slots() else {
+            return;
+        };
+
+        if slots.offer(self.core.next_tasks()) {
+            slots.wait_for_progress(self.timeout());
         }
     }
 
@@ -220,11 +242,13 @@ impl EventLoop<'_> {
         let Some(slots) = self.executor.slots() else {
             return;
         };
+
         for (slot, at, output) in slots.reclaim() {
             let outcome = self.forward_output(slot, output);
             self.core
                 .handle(at, Input::FinishedAndContinued(slot, outcome));
         }
+
         self.report_pending_events();
         self.reporter.flush();
         if let Some(slots) = self.executor.slots() {
@@ -283,6 +307,7 @@ impl EventLoop<'_> {
         } else {
             connection.close()
         };
+
         let Err(fault) = closed else {
             return;
         };

@@ -28,11 +28,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// that supervises the worker on its host suspends them if it loses contact with `worker -S`. If that process
 /// terminates the commands in an orderly way instead, the callback has nothing to do.
 pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&Notice) + use<> {
-    let (host, alias) = (
-        config.core.host.clone(),
-        config.alias().unwrap_or_default().to_owned(),
-    );
+    let host = config.core.host.clone();
+    let alias = config.alias().unwrap_or_default().to_owned();
     let suspension = suspension(config, executor);
+
     move |notice| {
         let Notice::Request {
             request: Request::Dismiss { target },
@@ -41,8 +40,11 @@ pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&N
         else {
             return;
         };
-        let is_addressed = target.matches(&host, &alias, process::id());
-        if let Some(suspension) = suspension.clone().filter(|_| is_addressed) {
+        if !target.matches(&host, &alias, process::id()) {
+            return;
+        }
+
+        if let Some(suspension) = suspension.clone() {
             let _ = spawn("dismissal", move || {
                 while !suspension.is_active() {
                     thread::sleep(POLL_INTERVAL);
@@ -82,7 +84,10 @@ impl EventLoop<'_> {
     /// Marks `status` as busy while the commands are suspended. A worker that cannot start tasks must not appear
     /// free to take over the tasks of another worker.
     pub(super) fn show_suspension(&self, status: &mut WorkerStatus) {
-        if self.suspension().is_some_and(|it| it.is_active()) {
+        if self
+            .suspension()
+            .is_some_and(|suspension| suspension.is_active())
+        {
             status.state = WorkerState::HostBusy;
             "suspended, as it hears nothing from `worker -S`".clone_into(&mut status.reason);
         }
@@ -99,7 +104,11 @@ impl EventLoop<'_> {
     /// connection, so those tasks may already run elsewhere.
     pub(super) fn hold_lost_tasks(&self) {
         let has_lost_tasks = self.core.running() > 0 && self.config.core.ack != Ack::Auto;
-        if let Some(suspension) = self.suspension().filter(|_| has_lost_tasks) {
+        if !has_lost_tasks {
+            return;
+        }
+
+        if let Some(suspension) = self.suspension() {
             suspension.hold();
         }
     }
@@ -107,7 +116,11 @@ impl EventLoop<'_> {
     /// Terminates this worker if it lost the broker connection while its commands were suspended, and cannot expect to
     /// get their tasks again. That is so if other hosts can take the tasks, or if this worker is stopping.
     pub(super) fn check_lost_tasks(&self) {
-        let has_peers = self.config.hosted.as_ref().is_some_and(|it| it.has_peers);
+        let has_peers = self
+            .config
+            .hosted
+            .as_ref()
+            .is_some_and(|hosted| hosted.has_peers);
         if (has_peers || self.core.is_stopping()) && self.held_suspension().is_some() {
             self.give_up();
         }
@@ -135,12 +148,13 @@ impl EventLoop<'_> {
     }
 
     fn held_suspension(&self) -> Option<Arc<Suspension>> {
-        self.suspension().filter(|it| it.is_held())
+        self.suspension().filter(|suspension| suspension.is_held())
     }
 
     fn give_up(&self) {
         let reason = "it lost the broker while its tasks were suspended";
         self.reporter.tell_launcher(Tag::Error, reason);
+
         // A worker that is stopping exits instead of killing itself, because `worker -S` would restart a killed worker.
         if self.core.is_stopping() {
             process::exit(Fault::new(Kind::Lost, reason).exit_code().0.into());

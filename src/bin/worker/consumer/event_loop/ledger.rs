@@ -72,6 +72,7 @@ impl EventLoop<'_> {
             if !is_connected || !self.outcomes.as_ref().is_some_and(Outcomes::awaits_receipt) {
                 return;
             }
+
             match self.inbox.recv() {
                 Ok(Incoming::Input(Input::Signal)) | Err(_) => return,
                 Ok(incoming) => self.receive(incoming),

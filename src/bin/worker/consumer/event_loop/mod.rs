@@ -91,10 +91,12 @@ impl<'a> EventLoop<'a> {
             config.core.slots,
             report,
         )?;
+
         let mut core = Worker::new(config.core.clone(), Moment::now());
         for input in host::watch(config.host.clone(), outbox.clone())? {
             core.handle(Moment::now(), input);
         }
+
         let is_live = executor.slots().is_some_and(Slots::has_live_output);
         if sink.is_some() {
             terms::use_for_job(report);
@@ -104,35 +106,19 @@ impl<'a> EventLoop<'a> {
         if let Some(outcomes) = &outcomes {
             core.handle(Moment::now(), outcomes.first_input());
         }
+
         let rate_limiter = config
             .core
             .start_interval
             .map(|interval| RateLimiter::start(interval, queue, connector, outbox.clone()));
-        let reporter_settings = reporter::Settings {
-            queue: queue.name.clone(),
-            dead_letters: config.core.dead_letters.clone(),
-            slots: config.core.slots,
-            ack: config.core.ack,
-            dot: config.core.is_simulated.then_some(config.dot),
-            is_embedded: config.is_embedded,
-            defaults_to_stdin: config.defaults_to_stdin,
-            host: config
-                .hosted
-                .as_ref()
-                .map(|_| config.alias().unwrap_or(&config.core.host).to_owned()),
-        };
-        let fleet_settings = fleet::core::Settings {
-            declare: queue.declare,
-            host: config.core.host.clone(),
-            alias: config.alias().unwrap_or_default().to_owned(),
-            pid: std::process::id(),
-            obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
-        };
         let batches = sink.map(|sink| sink.settings().batches.clone());
-        let recorder = config
-            .records_history
-            .then(|| Recorder::start(config, batches, outbox.clone()));
+        let recorder = if config.records_history {
+            Some(Recorder::start(config, batches, outbox.clone()))
+        } else {
+            None
+        };
         let obey_dismissal = hosted::obey_dismissal(config, &executor);
+
         Ok(Self {
             config,
             inbox,
@@ -149,13 +135,13 @@ impl<'a> EventLoop<'a> {
             ),
             rate_limiter: rate_limiter.transpose()?,
             watcher: Watcher::new(outbox.clone()),
-            reporter: Reporter::new(reporter_settings, report),
+            reporter: Reporter::new(reporter_settings(config), report),
             outcomes,
             monitoring,
             recorder: recorder.transpose()?,
             statistics: Statistics::new(),
             has_stalled: hosted::stall_flag(config),
-            fleet: Fleet::new(fleet_settings, Instant::now()),
+            fleet: Fleet::new(fleet_settings(config), Instant::now()),
             fleet_threads: Threads::new(
                 connector,
                 queue.name.clone(),
@@ -269,6 +255,7 @@ impl<'a> EventLoop<'a> {
             self.fleet.wakes_at(),
             self.next_redraw(),
         ];
+
         let earliest = timers.into_iter().flatten().min();
         earliest.map_or(Duration::MAX, |at| {
             at.saturating_duration_since(Instant::now())
@@ -277,5 +264,35 @@ impl<'a> EventLoop<'a> {
 
     fn is_quorum(&self) -> bool {
         self.queue_type == Some(QueueType::Quorum)
+    }
+}
+
+fn reporter_settings(config: &Config) -> reporter::Settings {
+    reporter::Settings {
+        queue: config.queue.name.clone(),
+        dead_letters: config.core.dead_letters.clone(),
+        slots: config.core.slots,
+        ack: config.core.ack,
+        dot: if config.core.is_simulated {
+            Some(config.dot)
+        } else {
+            None
+        },
+        is_embedded: config.is_embedded,
+        defaults_to_stdin: config.defaults_to_stdin,
+        host: config
+            .hosted
+            .as_ref()
+            .map(|_| config.alias().unwrap_or(&config.core.host).to_owned()),
+    }
+}
+
+fn fleet_settings(config: &Config) -> fleet::core::Settings {
+    fleet::core::Settings {
+        declare: config.queue.declare,
+        host: config.core.host.clone(),
+        alias: config.alias().unwrap_or_default().to_owned(),
+        pid: std::process::id(),
+        obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
     }
 }

@@ -65,6 +65,7 @@ impl Statistics {
 
     fn record(&mut self, job: &DeliveredTask, event: &TaskEvent, host: &str) {
         self.counters.record(event);
+
         match event {
             TaskEvent::Received => self.throughput.sample(self.counters.done, Instant::now()),
             TaskEvent::Failed {
@@ -91,7 +92,32 @@ impl Statistics {
 
 impl EventLoop<'_> {
     pub(super) fn report(&mut self, event: Event) {
+        self.observe_event(&event);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.event(&event);
+        }
+        if let Some(notice) = Notice::of(&event) {
+            self.fleet.handle(Instant::now(), notice);
+        }
+
         match &event {
+            // The outcome goes to the `worker run` first, which prints the command's own errors. The worker's line
+            // about the failure then comes after them.
+            Event::Task(job, event) if self.reporter.prints_only_output() => {
+                self.record_outcome(job, event);
+                self.reporter.task(job, event);
+            }
+            Event::Task(job, event) => {
+                self.reporter.task(job, event);
+                self.record_outcome(job, event);
+            }
+            _ => self.reporter.event(event),
+        }
+    }
+
+    /// Counts `event`, and prints the start of consuming together with the outage that it ends.
+    fn observe_event(&mut self, event: &Event) {
+        match event {
             Event::Task(job, event) => {
                 self.statistics.record(job, event, &self.config.core.host);
                 self.monitoring.record(&job.task, event);
@@ -112,25 +138,6 @@ impl EventLoop<'_> {
             Event::Resumed | Event::CircuitClosed { .. } => self.statistics.throughput.reset(),
             _ => {}
         }
-        if let Some(recorder) = &mut self.recorder {
-            recorder.event(&event);
-        }
-        if let Some(notice) = Notice::of(&event) {
-            self.fleet.handle(Instant::now(), notice);
-        }
-        match &event {
-            // The outcome goes to the `worker run` first, which prints the command's own errors. The worker's line
-            // about the failure then comes after them.
-            Event::Task(job, event) if self.reporter.prints_only_output() => {
-                self.record_outcome(job, event);
-                self.reporter.task(job, event);
-            }
-            Event::Task(job, event) => {
-                self.reporter.task(job, event);
-                self.record_outcome(job, event);
-            }
-            _ => self.reporter.event(event),
-        }
     }
 
     pub(super) fn report_pending_events(&mut self) {
@@ -143,6 +150,7 @@ impl EventLoop<'_> {
     /// keep the order.
     pub(super) fn forward_output(&mut self, slot: usize, mut output: RunOutput) -> Outcome {
         self.report_pending_events();
+
         if let Some(recorder) = &mut self.recorder {
             recorder.command_ended(slot, &output.outcome);
         }
@@ -151,11 +159,17 @@ impl EventLoop<'_> {
                 .stderr
                 .insert(slot, output.outcome.stderr.clone());
         }
+
         if let Some(outcomes) = &mut self.outcomes {
             let is_for_sink = self.reporter.prints_only_output();
-            let taken = is_for_sink.then(|| output.output.take());
+            let taken = if is_for_sink {
+                Some(output.output.take())
+            } else {
+                None
+            };
             outcomes.on_exit(slot, taken, &output);
         }
+
         self.reporter.command_output(slot, output)
     }
 
@@ -167,6 +181,7 @@ impl EventLoop<'_> {
         } else {
             job.redelivered
         };
+
         self.statistics.counters.deliveries += 1;
         self.statistics.counters.redeliveries += u64::from(is_redelivery);
     }
@@ -182,6 +197,7 @@ impl EventLoop<'_> {
             prefetched: self.core.prefetched(),
             counters: self.statistics.counters,
         };
+
         self.reporter.draw(&Progress {
             state: snapshot.state,
             done: snapshot.counters.done,
@@ -194,6 +210,7 @@ impl EventLoop<'_> {
                 .map(|at| at.elapsed())
                 .unwrap_or_default(),
         });
+
         if let Err(error) = self.monitoring.update(snapshot) {
             self.reporter.warn(&format!(
                 "cannot notify the service manager (NOTIFY_SOCKET): {error}"
@@ -205,16 +222,20 @@ impl EventLoop<'_> {
     /// even if the line is hidden, because the line may then have to appear.
     pub(super) fn next_redraw(&self) -> Option<Instant> {
         let is_needed = self.reporter.shows_progress() || self.disconnected_since().is_some();
-        is_needed.then(|| Instant::now() + TICK)
+        if is_needed {
+            Some(Instant::now() + TICK)
+        } else {
+            None
+        }
     }
 
     fn disconnected_since(&self) -> Option<Instant> {
-        if self.core.has_consumed() {
-            self.reconnector
-                .lost_at()
-                .filter(|_| !self.core.is_stopping())
-        } else {
+        if !self.core.has_consumed() {
             Some(self.statistics.started_at)
+        } else if self.core.is_stopping() {
+            None
+        } else {
+            self.reconnector.lost_at()
         }
     }
 
@@ -236,12 +257,14 @@ impl EventLoop<'_> {
     pub(super) fn status(&mut self) -> WorkerStatus {
         // Pending events are counted first, so that a task that has just finished is not missing from the status.
         self.report_pending_events();
+
         let now = Instant::now();
         let statistics = &self.statistics;
         let counters = &statistics.counters;
         let recent = statistics.throughput.recent(counters.done, now);
         let mut delays = statistics.used_delays.clone();
         delays.extend(self.config.core.policy.retry_delays());
+
         let mut status = self.core.status(now);
         self.show_suspension(&mut status);
         for task in &mut status.tasks {
@@ -250,6 +273,7 @@ impl EventLoop<'_> {
                 .slots()
                 .and_then(|slots| slots.log_file(task.slot));
         }
+
         WorkerStatus {
             alias: self.config.alias().unwrap_or_default().to_owned(),
             is_independent: !self.config.has_ledger,
@@ -263,7 +287,10 @@ impl EventLoop<'_> {
             recent_ms: milliseconds(recent.period),
             delays_ms: delays.into_iter().map(milliseconds).collect(),
             dead_letter_queue: self.config.core.dead_letters.as_str().to_owned(),
-            history_records: self.recorder.as_ref().map(|it| it.writer().count()),
+            history_records: self
+                .recorder
+                .as_ref()
+                .map(|recorder| recorder.writer().count()),
             failures: statistics.failures.list(now_ms()),
             rate_outage: self
                 .rate_limiter

@@ -26,6 +26,7 @@ impl EventLoop<'_> {
             may_lack_command,
             ..
         } = self.config;
+
         if let Some(warning) = version_warning(connection.version(), &queue.name) {
             self.reporter.warn_always(&warning);
         }
@@ -49,6 +50,7 @@ impl EventLoop<'_> {
         if connection.round_trip() >= DISTANT {
             return;
         }
+
         let index = Auxiliary::DelayIndex.name(&self.config.queue.name);
         // The connection's cached idle channel is closed before another is opened, because the broker may allow only
         // one channel.
@@ -71,6 +73,7 @@ impl EventLoop<'_> {
             Err(fault) => return Err(fault),
         };
         connection.spare = Some(channel);
+
         if waiting <= MAX_TUTORIAL_TASKS {
             return Ok(());
         }
@@ -79,15 +82,22 @@ impl EventLoop<'_> {
              add `-- COMMAND`, or `--dot 1s` if you mean to simulate work"
         ));
         if io::stderr().is_terminal() {
-            for seconds in (1..=COUNTDOWN_SECONDS).rev() {
-                self.reporter
-                    .warn_always(&format!("starting in {seconds}s; Ctrl+C keeps the tasks"));
-                if self.wait_until(Duration::from_secs(1), |this| this.core.is_stopping()) {
-                    break;
-                }
-            }
+            self.count_down();
         }
         Ok(())
+    }
+
+    /// Gives the user a few seconds to interrupt the worker.
+    fn count_down(&mut self) {
+        for seconds in (1..=COUNTDOWN_SECONDS).rev() {
+            self.reporter
+                .warn_always(&format!("starting in {seconds}s; Ctrl+C keeps the tasks"));
+            if self.wait_until(Duration::from_secs(1), |event_loop| {
+                event_loop.core.is_stopping()
+            }) {
+                break;
+            }
+        }
     }
 
     /// With `--no-declare`, warns if a queue for failed tasks is missing. This is not an error,
@@ -98,9 +108,15 @@ impl EventLoop<'_> {
         let may_dead_letter = matches!(policy.on_failure, OnFailure::Retry | OnFailure::DeadLetter)
             || core.max_redeliveries > 0
             || !policy.fatal_exit.is_empty();
-        let dead = may_dead_letter.then(|| Destination::Dead(core.dead_letters.clone()));
-        let delays = policy.retry_delays().into_iter().map(Destination::Delay);
-        for name in delays.chain(dead).map(|to| to.queue(&queue.name)) {
+
+        let delays = policy.retry_delays().into_iter();
+        let mut destinations: Vec<_> = delays.map(Destination::Delay).collect();
+        if may_dead_letter {
+            destinations.push(Destination::Dead(core.dead_letters.clone()));
+        }
+
+        for destination in destinations {
+            let name = destination.queue(&queue.name);
             if inspect(connection, &name)?.is_none() {
                 self.reporter.warn(&missing(&name).to_string());
                 break;

@@ -24,6 +24,7 @@ impl EventLoop<'_> {
         self.refresh();
         self.reporter.hide_progress();
         self.close_history(exit.reason);
+
         let mut fault = exit.fault;
         let mut has_doubtful_results = false;
         for problem in self.close_persistent_commands() {
@@ -36,13 +37,21 @@ impl EventLoop<'_> {
                 _ => fault = fault.or(Some(problem)),
             }
         }
-        if matches!(
+
+        let is_voluntary = matches!(
             exit.reason,
             StopReason::MaxTasks | StopReason::Empty | StopReason::Done | StopReason::Idle
-        ) && !self.core.was_signalled()
-        {
+        );
+        if is_voluntary && !self.core.was_signalled() {
             self.wait_for_rate_interval();
         }
+
+        self.report_stop(exit.reason, exit.requeued_done);
+        self.exit_code(exit.reason, fault, has_doubtful_results)
+    }
+
+    /// Prints the last event and the summary. `requeued_done` is how many of the done tasks will run again.
+    fn report_stop(&mut self, reason: StopReason, requeued_done: u64) {
         if self.core.was_signalled()
             && self.reporter.write_error().is_some()
             && !self.config.is_embedded
@@ -50,37 +59,46 @@ impl EventLoop<'_> {
             self.reporter
                 .warn("stdout was no longer writable; finished tasks still count as done");
         }
-        let counters = self.statistics.counters();
-        self.reporter.stopped(exit.reason, counters);
-        if self.core.has_consumed() {
-            self.reporter.summary(counters, exit.requeued_done);
-        }
 
+        let counters = self.statistics.counters();
+        self.reporter.stopped(reason, counters);
+        if self.core.has_consumed() {
+            self.reporter.summary(counters, requeued_done);
+        }
+    }
+
+    fn exit_code(
+        &self,
+        reason: StopReason,
+        mut fault: Option<Fault>,
+        has_doubtful_results: bool,
+    ) -> Result<ExitCode, Fault> {
         if self.config.is_embedded {
             // In a `worker run`, failed tasks do not affect this exit code, because the run judges them itself. The
             // exit code is `FAILURE` only to tell the run that a persistent command may have given wrong replies, which
             // the run cannot know otherwise.
-            return fault.map_or(
-                Ok(match exit.reason {
-                    StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
-                    StopReason::Done => ExitCode::DONE,
-                    _ => ExitCode::NOT_ACCEPTED,
-                }),
-                Err,
-            );
+            return match (fault, reason) {
+                (Some(fault), _) => Err(fault),
+                (None, StopReason::Done) if has_doubtful_results => Ok(ExitCode::FAILURE),
+                (None, StopReason::Done) => Ok(ExitCode::DONE),
+                (None, _) => Ok(ExitCode::NOT_ACCEPTED),
+            };
         }
+
         if self.config.core.exit.until_done.is_some() && fault.is_none() {
-            fault = self.judge_job(exit.reason);
+            fault = self.judge_job(reason);
         }
-        if fault.is_none() && exit.reason == StopReason::Interrupted {
+        if fault.is_none() && reason == StopReason::Interrupted {
             return Ok(ExitCode::INTERRUPTED);
         }
         if let Some(fault) = fault.or(self.reporter.write_error()) {
             return Err(fault);
         }
+
         // With `--until-done`, only the dead letters that are still in their queue count as failures. This worker's own
         // count is ignored, because the user may since have resent those tasks successfully.
-        let own = match exit.reason {
+        let counters = self.statistics.counters();
+        let own = match reason {
             StopReason::Done => Counters {
                 dead_lettered: 0,
                 ..*counters
@@ -106,6 +124,7 @@ impl EventLoop<'_> {
                 format!("stopped before queue `{queue}` was known to be finished (--until-done)");
             return Some(Fault::new(Kind::NotAccepted, text));
         }
+
         let letters = match self.core.dead_letters_at_end() {
             _ if !self.config.fail => return None,
             Some(0) => return None,
@@ -122,7 +141,11 @@ impl EventLoop<'_> {
             StopReason::Interrupted => HURRIED_HISTORY_TIMEOUT,
             _ => HISTORY_TIMEOUT,
         };
-        if let Some(Err(fault)) = self.recorder.take().map(|recorder| recorder.close(timeout)) {
+        let Some(recorder) = self.recorder.take() else {
+            return;
+        };
+
+        if let Err(fault) = recorder.close(timeout) {
             self.reporter.warn(&fault.to_string());
         }
     }
@@ -132,6 +155,7 @@ impl EventLoop<'_> {
         let mut remaining = self.executor.close_persistent();
         let kill_after = self.config.core.exit.kill_after.unwrap_or_default();
         let deadline = Instant::now() + kill_after + KILL_TIMEOUT;
+
         let mut problems = Vec::new();
         while remaining > 0 {
             match self.inbox.recv_deadline(deadline) {
@@ -156,9 +180,11 @@ impl EventLoop<'_> {
         let Some(limiter) = self.rate_limiter.take() else {
             return;
         };
+
         let timeout = after(limiter.max_time_to_close());
         let closed = limiter.close();
         let noticeable = after(NOTICEABLE_WAIT);
+
         loop {
             select! {
                 recv(closed) -> _ => return,

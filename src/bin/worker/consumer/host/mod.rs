@@ -24,40 +24,48 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
     if let Some(text) = memory.and_then(MemoryReading::impossibility) {
         outbox.warn_always(text);
     }
-    let hold = limits.exceeded(root)?;
-    let hold = hold.map(|reason| Input::Hold(HoldCause::HostBusy, reason));
-    let first = memory.map(MemoryReading::room).into_iter().chain(hold);
-    if limits.max_load.is_some() || limits.min_memory.is_some() {
-        let mut calm_polls = 0;
-        let mut lacked_memory = false;
-        spawn("host", move || {
-            loop {
-                std::thread::sleep(POLL_INTERVAL);
-                // Errors are ignored here: the reading at startup succeeded, so they are temporary.
-                let load = limits.excess_load(root).unwrap_or_default();
-                let memory = limits.read_memory(root).unwrap_or_default();
-                let shortage = memory.and_then(MemoryReading::shortage);
-                let lacks_memory = shortage.is_some();
-                // The order of the messages matters. A pause goes before the new memory reading, so that the reading
-                // cannot let a task start on a busy host. The end of a pause goes after the reading, so that no task
-                // starts on the basis of the old reading.
-                let verdict = debounce(&mut calm_polls, load.or(shortage));
-                let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
-                match verdict {
-                    Input::Hold(..) => inputs.insert(0, verdict),
-                    _ => inputs.push(verdict),
-                }
-                for input in inputs {
-                    outbox.input(input);
-                }
-                if lacks_memory && !lacked_memory {
-                    outbox.send(Incoming::MemoryLow);
-                }
-                lacked_memory = lacks_memory;
-            }
-        })?;
+
+    let mut first = Vec::from_iter(memory.map(MemoryReading::room));
+    if let Some(reason) = limits.exceeded(root)? {
+        first.push(Input::Hold(HoldCause::HostBusy, reason));
     }
-    Ok(first.collect())
+
+    if limits.max_load.is_some() || limits.min_memory.is_some() {
+        spawn("host", move || check_forever(&limits, root, &outbox))?;
+    }
+    Ok(first)
+}
+
+fn check_forever(limits: &HostLimits, root: &Path, outbox: &Outbox) {
+    let mut calm_polls = 0;
+    let mut lacked_memory = false;
+    loop {
+        std::thread::sleep(POLL_INTERVAL);
+
+        // Errors are ignored here: the reading at startup succeeded, so they are temporary.
+        let load = limits.excess_load(root).unwrap_or_default();
+        let memory = limits.read_memory(root).unwrap_or_default();
+        let shortage = memory.and_then(MemoryReading::shortage);
+        let lacks_memory = shortage.is_some();
+
+        // The order of the messages matters. A pause goes before the new memory reading, so that the reading cannot let
+        // a task start on a busy host. The end of a pause goes after the reading, so that no task starts on the basis
+        // of the old reading.
+        let verdict = debounce(&mut calm_polls, load.or(shortage));
+        let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
+        match verdict {
+            Input::Hold(..) => inputs.insert(0, verdict),
+            _ => inputs.push(verdict),
+        }
+        for input in inputs {
+            outbox.input(input);
+        }
+
+        if lacks_memory && !lacked_memory {
+            outbox.send(Incoming::MemoryLow);
+        }
+        lacked_memory = lacks_memory;
+    }
 }
 
 /// Turns one check of the host's load and memory into a message for the worker's state machine. The worker pauses as
@@ -67,6 +75,7 @@ fn debounce(calm_polls: &mut u32, exceeded: Option<String>) -> Input {
         *calm_polls = 0;
         return Input::Hold(HoldCause::HostBusy, reason);
     }
+
     *calm_polls = calm_polls.saturating_add(1);
     if *calm_polls > CALM_POLLS {
         Input::EndHold(HoldCause::HostBusy)
@@ -102,14 +111,20 @@ impl HostLimits {
         let Some(most) = self.max_load else {
             return Ok(None);
         };
+
         let load = load(root)?;
-        Ok((load > most).then(|| format!("the load is {load:.2} (--max-load {most})")))
+        if load > most {
+            Ok(Some(format!("the load is {load:.2} (--max-load {most})")))
+        } else {
+            Ok(None)
+        }
     }
 
     fn read_memory(&self, root: &Path) -> Result<Option<MemoryReading>, Fault> {
         let Some(least) = self.min_memory else {
             return Ok(None);
         };
+
         let Memory { total, available } = memory(root)?;
         let least = match least {
             MinMemory::Bytes(bytes) => bytes as f64,
@@ -133,24 +148,28 @@ struct MemoryReading {
 
 impl MemoryReading {
     fn shortage(self) -> Option<String> {
-        (self.available < self.least).then(|| {
-            format!(
-                "{} of memory is available (--min-memory {})",
-                format_size(self.available),
-                format_size(self.least)
-            )
-        })
+        if self.available >= self.least {
+            return None;
+        }
+
+        Some(format!(
+            "{} of memory is available (--min-memory {})",
+            format_size(self.available),
+            format_size(self.least)
+        ))
     }
 
     /// Returns a warning if `--min-memory` exceeds the host's total memory.
     fn impossibility(self) -> Option<String> {
-        (self.total < self.least).then(|| {
-            format!(
-                "--min-memory {} is more than all {} of memory, so nothing will start here",
-                format_size(self.least),
-                format_size(self.total)
-            )
-        })
+        if self.total >= self.least {
+            return None;
+        }
+
+        Some(format!(
+            "--min-memory {} is more than all {} of memory, so nothing will start here",
+            format_size(self.least),
+            format_size(self.total)
+        ))
     }
 
     #[allow(

@@ -49,8 +49,10 @@ impl Metrics {
         for reason in ["exit", "signal", "timeout", "not_started", "refused"] {
             failures.get_metric_with_label_values(&[reason])?;
         }
+
         let help = "When the last attempt finished, in seconds since 1970";
         let last_outcome = GaugeVec::new(Opts::new("last_outcome_timestamp_seconds", help), &[])?;
+
         let histogram = |name, help| {
             Histogram::with_opts(HistogramOpts::new(name, help).buckets(BUCKETS.to_vec()))
         };
@@ -60,6 +62,7 @@ impl Metrics {
             "Time from sending a task to its first attempt, including delays; accurate to a \
              millisecond for new_task, to a second for other senders; needs a timestamp",
         )?;
+
         Ok(Self {
             queue: queue.to_owned(),
             process,
@@ -98,6 +101,7 @@ impl Metrics {
         };
         self.attempts.with_label_values(&[exit_code]).inc();
         self.duration.observe(elapsed.as_secs_f64());
+
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         self.last_outcome
             .with_label_values::<&str>(&[])
@@ -108,6 +112,7 @@ impl Metrics {
     pub fn encode(&self, snapshot: &Snapshot) -> Result<String> {
         let labels = HashMap::from([("queue".to_owned(), self.queue.clone())]);
         let registry = Registry::new_custom(Some("task_worker".to_owned()), Some(labels))?;
+
         registry.register(Box::new(self.attempts.clone()))?;
         registry.register(Box::new(self.failures.clone()))?;
         registry.register(Box::new(self.last_outcome.clone()))?;
@@ -115,6 +120,7 @@ impl Metrics {
         registry.register(Box::new(self.wait.clone()))?;
         register_counters(&registry, &snapshot.counters)?;
         register_gauges(&registry, snapshot)?;
+
         TextEncoder::new().encode_to_string(&[registry.gather(), self.process.gather()].concat())
     }
 }
@@ -135,6 +141,7 @@ fn register_counters(registry: &Registry, counters: &Counters) -> Result<()> {
             .inc_by(count);
     }
     registry.register(Box::new(tasks))?;
+
     for (name, help, count) in [
         ("retries_total", "Retries scheduled", counters.retried),
         (
@@ -159,6 +166,7 @@ fn register_gauges(registry: &Registry, snapshot: &Snapshot) -> Result<()> {
     let is = |state| f64::from(snapshot.state == state);
     let build_info = Opts::new("build_info", "Version of the worker")
         .const_label("version", env!("CARGO_PKG_VERSION"));
+
     for (options, value) in [
         (build_info, 1.0),
         (
@@ -222,6 +230,9 @@ fn failure_label(status: &ExitStatus) -> &'static str {
 fn queue_time(task: &Task) -> Option<Duration> {
     let is_first =
         headers::attempt(task) == 1 && task.properties.header(headers::REPLAYS).is_none();
-    let sent = task.sent_at().filter(|_| is_first)?;
-    Some(sent.elapsed().unwrap_or_default())
+    if !is_first {
+        return None;
+    }
+
+    Some(task.sent_at()?.elapsed().unwrap_or_default())
 }

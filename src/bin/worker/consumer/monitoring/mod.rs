@@ -78,11 +78,13 @@ impl Monitoring {
                 notifier,
             });
         };
+
         let cannot = |what| Fault::new(Kind::Config, format!("cannot {what}"));
         let (listener, bound, socket_file) = http::listen(address)
             .map_err(|error| cannot(format!("listen on {address} (--metrics): {error}")))?;
         let metrics = Metrics::new(queue.as_str())
             .map_err(|error| cannot(format!("set up --metrics: {error}")))?;
+
         let latest = Mutex::new(Latest {
             snapshot: Snapshot {
                 slots,
@@ -91,6 +93,7 @@ impl Monitoring {
             updated_at: Instant::now(),
         });
         let endpoints = Arc::new(Endpoints { metrics, latest });
+
         let served = Arc::clone(&endpoints);
         let respond = move |request: &Request| served.respond(&request.path);
         spawn("metrics", move || http::serve(&listener, respond))?;
@@ -98,6 +101,7 @@ impl Monitoring {
             ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
             ListenAddress::Unix(path) => format!("metrics are at /metrics of {}", path.display()),
         });
+
         Ok(Self {
             endpoints: Some(endpoints),
             _socket_file: socket_file,
@@ -149,6 +153,7 @@ impl Endpoints {
             snapshot,
             updated_at,
         } = self.latest().clone();
+
         match path {
             "/metrics" => match self.metrics.encode(&snapshot) {
                 Ok(body) => Response {

@@ -33,6 +33,7 @@ impl Notifier {
     /// Creates a notifier from the environment. Returns `None` unless a service manager has set `NOTIFY_SOCKET`.
     pub fn from_environment() -> Option<Self> {
         let socket = env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty())?;
+
         let number = |name: &str| env::var(name).ok()?.parse::<u64>().ok();
         let own_pid = u64::from(std::process::id());
         let is_watched = number("WATCHDOG_PID").is_none_or(|pid| pid == own_pid);
@@ -40,6 +41,7 @@ impl Notifier {
         let keepalive = watchdog.map_or(MAX_INTERVAL, |usec| {
             MAX_INTERVAL.min(Duration::from_micros(usec) / 2)
         });
+
         Some(Self {
             socket,
             keepalive,
@@ -67,6 +69,7 @@ impl Notifier {
             self.next_due = Some(due);
             return Ok(());
         }
+
         let sent = self.send(&self.notification(snapshot));
         self.last_attempt = Some(now);
         self.last_attempt_failed = sent.is_err();
@@ -75,6 +78,7 @@ impl Notifier {
             let was_reported = std::mem::replace(&mut self.has_reported_failure, true);
             return if was_reported { Ok(()) } else { sent };
         }
+
         self.next_due = Some(now + self.keepalive);
         self.has_sent_ready |= is_ready(snapshot);
         self.delivered = Some(snapshot.clone());
@@ -84,6 +88,7 @@ impl Notifier {
     fn notification(&self, snapshot: &Snapshot) -> String {
         let is_draining = |snapshot: &Snapshot| snapshot.state == WorkerState::Draining;
         let mut text = format!("STATUS={}\nWATCHDOG=1", describe(snapshot));
+
         if is_ready(snapshot) && !self.has_sent_ready {
             text.push_str("\nREADY=1");
         }
@@ -106,6 +111,7 @@ impl Notifier {
             }
             _ => SocketAddr::from_pathname(&self.socket)?,
         };
+
         let socket = UnixDatagram::unbound()?;
         // The socket is non-blocking, so that a service manager that does not read cannot block the worker.
         socket.set_nonblocking(true)?;
@@ -148,6 +154,7 @@ fn describe(snapshot: &Snapshot) -> String {
         "{running} of {slots} slots busy, {} done, {} dead",
         counters.done, counters.dead_lettered
     );
+
     match state_label(snapshot) {
         Some(label) if snapshot.state == WorkerState::Starting => label.to_owned(),
         Some(label) => format!("{label}, {numbers}"),

@@ -39,6 +39,7 @@ pub(super) fn attempt(job: &DeliveredTask, event: &TaskEvent, host: &str) -> Att
         },
         _ => (Duration::ZERO, (1, 0)),
     };
+
     let body = TaskBody::repeated(&job.task.body);
     Attempt {
         host: host.to_owned(),
@@ -66,6 +67,7 @@ pub(super) fn failure(job: &DeliveredTask, event: &TaskEvent, stderr: &[u8]) -> 
         TaskEvent::DeadLettered { reason } if job.slot.is_none() => (reason.clone(), false),
         _ => return None,
     };
+
     Some(Failure {
         input: job.task.line(),
         error: line(error.as_bytes()),

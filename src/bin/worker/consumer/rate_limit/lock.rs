@@ -42,14 +42,17 @@ impl<'a> Lock<'a> {
     /// delivery grants the lock.
     pub fn open(connection: &'a mut Connection, work: &WorkQueue) -> Result<Self, Fault> {
         let queue = Auxiliary::Rate.name(&work.name);
+
         // The queue is declared even if it exists, because only a declaration verifies that it is a "single active
         // consumer" queue. Without that setting, every worker would hold the lock at once.
         let channel = connection.channel()?;
         let found = channel.declare(&queue, &Auxiliary::Rate.arguments(&work.name))?;
         connection.spare = Some(channel);
+
         if found.ready == 0 {
             supply_tokens(connection, &queue)?;
         }
+
         let channel = connection.channel()?;
         Ok(Self {
             connection,
@@ -69,6 +72,7 @@ impl<'a> Lock<'a> {
             .consume(self.connection, &self.queue, options)?;
         self.fastest_join
             .set(self.fastest_join.get().min(started.elapsed()));
+
         Ok(Ticket {
             lock: self,
             consumer,
@@ -192,12 +196,14 @@ impl Ticket<'_> {
         self.hold_until(deadline)?;
         self.consumer.cancel()?;
         self.lock.record_round_trip(started.elapsed());
+
         self.requeue_token()
     }
 
     fn requeue_token(&mut self) -> Result<(), Fault> {
-        self.token
-            .take()
-            .map_or(Ok(()), |token| self.lock.channel.requeue(token))
+        match self.token.take() {
+            Some(token) => self.lock.channel.requeue(token),
+            None => Ok(()),
+        }
     }
 }

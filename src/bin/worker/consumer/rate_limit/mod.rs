@@ -66,6 +66,7 @@ impl RateLimiter {
         // `--rate` lock, or no other worker could start a task.
         connector.options.is_supervised = false;
         connector.options.heartbeat = connector.options.heartbeat.min(MAX_HEARTBEAT);
+
         let (request_sender, requests) = unbounded();
         let (stop_sender, stop) = bounded(0);
         let (alive, exited) = bounded(0);
@@ -84,6 +85,7 @@ impl RateLimiter {
             pacer.run(&connector);
             drop(alive);
         })?;
+
         Ok(Self {
             interval,
             outage: None,
@@ -145,6 +147,7 @@ impl Pacer {
             else {
                 return;
             };
+
             // If the broker refuses because one of its limits is reached, try again a few times. Room may become free,
             // because workers give up their optional connections and queues when they learn of such a limit.
             let may_pass = if fault.is_limit() {
@@ -163,12 +166,15 @@ impl Pacer {
                     .input(Input::Failed(Fault::new(fault.kind, text)));
                 return;
             }
-            if !std::mem::replace(&mut self.has_warned, true) {
+
+            if !self.has_warned {
+                self.has_warned = true;
                 self.outbox.warn(format!(
                     "no task starts while --rate is unavailable: {fault}; retrying"
                 ));
             }
             self.outbox.send(Incoming::RateOutage(Some(fault)));
+
             let _ = self.stop.recv_timeout(backoff.step());
         }
     }
@@ -186,6 +192,7 @@ impl Pacer {
     fn take_turns(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let lock = Lock::open(connection, &self.queue)?;
         self.outbox.send(Incoming::RateOutage(None));
+
         let mut next_ticket = None;
         while self.has_request || self.requests.recv().is_ok() {
             self.has_request = true;
@@ -194,17 +201,20 @@ impl Pacer {
                 None => lock.join()?,
             };
             self.has_worked = true;
+
             let asked_at = Instant::now();
             if !ticket.acquire(&self.stop)? {
                 break;
             }
             self.has_warned = false;
+
             let contention = if asked_at.elapsed() < lock.latency() / 2 {
                 Contention::Alone
             } else {
                 Contention::Shared
             };
             self.grant_turn(&lock, &mut ticket, contention)?;
+
             // The lock is released one round trip early, so that the release reaches the broker just as the interval
             // ends.
             let round_trip = lock.round_trip();
@@ -231,10 +241,12 @@ impl Pacer {
         // Wait for the interval after this worker's own last start, which may not be over after a reconnect.
         ticket.hold_until(self.next_start)?;
         self.next_start = Instant::now();
+
         let latency = lock.latency();
         let turn = (latency * TURN_ROUND_TRIPS).clamp(MIN_TURN, MAX_TURN);
         let lifetime = (self.interval / 100).clamp(MIN_PERMIT_LIFETIME, MAX_PERMIT_LIFETIME);
         let mut turn_end = self.next_start + turn;
+
         loop {
             ticket.verify()?;
             let now = Instant::now();
@@ -242,10 +254,12 @@ impl Pacer {
                 expires: now + lifetime,
             });
             self.has_request = false;
+
             // Plan the next start one interval after this start's planned time, not its actual time, to make up for
             // small timer delays. Leave at least half an interval from now, because making up for a large delay would
             // cause a burst of starts.
             self.next_start = (self.next_start + self.interval).max(now + self.interval / 2);
+
             // A worker without competitors may keep the lock longer, because releasing it and joining the line again
             // would cost two more round trips.
             let may_extend = contention == Contention::Alone
@@ -254,6 +268,7 @@ impl Pacer {
             if self.next_start >= turn_end && may_extend && !lock.is_contended()? {
                 turn_end = now + turn;
             }
+
             let last_request = match contention {
                 Contention::Alone => self.next_start + 3 * latency,
                 // The event loop always gets a moment to request the next permit, even if the lock is due to be passed

@@ -149,11 +149,13 @@ impl<'a> Reporter<'a> {
             self.report
                 .event(event.as_ref(), line, || task_events::fields(job, event));
         }
+
         let mut counters = Counters::default();
         counters.record(event);
         if counters.has_given_up(self.settings.ack) {
             self.report.tell_launcher(Tag::GaveUp, "");
         }
+
         match (event, job.slot) {
             (TaskEvent::Received, Some(slot)) => {
                 self.check_passing(job);
@@ -176,8 +178,9 @@ impl<'a> Reporter<'a> {
         if self.settings.defaults_to_stdin
             && !self.settings.is_embedded
             && passing().as_deref() == Some(headers::AS_ARGUMENT)
-            && !std::mem::replace(&mut self.has_warned_about_stdin, true)
+            && !self.has_warned_about_stdin
         {
+            self.has_warned_about_stdin = true;
             self.warn_always(&format!(
                 "the job passes each input as an argument, but this worker passes it on stdin; \
                  add {{}} to COMMAND, or join the job with: worker {}",
@@ -200,9 +203,14 @@ impl<'a> Reporter<'a> {
                 "no COMMAND: simulating {dot} of work per dot; tasks are removed from queue `{queue}`"
             ));
         }
+
         let line = " [*] Waiting for messages. To exit press CTRL+C";
         let line = self.report.tagged(Tag::Waiting, line);
-        let line = (!self.settings.is_embedded).then_some(line);
+        let line = if self.settings.is_embedded {
+            None
+        } else {
+            Some(line)
+        };
         self.report
             .event("waiting", || line, || json!({ "queue": queue }));
         self.flush();
@@ -225,6 +233,7 @@ impl<'a> Reporter<'a> {
             // that pipe is closed.
             self.report.check_stdout();
         }
+
         if run.has_ignored_task && !self.has_noted_ignored_task {
             self.has_noted_ignored_task = true;
             self.note(
@@ -232,6 +241,7 @@ impl<'a> Reporter<'a> {
                  argument, write {}",
             );
         }
+
         let stream = OutputStream::of(self.report);
         let is_line_open = run.output.is_line_open;
         if !run.output.is_empty() {
@@ -247,6 +257,7 @@ impl<'a> Reporter<'a> {
                 self.report.output_failed(&error);
             }
         }
+
         // Make the worker's next line start with a line break if the command's output lacked its final newline. On a
         // terminal this is always assumed, because the command may have written there without the worker seeing it.
         if stream == OutputStream::Stdout && (is_line_open || self.report.is_terminal()) {
@@ -305,6 +316,7 @@ impl<'a> Reporter<'a> {
                 counters.done
             ));
         }
+
         if !self.report.is_json() && !self.settings.is_embedded {
             let totals = summary::totals(counters, &self.settings);
             let line = match self.settings.host {

@@ -18,6 +18,7 @@ pub fn status_line(progress: &Progress) -> String {
         disconnected_for,
         ..
     } = *progress;
+
     let mut parts = vec![format!("done {done} · failed {failed} · running {running}")];
     if prefetched > 0 {
         parts.push(format!("prefetched {prefetched}"));
@@ -35,6 +36,7 @@ pub fn status_line(progress: &Progress) -> String {
         WorkerState::BackingOff => parts.push("backing off".to_owned()),
         _ => {}
     }
+
     parts.join(" · ")
 }
 

@@ -30,6 +30,7 @@ pub fn line(
             .map(|name| format!("; on {}", escape(name.as_bytes())))
             .unwrap_or_default()
     };
+
     let prefix = match event {
         TaskEvent::Received => " [x] Received",
         // With one slot, the line need not name the task, because only one task can be meant.
@@ -56,6 +57,7 @@ pub fn line(
         ),
         _ => return None,
     };
+
     Some(format!("{prefix} {}", job.task.line()))
 }
 
@@ -82,6 +84,7 @@ pub fn failure(settings: &Settings, job: &DeliveredTask, event: &TaskEvent) -> O
         }
         _ => return None,
     };
+
     let input = without_middle(&job.task.line(), INPUT_WIDTH);
     Some(format!("input `{input}` failed ({reason})"))
 }
@@ -107,6 +110,7 @@ pub fn fields(job: &DeliveredTask, event: &TaskEvent) -> Fields {
     fields["attempt"] = json!(headers::attempt(&job.task));
     fields["redelivered"] = json!(job.redelivered);
     insert_body(&mut fields, &job.task.body);
+
     match event {
         TaskEvent::Done {
             elapsed,

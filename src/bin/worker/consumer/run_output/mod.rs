@@ -78,7 +78,10 @@ impl CommandOutput {
     /// Prints the buffered stdout to `to`, and the buffered stderr to stderr. Fails without printing if passing on
     /// earlier output of the command has failed.
     pub fn write(self, to: OutputStream) -> io::Result<()> {
-        self.failure.map_or(Ok(()), Err)?;
+        if let Some(error) = self.failure {
+            return Err(error);
+        }
+
         to.write_buffer(&self.stdout)?;
         OutputStream::Stderr.write_buffer(&self.stderr)
     }

@@ -27,6 +27,7 @@ impl FromStr for ListenAddress {
         if text.contains('/') {
             return Ok(Self::Unix(PathBuf::from(text)));
         }
+
         text.parse().map(Self::Tcp).map_err(|_| {
             "it should look like 127.0.0.1:9090 or [::1]:9090, or be the path of a Unix socket, \
              with a `/`"
@@ -78,11 +79,13 @@ fn bind_path(path: &Path) -> io::Result<UnixListener> {
             if !fs::symlink_metadata(path)?.file_type().is_socket() {
                 return Err(io::Error::other("the file exists and is not a socket"));
             }
+
             // The existing socket file is replaced only if it refuses connections, which shows that its server is gone.
             match UnixStream::connect(path) {
                 Err(refused) if refused.kind() == io::ErrorKind::ConnectionRefused => {}
                 _ => return Err(error),
             }
+
             fs::remove_file(path)?;
             UnixListener::bind(path)
         }

@@ -71,6 +71,7 @@ impl Request {
     /// error response if the request is invalid.
     pub(super) fn parse(bytes: &[u8]) -> Result<Option<Self>, Response> {
         let bad_request = || Response::line(BAD_REQUEST, "this is no request");
+
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         let mut head = httparse::Request::new(&mut headers);
         let parsed = head.parse(bytes).map_err(|error| match error {
@@ -80,6 +81,7 @@ impl Request {
         if parsed?.is_partial() {
             return Ok(None);
         }
+
         let hosts = head.headers.iter();
         let hosts = hosts.filter(|header| header.name.eq_ignore_ascii_case("host"));
         // HTTP/1.1 requires exactly one `Host` header (RFC 9112, section 3.2).
@@ -87,11 +89,13 @@ impl Request {
         if !(min_hosts..=1).contains(&hosts.count()) {
             return Err(bad_request());
         }
+
         let method = head.method.unwrap_or_default();
         if !matches!(method, "GET" | "HEAD") {
             let text = "only GET and HEAD are served";
             return Err(Response::line(METHOD_NOT_ALLOWED, text));
         }
+
         Ok(Some(Self {
             is_head: method == "HEAD",
             path: path(head.path.unwrap_or_default()).to_owned(),

@@ -46,6 +46,7 @@ pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + 
     let handler = Arc::new(handler);
     let (notify_finished, finished) = bounded(1);
     let mut clients: Vec<Weak<Socket>> = Vec::new();
+
     loop {
         clients.retain(|client| client.strong_count() > 0);
         if clients.len() >= MAX_CLIENTS {
@@ -57,6 +58,7 @@ pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + 
             }
             continue;
         }
+
         let socket = match listener.accept() {
             Ok((socket, _)) => Arc::new(socket),
             // The client disconnected before it was accepted.
@@ -67,6 +69,7 @@ pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + 
             }
         };
         clients.push(Arc::downgrade(&socket));
+
         let handler = Arc::clone(&handler);
         let notify_finished = notify_finished.clone();
         let client = thread::Builder::new().name("client".to_owned());
@@ -87,6 +90,7 @@ pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + 
 fn serve_client(mut socket: &Socket, handler: &impl Fn(&Request) -> Response) -> io::Result<()> {
     let deadline = Instant::now() + CONNECTION_TIMEOUT;
     let mut buffer = [0; 2048];
+
     let mut request = Vec::new();
     let response = loop {
         let count = read(socket, &mut buffer, deadline)?;
@@ -102,9 +106,11 @@ fn serve_client(mut socket: &Socket, handler: &impl Fn(&Request) -> Response) ->
             Err(rejection) => break rejection.serialize(),
         }
     };
+
     socket.set_write_timeout(Some(CONNECTION_TIMEOUT))?;
     socket.write_all(response.as_bytes())?;
     socket.shutdown(Shutdown::Write)?;
+
     let mut drained = 0;
     while drained < MAX_DRAIN_BYTES {
         match read(socket, &mut buffer, deadline)? {
@@ -121,6 +127,7 @@ fn read(mut socket: &Socket, buffer: &mut [u8], deadline: Instant) -> io::Result
         if remaining.as_millis() == 0 {
             return Err(io::ErrorKind::TimedOut.into());
         }
+
         socket.set_read_timeout(Some(remaining))?;
         match socket.read(buffer) {
             // Retry after a signal.
