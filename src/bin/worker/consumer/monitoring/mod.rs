@@ -10,8 +10,8 @@ mod systemd;
 use super::core::TaskEvent;
 use super::counters::Counters;
 use crate::requests::WorkerState;
+use http::{HttpRequest, HttpResponse, SocketFile};
 pub use http::{ListenAddress, OPEN_FILES};
-use http::{Request, Response, SocketFile};
 use metrics::Metrics;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -95,7 +95,7 @@ impl Monitoring {
         let endpoints = Arc::new(Endpoints { metrics, latest });
 
         let served = Arc::clone(&endpoints);
-        let respond = move |request: &Request| served.respond(&request.path);
+        let respond = move |request: &HttpRequest| served.respond(&request.path);
         spawn("metrics", move || http::serve(&listener, respond))?;
         report.note(&match bound {
             ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
@@ -148,7 +148,7 @@ impl Endpoints {
         self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn respond(&self, path: &str) -> Response {
+    fn respond(&self, path: &str) -> HttpResponse {
         let Latest {
             snapshot,
             updated_at,
@@ -156,34 +156,38 @@ impl Endpoints {
 
         match path {
             "/metrics" => match self.metrics.encode(&snapshot) {
-                Ok(body) => Response {
+                Ok(body) => HttpResponse {
                     status: http::OK,
                     content_type: prometheus::TEXT_FORMAT,
                     body,
                 },
-                Err(_) => Response::line(http::UNAVAILABLE, "the metrics cannot be encoded"),
+                Err(_) => HttpResponse::line(http::UNAVAILABLE, "the metrics cannot be encoded"),
             },
             // `/livez` succeeds even if the broker is unreachable, because restarting the worker would not help.
             "/livez" if updated_at.elapsed() <= LIVENESS_TIMEOUT => {
-                Response::line(http::OK, "live")
+                HttpResponse::line(http::OK, "live")
             }
             "/livez" => {
                 let age = updated_at.elapsed().as_secs();
                 let text = format!("not live: the main loop has not ticked for {age} s");
-                Response::line(http::UNAVAILABLE, &text)
+                HttpResponse::line(http::UNAVAILABLE, &text)
             }
             "/readyz" => readiness(&snapshot),
-            _ => Response::line(http::NOT_FOUND, "there are /metrics, /livez and /readyz"),
+            _ => HttpResponse::line(http::NOT_FOUND, "there are /metrics, /livez and /readyz"),
         }
     }
 }
 
-fn readiness(snapshot: &Snapshot) -> Response {
+fn readiness(snapshot: &Snapshot) -> HttpResponse {
     let reason = match snapshot.state {
-        WorkerState::Active | WorkerState::RateLimited => return Response::line(http::OK, "ready"),
+        WorkerState::Active | WorkerState::RateLimited => {
+            return HttpResponse::line(http::OK, "ready");
+        }
         // A paused worker counts as ready, so that it does not stall a rolling update. Deploying is a common reason to
         // pause.
-        WorkerState::Paused => return Response::line(http::OK, "ready, but the queue is paused"),
+        WorkerState::Paused => {
+            return HttpResponse::line(http::OK, "ready, but the queue is paused");
+        }
         WorkerState::Starting if snapshot.connected => "starting, connected to the broker",
         WorkerState::Starting | WorkerState::Unknown => "starting, not connected to the broker yet",
         WorkerState::Disconnected if snapshot.connected => "the broker has cancelled the consumer",
@@ -195,5 +199,5 @@ fn readiness(snapshot: &Snapshot) -> Response {
             counted(snapshot.running as u64, "running task")
         ),
     };
-    Response::line(http::UNAVAILABLE, &format!("not ready: {reason}"))
+    HttpResponse::line(http::UNAVAILABLE, &format!("not ready: {reason}"))
 }

@@ -37,7 +37,7 @@ use crossbeam_channel::{Sender, unbounded};
 use process::control::{Control, Controls};
 use process::watchdog::Watchdog;
 use rustix::process::Signal;
-use slot::{Request, Shared, Slot};
+use slot::{Shared, Slot, SlotRequest};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -47,7 +47,7 @@ use work_queue::task::Task;
 
 /// The event loop's handle to all slots. Dropping it terminates any command that still runs.
 pub struct Slots {
-    requests: Vec<Sender<Request>>,
+    requests: Vec<Sender<SlotRequest>>,
     controls: Vec<Arc<Control>>,
     shared: Arc<Shared>,
     watchdog: Option<Watchdog>,
@@ -160,7 +160,7 @@ impl Slots {
     /// that gets another task starts its command again.
     pub fn retire_from(&self, first: usize) {
         for slot in first..self.controls.len() {
-            self.send(slot, Request::Retire);
+            self.send(slot, SlotRequest::Retire);
         }
     }
 
@@ -168,13 +168,13 @@ impl Slots {
     pub fn prepare(&self, slot: usize) {
         // Detach the slot from its previous task, so that a late signal for that task cannot reach a new process.
         self.controls[slot].unassign();
-        self.send(slot, Request::Prepare);
+        self.send(slot, SlotRequest::Prepare);
     }
 
     /// Asks an idle slot to check whether `task` must run, or can be skipped because its `--output` file is up to date.
     /// The slot reports the result to the event loop.
     pub fn check_output(&self, slot: usize, task: Arc<Task>) {
-        self.send(slot, Request::CheckOutput(task));
+        self.send(slot, SlotRequest::CheckOutput(task));
     }
 
     /// Starts a task in an idle slot. The caller must already have printed the line that says that the task starts.
@@ -182,10 +182,10 @@ impl Slots {
         // Assign the task here, so that a cancellation takes effect even before the slot's thread has received the
         // task.
         self.controls[slot].assign(&job.task);
-        self.send(slot, Request::Run(job));
+        self.send(slot, SlotRequest::Run(job));
     }
 
-    fn send(&self, slot: usize, request: Request) {
+    fn send(&self, slot: usize, request: SlotRequest) {
         if let Some(sender) = self.requests.get(slot) {
             // The send cannot fail, because the slot's thread runs until this sender is dropped.
             let _ = sender.send(request);

@@ -5,7 +5,7 @@ use super::output_file;
 use super::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
 use super::process::deadline::Deadline;
 use super::process::session;
-use super::slot::{Request, Slot};
+use super::slot::{Slot, SlotRequest};
 use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Outcome};
 use crate::consumer::run_output::RunOutput;
 use crate::template::Unfilled;
@@ -56,17 +56,17 @@ const BRACES_IN_SCRIPT: &str = "the script did not read its task, and the braces
 
 /// The main loop of a slot's thread. Starts a process for each task that arrives in `requests`, or that the slot takes
 /// from the shared queue of prefetched tasks.
-pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
+pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
     let mut buffer = vec![0; PIPE_CAPACITY];
     let mut read_delay = READ_DELAY;
     for request in requests {
         let mut next = match request {
-            Request::Run(job) => Some(job),
-            Request::CheckOutput(task) => {
+            SlotRequest::Run(job) => Some(job),
+            SlotRequest::CheckOutput(task) => {
                 output_file::report_check(slot, task);
                 None
             }
-            Request::Prepare | Request::Retire => None,
+            SlotRequest::Prepare | SlotRequest::Retire => None,
         };
         while let Some(job) = next {
             if slot.command().splits_quoted_csv(job.task.item()) {

@@ -19,7 +19,7 @@ use std::{io, thread};
 use work_queue::task::Task;
 
 /// A message to a slot's thread.
-pub(super) enum Request {
+pub(super) enum SlotRequest {
     Run(DeliveredTask),
     /// Start the persistent command if necessary, and report when it waits for a task.
     Prepare,

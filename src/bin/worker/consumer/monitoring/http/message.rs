@@ -11,7 +11,7 @@ const METHOD_NOT_ALLOWED: &str = "405 Method Not Allowed";
 const TOO_LARGE: &str = "431 Request Header Fields Too Large";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Response {
+pub struct HttpResponse {
     /// The status code and reason phrase.
     pub status: &'static str,
     /// The media type of the body.
@@ -19,7 +19,7 @@ pub struct Response {
     pub body: String,
 }
 
-impl Response {
+impl HttpResponse {
     /// Creates a response with one line of plain text.
     pub fn line(status: &'static str, text: &str) -> Self {
         Self {
@@ -59,23 +59,23 @@ const MAX_HEADERS: usize = 64;
 
 /// The parts of an HTTP request that the server uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Request {
+pub struct HttpRequest {
     /// Whether the method is HEAD.
     pub(super) is_head: bool,
     /// The path without the query.
     pub path: String,
 }
 
-impl Request {
+impl HttpRequest {
     /// Parses the bytes received so far. Returns `None` if the headers are incomplete, and the
     /// error response if the request is invalid.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Option<Self>, Response> {
-        let bad_request = || Response::line(BAD_REQUEST, "this is no request");
+    pub(super) fn parse(bytes: &[u8]) -> Result<Option<Self>, HttpResponse> {
+        let bad_request = || HttpResponse::line(BAD_REQUEST, "this is no request");
 
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         let mut head = httparse::Request::new(&mut headers);
         let parsed = head.parse(bytes).map_err(|error| match error {
-            Error::TooManyHeaders => Response::too_large(),
+            Error::TooManyHeaders => HttpResponse::too_large(),
             _ => bad_request(),
         });
         if parsed?.is_partial() {
@@ -93,7 +93,7 @@ impl Request {
         let method = head.method.unwrap_or_default();
         if !matches!(method, "GET" | "HEAD") {
             let text = "only GET and HEAD are served";
-            return Err(Response::line(METHOD_NOT_ALLOWED, text));
+            return Err(HttpResponse::line(METHOD_NOT_ALLOWED, text));
         }
 
         Ok(Some(Self {
@@ -122,13 +122,13 @@ mod tests {
     fn parses_a_request_once_complete() {
         let whole = b"GET /metrics?a=b HTTP/1.1\r\nHost: x\r\n\r\n";
         for end in 0..whole.len() {
-            assert_eq!(Request::parse(&whole[..end]), Ok(None));
+            assert_eq!(HttpRequest::parse(&whole[..end]), Ok(None));
         }
-        let request = Request {
+        let request = HttpRequest {
             is_head: false,
             path: "/metrics".to_owned(),
         };
-        assert_eq!(Request::parse(whole), Ok(Some(request)));
+        assert_eq!(HttpRequest::parse(whole), Ok(Some(request)));
     }
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
         ] {
             assert_eq!(path(target), expected, "{target}");
         }
-        let old = Request::parse(b"GET / HTTP/1.0\r\n\r\n");
+        let old = HttpRequest::parse(b"GET / HTTP/1.0\r\n\r\n");
         assert!(matches!(old, Ok(Some(_))), "HTTP/1.0 needs no Host");
     }
 
@@ -154,11 +154,11 @@ mod tests {
             b"GET / HTTP/1.1\r\n\r\n",
             b"GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n",
         ] {
-            let rejection = Request::parse(bad_request).unwrap_err();
+            let rejection = HttpRequest::parse(bad_request).unwrap_err();
             assert_eq!(rejection.status, BAD_REQUEST);
         }
         let many = format!("GET / HTTP/1.1\r\n{}\r\n", "x: y\r\n".repeat(65));
-        let rejection = Request::parse(many.as_bytes()).unwrap_err();
+        let rejection = HttpRequest::parse(many.as_bytes()).unwrap_err();
         assert_eq!(rejection.status, TOO_LARGE);
     }
 }

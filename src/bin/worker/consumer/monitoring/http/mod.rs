@@ -7,7 +7,7 @@ mod listener;
 mod message;
 
 pub use listener::{ListenAddress, SocketFile, listen};
-pub use message::{NOT_FOUND, OK, Request, Response, UNAVAILABLE};
+pub use message::{HttpRequest, HttpResponse, NOT_FOUND, OK, UNAVAILABLE};
 
 use crossbeam_channel::bounded;
 use socket2::Socket;
@@ -42,7 +42,10 @@ const MAX_REQUEST_BYTES: usize = 8 * 1024;
 const MAX_DRAIN_BYTES: usize = 64 * 1024;
 
 /// Accepts HTTP clients on `listener`, and answers each request with `handler`. Never returns.
-pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + Sync + 'static) {
+pub fn serve(
+    listener: &Socket,
+    handler: impl Fn(&HttpRequest) -> HttpResponse + Send + Sync + 'static,
+) {
     let handler = Arc::new(handler);
     let (notify_finished, finished) = bounded(1);
     let mut clients: Vec<Weak<Socket>> = Vec::new();
@@ -87,7 +90,10 @@ pub fn serve(listener: &Socket, handler: impl Fn(&Request) -> Response + Send + 
 }
 
 /// Reads one request, writes the response and waits for the client to close.
-fn serve_client(mut socket: &Socket, handler: &impl Fn(&Request) -> Response) -> io::Result<()> {
+fn serve_client(
+    mut socket: &Socket,
+    handler: &impl Fn(&HttpRequest) -> HttpResponse,
+) -> io::Result<()> {
     let deadline = Instant::now() + CONNECTION_TIMEOUT;
     let mut buffer = [0; 2048];
 
@@ -98,9 +104,9 @@ fn serve_client(mut socket: &Socket, handler: &impl Fn(&Request) -> Response) ->
             return Ok(());
         }
         request.extend_from_slice(&buffer[..count]);
-        match Request::parse(&request) {
+        match HttpRequest::parse(&request) {
             Ok(None) if request.len() < MAX_REQUEST_BYTES => {}
-            Ok(None) => break Response::too_large().serialize(),
+            Ok(None) => break HttpResponse::too_large().serialize(),
             Ok(Some(request)) if request.is_head => break handler(&request).head(),
             Ok(Some(request)) => break handler(&request).serialize(),
             Err(rejection) => break rejection.serialize(),

@@ -4,7 +4,7 @@
 use super::idle_output::IdleOutput;
 use super::program::Program;
 use crate::consumer::slots::process::readiness::awaits_input;
-use crate::consumer::slots::slot::{Request, Slot};
+use crate::consumer::slots::slot::{Slot, SlotRequest};
 use crossbeam_channel::{Receiver, Select};
 use std::time::{Duration, Instant};
 
@@ -37,7 +37,7 @@ pub(super) enum Wait {
 pub(super) fn wait_until_ready(
     program: &mut Program,
     slot: &Slot,
-    requests: &Receiver<Request>,
+    requests: &Receiver<SlotRequest>,
     output: &mut IdleOutput,
 ) -> Wait {
     let started = Instant::now();
@@ -70,7 +70,7 @@ pub(super) fn wait_until_ready(
 }
 
 /// Whether a request is waiting or the channel is closed.
-pub(super) fn has_request(requests: &Receiver<Request>) -> bool {
+pub(super) fn has_request(requests: &Receiver<SlotRequest>) -> bool {
     let mut select = Select::new();
     select.recv(requests);
     select.try_ready().is_ok()

@@ -1,7 +1,7 @@
 //! One process of a persistent command, from its start to its exit.
 
 use crate::consumer::core::ExitStatus;
-use crate::consumer::slots::process::activity::{Activity, IdleCalls, State};
+use crate::consumer::slots::process::activity::{Activity, IdleCalls, ProcessState};
 use crate::consumer::slots::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME};
 use crate::consumer::slots::process::readiness::awaits_input;
 use crate::consumer::slots::slot::Slot;
@@ -116,18 +116,18 @@ impl Program {
     pub fn settle(&mut self, sink: &mut impl Sink) {
         if self.settle_timeouts < MAX_SETTLE_TIMEOUTS {
             match self.wait_until_idle(sink) {
-                State::Idle => self.settle_timeouts = 0,
-                State::Running => self.settle_timeouts += 1,
-                State::Blocked(call) => self.activity.learn_idle_call(call),
+                ProcessState::Idle => self.settle_timeouts = 0,
+                ProcessState::Running => self.settle_timeouts += 1,
+                ProcessState::Blocked(call) => self.activity.learn_idle_call(call),
             }
         }
         self.read_for(Duration::ZERO, sink);
     }
 
-    /// Collects output until the program waits for input or exits, and then returns `State::Idle`. If a timeout expires
-    /// first, returns the state that the program is in.
-    pub fn wait_until_idle(&mut self, sink: &mut impl Sink) -> State {
-        self.wait_until(|state| state == State::Idle, sink)
+    /// Collects output until the program waits for input or exits, and then returns `ProcessState::Idle`. If a
+    /// timeout expires first, returns the state that the program is in.
+    pub fn wait_until_idle(&mut self, sink: &mut impl Sink) -> ProcessState {
+        self.wait_until(|state| state == ProcessState::Idle, sink)
     }
 
     /// Collects output until the program has finished starting, which is assumed once it blocks in a read. The read may
@@ -141,44 +141,49 @@ impl Program {
         let pid = self.child.pid();
         let stdin = self.child.stdin_inode();
         // Under a wrapper such as `timeout`, the first process never reads stdin, so check whether a descendant does.
-        let is_wrapped =
-            |state| state != State::Running && stdin.is_some_and(|inode| awaits_input(pid, inode));
+        let is_wrapped = |state| {
+            state != ProcessState::Running && stdin.is_some_and(|inode| awaits_input(pid, inode))
+        };
         self.wait_until(
-            |state| state == State::Idle || state.is_reading() || is_wrapped(state),
+            |state| state == ProcessState::Idle || state.is_reading() || is_wrapped(state),
             sink,
         );
     }
 
-    fn wait_until(&mut self, is_ready: impl Fn(State) -> bool, sink: &mut impl Sink) -> State {
+    fn wait_until(
+        &mut self,
+        is_ready: impl Fn(ProcessState) -> bool,
+        sink: &mut impl Sink,
+    ) -> ProcessState {
         for _ in 0..YIELDS {
             if is_ready(self.sample()) {
-                return State::Idle;
+                return ProcessState::Idle;
             }
             thread::yield_now();
         }
 
         let started = Instant::now();
-        let mut previous = State::Running;
+        let mut previous = ProcessState::Running;
         let mut changed_at = started;
         while started.elapsed() < SETTLE_TIMEOUT {
             let state = self.sample();
             if is_ready(state) || self.child.has_exited() {
-                return State::Idle;
+                return ProcessState::Idle;
             }
 
             if state != previous {
                 previous = state;
                 changed_at = Instant::now();
-            } else if state != State::Running && changed_at.elapsed() >= BLOCKED_TIMEOUT {
+            } else if state != ProcessState::Running && changed_at.elapsed() >= BLOCKED_TIMEOUT {
                 return state;
             }
 
             self.read_for(MIN_SAMPLE_INTERVAL.max(started.elapsed() / 8), sink);
         }
-        State::Running
+        ProcessState::Running
     }
 
-    fn sample(&mut self) -> State {
+    fn sample(&mut self) -> ProcessState {
         if self.replies == 0 {
             // Until the first reply, find the command's processes anew each time, because a wrapper may still start or
             // replace them.

@@ -15,8 +15,8 @@ use crate::consumer::slots::output::Capture;
 use crate::consumer::slots::output_file;
 use crate::consumer::slots::process::activity::IdleCalls;
 use crate::consumer::slots::process::child::PIPE_CAPACITY;
-use crate::consumer::slots::process::watchdog::Entry;
-use crate::consumer::slots::slot::{Request, Slot};
+use crate::consumer::slots::process::watchdog::WatchdogEntry;
+use crate::consumer::slots::slot::{Slot, SlotRequest};
 use crossbeam_channel::Receiver;
 use rustix::process::{Pid, Signal};
 use std::io;
@@ -47,7 +47,7 @@ const SECOND_REPLY: &str = "COMMAND replied twice to one request, so the result 
 /// slot takes from the shared queue of prefetched tasks. Closes the command at the end.
 pub(in crate::consumer::slots) fn serve(
     slot: &Slot,
-    requests: &Receiver<Request>,
+    requests: &Receiver<SlotRequest>,
     protocol: Protocol,
 ) {
     let mut runner = Runner {
@@ -68,14 +68,14 @@ pub(in crate::consumer::slots) fn serve(
 
     for request in requests {
         match request {
-            Request::Run(job) => runner.run_until_idle(job),
-            Request::Prepare => {
+            SlotRequest::Run(job) => runner.run_until_idle(job),
+            SlotRequest::Prepare => {
                 runner.prepare(requests);
-                runner.register(Entry::Idle);
+                runner.register(WatchdogEntry::Idle);
                 slot.report_prepared();
             }
-            Request::CheckOutput(_) => {}
-            Request::Retire => runner.retire(runner.idle_output()),
+            SlotRequest::CheckOutput(_) => {}
+            SlotRequest::Retire => runner.retire(runner.idle_output()),
         }
     }
 
@@ -127,7 +127,7 @@ impl Runner<'_> {
 
     /// Starts the persistent command if necessary, and waits until it is ready for the next task. If a new process
     /// fails here, nothing is reported, because the next task starts the command again and reports the problem.
-    fn prepare(&mut self, requests: &Receiver<Request>) {
+    fn prepare(&mut self, requests: &Receiver<SlotRequest>) {
         self.wait_for_restart(|| loading::has_request(requests));
 
         while !self.hides_readiness && !loading::has_request(requests) {
@@ -153,7 +153,7 @@ impl Runner<'_> {
 
     fn run_until_idle(&mut self, job: DeliveredTask) {
         self.check_idle_program();
-        self.register(Entry::Running);
+        self.register(WatchdogEntry::Running);
 
         let mut next = Some(job);
         while let Some(job) = next {
@@ -171,7 +171,7 @@ impl Runner<'_> {
             report_suspects(self.slot, &self.second_replies.take_suspects());
         }
 
-        self.register(Entry::Idle);
+        self.register(WatchdogEntry::Idle);
     }
 
     /// Sets [`Outcome::unread_for`] to how long the command's processes have kept exiting without reading a task. Also
@@ -190,7 +190,7 @@ impl Runner<'_> {
         }
     }
 
-    fn register(&mut self, entry: fn(Pid) -> Entry) {
+    fn register(&mut self, entry: fn(Pid) -> WatchdogEntry) {
         if let Some(program) = &mut self.program {
             self.slot.control().register(entry(program.child().pid()));
         }

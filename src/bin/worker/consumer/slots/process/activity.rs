@@ -38,14 +38,14 @@ pub struct IdleCalls(Rc<RefCell<Vec<c_long>>>);
 
 /// What the main threads of a command are doing.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum ProcessState {
     Running,
     /// A thread is blocked in the system call with this number, which is not known as a way to wait for input.
     Blocked(c_long),
     Idle,
 }
 
-impl State {
+impl ProcessState {
     /// Whether the command is blocked in a read of another descriptor than stdin.
     pub fn is_reading(self) -> bool {
         matches!(self, Self::Blocked(call) if READ_CALLS.contains(&call))
@@ -103,17 +103,17 @@ impl Activity {
     }
 
     /// Returns the state of the first process that is not idle, or `Idle` if all processes are idle.
-    pub fn sample(&self) -> State {
-        let is_busy = |state: &State| match state {
-            State::Running => true,
-            State::Blocked(call) => !self.idle_calls.0.borrow().contains(call),
-            State::Idle => false,
+    pub fn sample(&self) -> ProcessState {
+        let is_busy = |state: &ProcessState| match state {
+            ProcessState::Running => true,
+            ProcessState::Blocked(call) => !self.idle_calls.0.borrow().contains(call),
+            ProcessState::Idle => false,
         };
         self.probes
             .iter()
             .filter_map(Probe::sample)
             .find(is_busy)
-            .unwrap_or(State::Idle)
+            .unwrap_or(ProcessState::Idle)
     }
 }
 
@@ -135,7 +135,7 @@ struct Probe {
 
 impl Probe {
     /// Returns the state of the process, or `None` if the process no longer exists.
-    fn sample(&self) -> Option<State> {
+    fn sample(&self) -> Option<ProcessState> {
         let mut start = [0; 32];
         self.file.read_at(&mut start, 0).ok()?;
 
@@ -143,9 +143,9 @@ impl Probe {
         if let Some(name_end) = memchr::memrchr(b')', &start) {
             let is_running = matches!(start.get(name_end + 2), Some(b'R' | b'D'));
             return Some(if is_running {
-                State::Running
+                ProcessState::Running
             } else {
-                State::Idle
+                ProcessState::Idle
             });
         }
 
@@ -154,11 +154,11 @@ impl Probe {
         let call = words.next()?;
         let is_on_stdin = words.next() == Some("0x0");
         Some(match call.parse() {
-            Ok(call) if is_on_stdin && READ_CALLS.contains(&call) => State::Idle,
-            Ok(call) if POLL_CALLS.contains(&call) => State::Idle,
-            Ok(call) if self.is_wrapper && WRAPPER_CALLS.contains(&call) => State::Idle,
-            Ok(call) => State::Blocked(call),
-            Err(_) => State::Running,
+            Ok(call) if is_on_stdin && READ_CALLS.contains(&call) => ProcessState::Idle,
+            Ok(call) if POLL_CALLS.contains(&call) => ProcessState::Idle,
+            Ok(call) if self.is_wrapper && WRAPPER_CALLS.contains(&call) => ProcessState::Idle,
+            Ok(call) => ProcessState::Blocked(call),
+            Err(_) => ProcessState::Running,
         })
     }
 }
@@ -172,7 +172,10 @@ mod tests {
 
     #[test]
     fn only_a_read_of_stdin_is_idle() {
-        for (fd, expected) in [(0, State::Idle), (3, State::Blocked(SYS_read))] {
+        for (fd, expected) in [
+            (0, ProcessState::Idle),
+            (3, ProcessState::Blocked(SYS_read)),
+        ] {
             let mut file = tempfile::tempfile().unwrap();
             writeln!(file, "{SYS_read} {fd:#x} 0x7ffd5c1f0a10 0x80 0x0 0x0 0x0").unwrap();
             let probe = Probe {

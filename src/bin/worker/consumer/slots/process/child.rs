@@ -2,7 +2,7 @@
 
 use super::control::Control;
 use super::spawn::{Stdio, pipe, spawn, wait_for};
-use super::watchdog::Entry;
+use super::watchdog::WatchdogEntry;
 use crate::consumer::core::ExitStatus;
 use crate::consumer::run_output::OutputStream;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -93,9 +93,9 @@ impl Child {
 
         let stderr = File::from(stderr);
         let stderr_inode = stderr.metadata()?.ino();
-        control.register(Entry::Starting { stderr_inode });
+        control.register(WatchdogEntry::Starting { stderr_inode });
         let spawned = spawn([input, output, Some(child_stderr.as_fd())]);
-        let pid = spawned.inspect_err(|_| control.register(Entry::Empty))?;
+        let pid = spawned.inspect_err(|_| control.register(WatchdogEntry::Empty))?;
         control.attach(pid);
 
         let retained = child_stdin.filter(|_| matches!(source, Stdin::RetainedPipe));

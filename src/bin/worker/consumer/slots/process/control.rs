@@ -4,7 +4,7 @@
 use super::session;
 use super::spawn::wait_for;
 use super::suspension::Suspension;
-use super::watchdog::{Entry, Registration};
+use super::watchdog::{Registration, WatchdogEntry};
 use crate::consumer::core::ExitStatus;
 use crate::consumer::slots::lock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
@@ -123,7 +123,7 @@ impl Control {
 
     /// Records the state of the slot's command for the watchdog, the helper process that kills the commands if the
     /// worker dies.
-    pub fn register(&self, entry: Entry) {
+    pub fn register(&self, entry: WatchdogEntry) {
         if let Some(registration) = &self.registration {
             registration.set(entry);
         }
@@ -132,7 +132,7 @@ impl Control {
     /// Records `leader` as the process of the slot's new command, and delivers any signal that was requested while it
     /// was starting.
     pub fn attach(&self, leader: Pid) {
-        self.register(Entry::Running(leader));
+        self.register(WatchdogEntry::Running(leader));
         let mut state = lock(&self.state);
         state.leader = Some(leader);
 
@@ -154,7 +154,7 @@ impl Control {
 
         state.is_terminating = false;
         state.leader = None;
-        self.register(Entry::Empty);
+        self.register(WatchdogEntry::Empty);
 
         match wait_for(leader) {
             Ok(status) => match status.exit_status() {

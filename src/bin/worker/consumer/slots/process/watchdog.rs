@@ -1,9 +1,9 @@
 //! A helper process that terminates the commands of a worker that has died.
 //!
 //! The watchdog is this executable under another name. Its stdin is a pipe that nobody writes to, so it sleeps until
-//! the worker is gone. Its stdout is an unnamed file with one [`Entry`] per slot, which it reads only then. A task
-//! therefore costs the worker three small writes, and never wakes the watchdog. If the watchdog receives a stop signal,
-//! it reports that on its stderr, a pipe that the worker's [`Witness`] reads.
+//! the worker is gone. Its stdout is an unnamed file with one [`WatchdogEntry`] per slot, which it reads only then.
+//! A task therefore costs the worker three small writes, and never wakes the watchdog. If the watchdog receives a stop
+//! signal, it reports that on its stderr, a pipe that the worker's [`Witness`] reads.
 
 use super::session;
 use super::spawn::{pipe, spawn, wait_for};
@@ -30,12 +30,12 @@ const NAME: &CStr = c"wq-watchdog";
 /// `docker run` forward TERM.
 const GRACE: Duration = Duration::from_millis(300);
 
-/// The size in bytes of an encoded `Entry`, which has a tag in its upper half and a value in its lower half.
+/// The size in bytes of an encoded `WatchdogEntry`, which has a tag in its upper half and a value in its lower half.
 const ENTRY_SIZE: u64 = 16;
 
 /// The state of a slot's command, as recorded for the watchdog process, which kills the commands if the worker dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entry {
+pub enum WatchdogEntry {
     Empty,
     /// The command is being spawned, and may already run although the worker does not know its process ID yet. Until
     /// the ID is known, the process can be found by the inode of its stderr pipe.
@@ -48,7 +48,7 @@ pub enum Entry {
     Idle(Pid),
 }
 
-impl Entry {
+impl WatchdogEntry {
     fn encode(self) -> u128 {
         let number = |pid: Pid| u128::from(pid.as_raw_nonzero().get().unsigned_abs());
         match self {
@@ -88,7 +88,7 @@ pub struct Registration {
 }
 
 impl Registration {
-    pub fn set(&self, entry: Entry) {
+    pub fn set(&self, entry: WatchdogEntry) {
         // Ignore a failed write. It only means that the command would survive the worker's death, which is no reason to
         // fail the task.
         let _ = self
@@ -192,13 +192,16 @@ fn watch() -> io::Result<()> {
     Ok(())
 }
 
-fn terminate_commands(entries: Vec<Entry>) {
+fn terminate_commands(entries: Vec<WatchdogEntry>) {
     let busy: HashSet<Pid> = entries
         .iter()
-        .filter(|entry| !matches!(entry, Entry::Idle(_)))
+        .filter(|entry| !matches!(entry, WatchdogEntry::Idle(_)))
         .filter_map(|entry| entry.leader())
         .collect();
-    let all: HashSet<Pid> = entries.into_iter().filter_map(Entry::leader).collect();
+    let all: HashSet<Pid> = entries
+        .into_iter()
+        .filter_map(WatchdogEntry::leader)
+        .collect();
     if all.is_empty() {
         return;
     }
@@ -214,11 +217,11 @@ fn report_stop_signal() {
     }
 }
 
-fn read_table(table: &File) -> Vec<Entry> {
+fn read_table(table: &File) -> Vec<WatchdogEntry> {
     let encoded = (0..=u64::from(u16::MAX)).map_while(|slot| {
         let mut bytes = [0; size_of::<u128>()];
         table.read_exact_at(&mut bytes, slot * ENTRY_SIZE).ok()?;
         Some(u128::from_ne_bytes(bytes))
     });
-    encoded.filter_map(Entry::decode).collect()
+    encoded.filter_map(WatchdogEntry::decode).collect()
 }
