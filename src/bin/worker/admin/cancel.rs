@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::base::{Fault, Kind, counted, escape, interruptible};
 use work_queue::control::stream::Change;
-use work_queue::output::Report;
+use work_queue::output::{Fields, Report};
 use work_queue::queues::Cancelled;
 use work_queue::task;
 
@@ -34,6 +34,50 @@ pub enum CancelSyntax {
     Flag,
 }
 
+/// A cancellation that is ready to be stored, with the words and JSON fields that report it.
+struct Cancellation {
+    tasks: Cancelled,
+    subject: String,
+    fields: Fields,
+}
+
+impl Cancellation {
+    /// Reads the IDs on stdin if `target` asks for them, and warns of IDs that look mistaken.
+    fn new(
+        config: &Config,
+        target: CancelTarget,
+        syntax: CancelSyntax,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        Ok(match target {
+            CancelTarget::Ids(arguments) => {
+                let ids = collect_ids(config, arguments)?;
+                warn_of_batch_id(&ids, syntax, report);
+                warn_of_embedded_id(&ids, report);
+
+                Self {
+                    subject: counted(ids.count as u64, "task ID"),
+                    fields: json!({ "tasks": ids.count }),
+                    tasks: Cancelled::Ids(ids.spellings),
+                }
+            }
+            CancelTarget::Batch(batch) => Self {
+                subject: format!("batch {batch}"),
+                fields: json!({ "batch": batch }),
+                tasks: Cancelled::Batch(batch),
+            },
+            CancelTarget::Bodies(bodies) => Self {
+                subject: match bodies.as_slice() {
+                    [body] => format!("body `{}`", task::line(body)),
+                    _ => format!("{} bodies", bodies.len()),
+                },
+                fields: json!({ "bodies": bodies.len() }),
+                tasks: Cancelled::Bodies(bodies),
+            },
+        })
+    }
+}
+
 /// Whether `text` has the form of a batch ID.
 pub fn is_batch_id(text: &str) -> bool {
     text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -46,70 +90,49 @@ pub(super) fn run(
     syntax: CancelSyntax,
     report: &mut Report,
 ) -> Result<(), Fault> {
-    let (subject, fields, tasks) = match target {
-        CancelTarget::Ids(arguments) => {
-            let ids = collect_ids(config, arguments)?;
-            warn_of_batch_id(&ids, syntax, report);
-            if let Some(entry) = ids.embedded_id() {
-                report.warn_always(&format!(
-                    "`{}` is taken as one ID; give each ID alone, as a line or an argument",
-                    task::line(entry.as_bytes())
-                ));
-            }
-            let subject = counted(ids.count as u64, "task ID");
-            (
-                subject,
-                json!({ "tasks": ids.count }),
-                Cancelled::Ids(ids.spellings),
-            )
-        }
-        CancelTarget::Batch(batch) => (
-            format!("batch {batch}"),
-            json!({ "batch": batch }),
-            Cancelled::Batch(batch),
-        ),
-        CancelTarget::Bodies(bodies) => {
-            let subject = match bodies.as_slice() {
-                [body] => format!("body `{}`", task::line(body)),
-                _ => format!("{} bodies", bodies.len()),
-            };
-            (
-                subject,
-                json!({ "bodies": bodies.len() }),
-                Cancelled::Bodies(bodies),
-            )
-        }
-    };
-    let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
-    let needs_hint = matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
+    let Cancellation {
+        tasks,
+        subject,
+        fields,
+    } = Cancellation::new(config, target, syntax, report)?;
     if tasks == Cancelled::Ids(Vec::new()) {
         config.connect(report, |connection| config.existing_queue(&connection))?;
         report.json_event("cancel", || fields);
         report.note("no IDs were given, so nothing was cancelled");
         return Ok(());
     }
+
+    let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
+    let needs_hint = matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
     let bodies = match &tasks {
         Cancelled::Bodies(bodies) => bodies.clone(),
         _ => Vec::new(),
     };
+
     let survey = record(config, &Change::Cancel(tasks), report).inspect_err(|fault| {
         if fault.kind == Kind::Interrupted {
             sleep_until_next_second();
         }
     })?;
+
     report.json_event("cancel", || fields);
     report.flush();
     report.note(&format!(
         "recorded the cancellation of {subject} in queue `{}`; workers skip tasks that match",
         config.queue.name
     ));
+
     let terminated = survey
         .as_ref()
         .map_or(0, |survey| report_replies(survey, syntax, report));
-    if let Some(survey) = survey.filter(|_| terminated == 0) {
-        suggest_partial_matches(&survey, &bodies, report);
+    if terminated > 0 {
+        return Ok(());
     }
-    if needs_hint && terminated == 0 {
+
+    if let Some(survey) = &survey {
+        suggest_partial_matches(survey, &bodies, report);
+    }
+    if needs_hint {
         let hint = config.queue.name.hint("worker", "cancel --body TEXT");
         report.note(&format!(
             "this cancellation matches task IDs only; to match a body, use `{hint}`"
@@ -135,6 +158,7 @@ fn suggest_partial_matches(survey: &Survey, bodies: &[Vec<u8>], report: &Report)
         let contains = |text: &Vec<u8>| memchr::memmem::find(task.body.as_bytes(), text).is_some();
         !task.cancelled && !task.id.is_empty() && bodies.iter().any(contains)
     });
+
     for task in similar.take(MAX_SUGGESTIONS) {
         report.warn(&format!(
             "--body matches only a whole body; `{}` is still running, and has the ID {}",
@@ -151,10 +175,20 @@ fn collect_ids(config: &Config, mut arguments: Vec<String>) -> Result<IdList, Fa
         arguments.retain(|argument| argument != "-");
         ids = interruptible(config.interrupt(), || id_list::read(io::stdin().lock()))?;
     }
+
     for id in &arguments {
         ids.add_argument(id);
     }
     Ok(ids)
+}
+
+fn warn_of_embedded_id(ids: &IdList, report: &Report) {
+    if let Some(entry) = ids.embedded_id() {
+        report.warn_always(&format!(
+            "`{}` is taken as one ID; give each ID alone, as a line or an argument",
+            task::line(entry.as_bytes())
+        ));
+    }
 }
 
 fn warn_of_batch_id(ids: &IdList, syntax: CancelSyntax, report: &Report) {
@@ -162,6 +196,7 @@ fn warn_of_batch_id(ids: &IdList, syntax: CancelSyntax, report: &Report) {
         CancelSyntax::Subcommand => "--batch",
         CancelSyntax::Flag => "--cancel-batch",
     };
+
     if let Some(batch) = ids.spellings.iter().find(|id| is_batch_id(id)) {
         report.warn(&format!(
             "`{batch}` looks like a batch ID; {option} cancels all tasks of a batch"
@@ -191,6 +226,7 @@ fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) ->
         }
     }
     report.flush();
+
     match unconfirmed(survey) {
         0 if count == 0 => report.note("no running task was terminated"),
         0 => {}

@@ -44,6 +44,7 @@ impl Config {
         let management = management.zip(connector.endpoints.first());
         let management =
             management.map(|(address, node)| Management::new(address, node, &connector.options));
+
         Ok(Self {
             queue,
             dead_letters: queues.dead_letters,
@@ -84,6 +85,7 @@ impl Config {
         let signal = self.interrupt().clone();
         let (handle, when_interrupted) = interrupt_handle();
         let has_connected = Arc::clone(&self.connector.has_connected);
+
         spawn("grace", move || {
             let _ = signal.recv();
             if has_connected.load(Ordering::Relaxed) {
@@ -91,6 +93,7 @@ impl Config {
             }
             drop(handle);
         })?;
+
         let mut connector = self.connector.clone();
         connector.options.when_interrupted = when_interrupted;
         Ok(connector)
@@ -159,8 +162,10 @@ impl Refresh {
         mut show: impl FnMut() -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         const INTERVAL: Duration = Duration::from_secs(1);
+
         let mut started = Instant::now();
         show()?;
+
         while self == Self::Watch && config.sleep_until(started + INTERVAL).is_ok() {
             started = Instant::now();
             match show() {

@@ -26,6 +26,7 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
         }),
         None => find(config, None, report).map(Some),
     };
+
     match found {
         Ok(Some((queues, connection))) => {
             if queues.is_empty() {
@@ -54,10 +55,12 @@ fn delete_with_lost_history(
         }
         return delete_all(config, &queues, connection, consent, report);
     };
+
     if consent == Consent::Missing {
         emit(report, consent, "queue", history, None);
     }
     delete_all(config, &queues, connection, consent, report)?;
+
     delete_stream(history, report).map_err(|error| {
         let text = format!("cannot delete stream `{history}`: {error:#}");
         Fault::new(Kind::Other, text)
@@ -106,11 +109,13 @@ fn delete_all(
             config.dead_letters
         ));
     }
+
     let mut guard = Guard::new(config, queues);
     let unused = guard.check_all(&connection, queues);
     if consent == Consent::Given {
         unused.clone()?;
     }
+
     // The exchanges are deleted after the last queue that holds the user's messages, and before the remaining
     // bookkeeping queues.
     let users = queues
@@ -121,6 +126,7 @@ fn delete_all(
     delete_exchanges(&connection, work, consent, report)?;
     delete_queues(&mut connection, &mut guard, after, consent, report)?;
     let _ = connection.close();
+
     match consent {
         Consent::Given => Ok(()),
         Consent::Missing => unused.and(Err(Fault::new(
@@ -142,10 +148,13 @@ fn delete_queues(
             Consent::Given => guard.delete(connection, queue)?,
             Consent::Missing => (queue.counts.ready, queue.counts.ready),
         };
+
         let noun = queue.contents.noun();
         let contents = noun.map(|noun| (count, noun));
         emit(report, consent, "queue", &queue.name, contents);
-        if let Some(noun) = noun.filter(|_| count > seen) {
+
+        let Some(noun) = noun else { continue };
+        if count > seen {
             let late = counted((count - seen).into(), noun);
             report.warn_always(&format!(
                 "also deleted {late} that arrived during the deletion"
@@ -167,7 +176,10 @@ fn emit(
         Consent::Missing => ("would_delete", "Would delete"),
     };
     let mut line = format!("{verb} {kind} {}", escape(name.as_bytes()));
-    line.extend(contents.map(|(count, noun)| format!(" ({})", counted(count.into(), noun))));
+    if let Some((count, noun)) = contents {
+        line = format!("{line} ({})", counted(count.into(), noun));
+    }
+
     let fields =
         json!({ "kind": kind, "name": name, "messages": contents.map(|(count, _)| count) });
     report.event(event, || Some(line), || fields);
@@ -190,6 +202,7 @@ fn delete_exchanges(
         }
         Ok::<_, Fault>((name, is_own))
     });
+
     for result in results {
         match result? {
             (name, Some(true)) => emit(report, consent, "exchange", &name, None),

@@ -79,6 +79,7 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         let text = "--bodies and --csv cannot be combined with --log-format json";
         return Err(Fault::new(Kind::Config, text));
     }
+
     let result = match action {
         Action::Status(refresh) => status::run(config, refresh, report),
         Action::Wait(on_unknown) => wait::run(config, on_unknown, report),
@@ -99,6 +100,7 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         Action::Purge(consent) => purge::run(config, consent, report),
         Action::Delete(consent) => delete::run(config, consent, report),
     };
+
     report.flush();
     // A signal closes the connection, so a pending request fails as if the broker were lost.
     result.map_err(|fault| match fault.kind {

@@ -13,6 +13,7 @@ pub(super) fn warning<'a>(workers: impl IntoIterator<Item = &'a WorkerStatus>) -
         .filter(|worker| !worker.stream_error.is_empty())
         .collect();
     let reason = &affected.first()?.stream_error;
+
     let mut names: Vec<_> = affected
         .iter()
         .take(MAX_NAMES)
@@ -21,6 +22,7 @@ pub(super) fn warning<'a>(workers: impl IntoIterator<Item = &'a WorkerStatus>) -
     if affected.len() > MAX_NAMES {
         names.push(format!("and {} more", affected.len() - MAX_NAMES));
     }
+
     let names = names.join(", ");
     Some(format!("not obeying pause and cancel: {names}: {reason}"))
 }

@@ -22,6 +22,7 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
         let _ = connection.close();
         Ok(count)
     })?;
+
     if count > 0 {
         report.warn(
             "discarded tasks have no results, so `new_task --wait` and `--collect` will keep \
@@ -30,6 +31,7 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
     }
     let tasks = counted(count.into(), "task");
     consent.require(count, &tasks, queue)?;
+
     report.json_event(
         "emptied",
         || json!({ "queue": queue.as_str(), "tasks": count }),

@@ -26,6 +26,7 @@ pub(super) fn record(
         let appended = append_making_room(config, &mut connection, change, report)?;
         Ok((appended, connection))
     })?;
+
     let mut client =
         Client::new(config.connector.clone(), queue.clone()).with_connection(connection);
     let survey = client.broadcast(
@@ -35,6 +36,7 @@ pub(super) fn record(
         REPLY_TIMEOUT,
     );
     config.sleep_until(appended.final_at)?;
+
     match survey {
         Ok(survey) => {
             let unconfirmed = survey.replies.iter().filter(|reply| !reply.applied);
@@ -66,15 +68,18 @@ fn append_making_room(
         Err(fault) if fault.limit() == Some(Limit::Queues) => {}
         result => return result,
     }
+
     let writer = IndexWriter::new(&config.connector, &config.queue);
     for optional in OptionalQueue::DELETION_ORDER {
         writer.make_room(optional, |text| report.warn(&text));
     }
+
     let request = Request::FreeResources {
         resource: Limit::Queues,
     };
     // An error is ignored: if no queue was freed, the `append` below reports the limit.
     let _ = Client::new(config.connector.clone(), queue.clone()).broadcast(&request, REPLY_TIMEOUT);
+
     append(connection, queue, change.clone())
 }
 

@@ -25,16 +25,23 @@ impl StatsPoller {
             .failed_at
             .get()
             .is_none_or(|at| at.elapsed() >= RETRY_INTERVAL);
-        let Some(management) = config.management.as_ref().filter(|_| is_due) else {
-            return Ok(None);
+        let management = match &config.management {
+            Some(management) if is_due => management,
+            _ => return Ok(None),
         };
+
         let stats = management.queue_stats(&config.queue.name);
         match (&stats, self.failed_at.get()) {
             (Err(fault), _) if fault.kind == Kind::Interrupted => return Err(fault.clone()),
             (Err(why), None) => report.warn(&format!("unacknowledged tasks are not shown: {why}")),
             _ => {}
         }
-        self.failed_at.set(stats.is_err().then(Instant::now));
+
+        self.failed_at.set(if stats.is_err() {
+            Some(Instant::now())
+        } else {
+            None
+        });
         Ok(stats.ok())
     }
 }

@@ -17,6 +17,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     let mut delays = DelayFinder::new(&config.queue.name, &config.retry_delays);
     let stats = StatsPoller::default();
     let mut previous: Option<Counts> = None;
+
     refresh.repeat(config, || {
         let counts = poller.poll(&|text| report.warn(text), |connection| {
             Ok(Counts {
@@ -28,6 +29,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
                 paused: paused_workers(connection, name)?,
             })
         })?;
+
         let rate = previous
             .replace(counts)
             .map(|previous| counts.ready_per_second(&previous));
@@ -56,6 +58,7 @@ fn count_delayed(
             _ => report.warn(&text),
         }
     }
+
     let tasks = queues.tasks();
     queues.count_fault.map_or(Ok(tasks), Err)
 }
@@ -105,7 +108,11 @@ impl Counts {
             self.stats
                 .map(|stats| format!(", unacknowledged {}", stats.unacknowledged)),
             Some(format!(", consumers {}", self.work.consumers)),
-            (self.paused > 0).then(|| format!(" ({} paused)", self.paused)),
+            if self.paused > 0 {
+                Some(format!(" ({} paused)", self.paused))
+            } else {
+                None
+            },
             Some(format!(", {label} {delayed}, dead {}", self.dead)),
         ];
         parts.into_iter().flatten().collect()
@@ -121,6 +128,7 @@ impl Counts {
             "delayed": delayed,
             "dead": self.dead,
         });
+
         if let Some(stats) = self.stats {
             fields["unacknowledged"] = json!(stats.unacknowledged);
         }

@@ -38,6 +38,7 @@ fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
     let host = report.host().to_owned();
     let survey = record(config, &Change::Pause { host }, report)?;
     summarize(config, "pause", "paused", survey.as_ref(), report);
+
     if let Some(count @ 1..) = survey.as_ref().map(unconfirmed) {
         report.warn(&format!(
             "{} did not confirm the pause and may keep taking tasks: older workers, other \
@@ -57,6 +58,7 @@ fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
         let _ = connection.close();
         Ok(stream.is_some())
     })?;
+
     let survey = if has_stream {
         record(config, &Change::Resume, report)?
     } else {
@@ -79,6 +81,7 @@ fn summarize(
     let queue = &config.queue.name;
     let workers = survey.map(|survey| applied(survey).count() as u64);
     let running = survey.map(|survey| survey.workers().map(|worker| worker.running).sum::<u64>());
+
     let line = match workers.zip(running) {
         Some((workers @ 1.., running)) => format!(
             "queue `{queue}` is {state}: confirmed by {}, with {} running",
@@ -87,6 +90,7 @@ fn summarize(
         ),
         _ => format!("queue `{queue}` is {state}"),
     };
+
     let fields = json!({
         "queue": queue.as_str(),
         "workers": workers,
@@ -108,6 +112,7 @@ fn concurrency(
         targets: checked(targets)?,
     };
     let survey = broadcast(config, &request, report)?;
+
     for worker in applied(&survey) {
         let line = format!(
             "{}: {}, {} running",
@@ -117,6 +122,7 @@ fn concurrency(
         );
         report.event("concurrency", || Some(line), || fields(worker));
     }
+
     check_reached(config, &survey, targets, report)?;
     let refusals = applied(&survey)
         .filter(|worker| worker.slots != u64::from(slots.get()))
@@ -137,6 +143,7 @@ fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), 
         targets: checked(targets)?,
     };
     let survey = broadcast(config, &request, report)?;
+
     for worker in applied(&survey) {
         let name = worker_name(worker);
         let line = match worker.running {
@@ -148,6 +155,7 @@ fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), 
         };
         report.event("stop", || Some(line), || fields(worker));
     }
+
     check_reached(config, &survey, targets, report)?;
     if survey.replies.is_empty() {
         report.note(&format!("queue `{}` has no workers", config.queue.name));
@@ -171,6 +179,7 @@ fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Surv
             .with_connection(connection)
             .broadcast(request, REPLY_TIMEOUT)
     })?;
+
     if let Some(alarm) = &survey.alarm {
         let text = format!(
             "the broker accepts no messages for now ({alarm}); the request may still arrive when the alarm ends. You \
@@ -191,6 +200,7 @@ fn check_reached(
     report: &mut Report,
 ) -> Result<(), Fault> {
     report.flush();
+
     let missing: Vec<String> = targets
         .iter()
         .filter(|target| {
@@ -199,6 +209,7 @@ fn check_reached(
         .map(|target| format!("`{target}`"))
         .collect();
     let names_each_worker = !targets.is_empty() && targets.iter().all(Target::is_single_worker);
+
     let text = if !missing.is_empty() {
         format!(
             "no worker that matches {} replied; `{}` lists the workers",

@@ -28,6 +28,7 @@ pub(super) fn run(
         report,
         stats: StatsPoller::default(),
     };
+
     let snapshot = await_verdict(core, &queues, &config.connector, &wait)?;
     finish(config, &snapshot, on_unknown, report)
 }
@@ -75,12 +76,14 @@ fn finish(
             others => format!("{latest}, like {}", counted(others, "earlier list")),
         });
     }
+
     let dead = snapshot.dead;
     let queue = &config.queue.name;
     report.json_event(
         "idle",
         || json!({ "queue": queue.as_str(), "dead": dead.exact() }),
     );
+
     let idle = format!("queue `{queue}` is idle");
     let text = match dead {
         Count::Exactly(0) => {
@@ -108,6 +111,7 @@ fn finish(
             format!("{idle}, with {}{ages}", counted(count, "dead letter"))
         }
     };
+
     let hint = config
         .queue
         .name

@@ -62,6 +62,7 @@ impl AdminFlags {
             ids: self.id.iter().cloned().collect(),
             ..Selection::default()
         };
+
         Some(if self.status {
             Action::StatusLine(refresh(self.watch))
         } else if self.empty {

@@ -68,6 +68,7 @@ impl HistoryCommand {
             bodies,
             csv,
         } = self;
+
         let filter = Filter {
             period,
             hosts,
@@ -78,6 +79,7 @@ impl HistoryCommand {
                 .collect(),
             only_failures: failed,
         };
+
         if csv {
             Action::ListHistoryAsCsv(filter)
         } else {

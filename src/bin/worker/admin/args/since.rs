@@ -26,23 +26,28 @@ fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Option<Since> {
         time_ms: u64::try_from(time.as_millisecond()).unwrap_or(0),
         note,
     };
+
     if let Ok(ago) = duration(text) {
         return Some(at(now.checked_sub(ago).ok()?, None));
     }
     if let Ok(time) = text.parse() {
         return Some(at(time, None));
     }
+
     let civil = without_zone(text, now)?;
     let time = TimeZone::UTC.to_timestamp(civil).ok()?;
-    let note = (local.to_offset(time).seconds() != 0).then(|| {
-        let local = ZonedDateTime::new(time, local.clone());
-        format!(
-            "--since {text} is UTC, which is {} here; for local time, write {civil}{}",
-            local.strftime("%F %R"),
-            local.strftime("%:z")
-        )
-    });
-    Some(at(time, note))
+    let is_local_utc = local.to_offset(time).seconds() == 0;
+    if is_local_utc {
+        return Some(at(time, None));
+    }
+
+    let local = ZonedDateTime::new(time, local.clone());
+    let note = format!(
+        "--since {text} is UTC, which is {} here; for local time, write {civil}{}",
+        local.strftime("%F %R"),
+        local.strftime("%:z")
+    );
+    Some(at(time, Some(note)))
 }
 
 /// Parses a date with an optional time, or a time of day alone. A time of day means its latest occurrence in UTC that
@@ -55,9 +60,15 @@ fn without_zone(text: &str, now: Timestamp) -> Option<DateTime> {
     if text.contains('-') {
         return text.parse().ok();
     }
-    let time: Time = text.parse().ok().filter(|_| text.contains(':'))?;
+
+    if !text.contains(':') {
+        return None;
+    }
+
+    let time: Time = text.parse().ok()?;
     let now = TimeZone::UTC.to_datetime(now);
     let today = now.date().to_datetime(time);
+
     let days_ago = i64::from(today > now);
     today
         .checked_sub(SignedDuration::from_hours(24 * days_ago))

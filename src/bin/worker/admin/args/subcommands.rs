@@ -244,6 +244,7 @@ impl AdminCommand {
                     hosts: selection.hosts,
                     exit_codes: selection.exit_codes,
                 };
+
                 match command {
                     None => Action::SummarizeDead(selection),
                     Some(DeadCommand::List { bodies: false, .. }) => Action::ListDead(selection),

@@ -33,6 +33,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
     let mut list = IdList::default();
     let mut line = Vec::new();
     let mut total_bytes = 0;
+
     for number in 1..=MAX_LINES + 1 {
         line.clear();
         let mut bounded = input.by_ref().take(MAX_LINE_BYTES as u64 + 1);
@@ -42,6 +43,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         if line.is_empty() {
             return Ok(list);
         }
+
         if line.trim_ascii().contains(&b'\r') && !line.contains(&0) {
             return Err(format!(
                 "line {number} contains a carriage return; if the lines end with CR only, use \
@@ -56,10 +58,12 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         if total_bytes > MAX_TOTAL_BYTES {
             break;
         }
+
         let text = std::str::from_utf8(strip_bom(&line)?)
             .map_err(|_| format!("line {number} is not UTF-8"))?;
         list.add(text.trim_end_matches(['\r', '\n']));
     }
+
     Err(format!(
         "the limit is {MAX_LINES} lines and {} MiB",
         MAX_TOTAL_BYTES >> 20
@@ -72,6 +76,7 @@ impl IdList {
     pub fn add_argument(&mut self, id: &str) {
         self.count += 1;
         self.spellings.push(id.to_owned());
+
         let cleaned = id.strip_suffix('\r').filter(|id| !id.is_empty());
         self.spellings.extend(cleaned.map(str::to_owned));
     }
@@ -89,10 +94,12 @@ impl IdList {
         if line.is_empty() {
             return;
         }
+
         let trimmed = line.trim();
         let cleaned = serde_json::from_str(trimmed).unwrap_or_else(|_| trimmed.to_owned());
         self.count += 1;
         self.spellings.push(line.to_owned());
+
         // The cleaned ID is not added if it is empty, because it would then match every task that has no ID.
         if cleaned != line && !cleaned.is_empty() {
             self.spellings.push(cleaned);

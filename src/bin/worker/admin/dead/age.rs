@@ -24,6 +24,7 @@ pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<Str
         instead_of_log: None,
         delete_stream: None,
     };
+
     let ages = read_ages(&config, count, report);
     let unknown = |fault: &Fault| report.detail(&format!("cannot read the dead letters: {fault}"));
     ages.inspect_err(unknown).ok()?
@@ -35,10 +36,12 @@ fn read_ages(config: &Config, count: u64, report: &Report) -> Result<Option<Stri
     if !session.can_look_harmlessly() {
         return Ok(None);
     }
+
     let mut letters = session.letters(&all, Purpose::Look, report)?;
     if u64::from(letters.total()) != count {
         return Ok(None);
     }
+
     let deadline = Instant::now() + READ_TIME;
     let mut ages = Vec::new();
     while let Some(batch) = letters.next_batch()? {
@@ -49,6 +52,7 @@ fn read_ages(config: &Config, count: u64, report: &Report) -> Result<Option<Stri
         }
     }
     letters.requeue()?;
+
     let ends = ages.iter().min().zip(ages.iter().max());
     Ok(ends.map(|(newest, oldest)| {
         let [newest, oldest] = [*newest, *oldest].map(compact);

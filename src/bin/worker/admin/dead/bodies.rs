@@ -44,14 +44,18 @@ pub fn list_bodies(
 ) -> Result<(), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
     let mut letters = session.letters(selection, Purpose::Look, report)?;
+
     let mut copies = Copies::default();
-    let (mut empty, mut unfit, mut incomplete) = (0, 0, 0);
+    let mut empty = 0;
+    let mut unfit = 0;
+    let mut incomplete = 0;
     while let Some(mut batch) = letters.next_batch()? {
         batch.retain(|Letter { task, .. }| !copies.record(task).is_repeat);
         incomplete += batch
             .iter()
             .filter(|letter| has_options(&letter.task))
             .count() as u64;
+
         let mut list = Vec::new();
         for item in batch.iter().flat_map(|letter| letter.task.items()) {
             if report.is_terminal() {
@@ -64,11 +68,13 @@ pub fn list_bodies(
                 unfit += 1;
             }
         }
+
         let mut stdout = io::stdout();
         let written = letters.print(|| stdout.write_all(&list).and_then(|()| stdout.flush()));
         written.map_err(|error| stdout_fault(&error))?;
     }
     letters.finish(report)?;
+
     if incomplete > 0 && !report.is_terminal() {
         report.warn_always(&format!(
             "the list lacks the headers or priority of {}; `dead replay` keeps them",
@@ -81,6 +87,7 @@ pub fn list_bodies(
             counted(empty, "empty task")
         ));
     }
+
     let remedy = match terminator {
         _ if unfit == 0 => return Ok(()),
         Terminator::Newline => {

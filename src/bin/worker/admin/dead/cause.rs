@@ -36,6 +36,7 @@ impl Cause {
             header("x-first-death-reason").map(|why| format!("dead-lettered by the broker: {why}"));
         let error = header(headers::ERROR).or(by_broker);
         let error = error.as_deref().unwrap_or("no reason given");
+
         let stderr = header(headers::STDERR).unwrap_or_default();
         Self::new(error, &stderr, &task.body, task.id())
     }
@@ -49,6 +50,7 @@ impl Cause {
         {
             status = std::mem::take(&mut message);
         }
+
         // If the command was killed, its stderr is ignored, because it holds progress output, not an error message.
         let was_killed = !status.is_empty() && !status.starts_with(STATUS_PREFIXES[0]);
         let line = error_line(stderr.as_bytes());
@@ -56,6 +58,7 @@ impl Cause {
         if let Some(line) = line.filter(|line| !was_killed && !error.contains(&**line)) {
             message = format!("{message}: {}", bounded(line.as_bytes()));
         }
+
         Self {
             status: status.into(),
             message: message.into(),
@@ -86,7 +89,7 @@ impl Cause {
         let mut words = Vec::new();
         self.replace_variables(|text| {
             let is_word = text.chars().all(char::is_alphabetic) && text != self.body.trim();
-            words.push(is_word.then(|| text.into()));
+            words.push(if is_word { Some(text.into()) } else { None });
             ""
         });
         words
@@ -103,6 +106,7 @@ impl Cause {
         let fragments = fragments(&self.body, &self.id);
         let mut pattern = self.status.to_string();
         let mut rest = &*self.message;
+
         while let Some(next) = rest.chars().next() {
             let before = &self.message[..self.message.len() - rest.len()];
             let is_inside_word = next.is_alphanumeric() && before.ends_with(char::is_alphanumeric);
@@ -111,6 +115,7 @@ impl Cause {
             } else {
                 skip_variable(rest, &fragments)
             };
+
             if let Some(after) = after_variable {
                 pattern.push_str(replacement(&rest[..rest.len() - after.len()]));
                 rest = after;
@@ -134,6 +139,7 @@ impl Cause {
             let Some(pattern) = pattern.strip_prefix(&*self.status) else {
                 return false;
             };
+
             let mut literals = pattern.split(PLACEHOLDER);
             let mut rest = self
                 .message
@@ -170,6 +176,7 @@ fn fragments<'a>(body: &'a str, id: &'a str) -> Vec<&'a str> {
         .take(MAX_FIELDS);
     let words = body.split_whitespace().take(MAX_FIELDS);
     let quoted = body.split('"').take(4 * MAX_FIELDS);
+
     let mut fragments = vec![id];
     for field in columns
         .chain(words)
@@ -180,6 +187,7 @@ fn fragments<'a>(body: &'a str, id: &'a str) -> Vec<&'a str> {
         let (directory, name) = field.rsplit_once('/').unwrap_or(("", field));
         fragments.extend([field, stem(field), directory, name, stem(name)]);
     }
+
     fragments.retain(|fragment| fragment.contains(char::is_alphanumeric));
     fragments.sort_unstable();
     fragments.dedup();
@@ -195,7 +203,8 @@ fn stem(path: &str) -> &str {
 fn skip_address(text: &str) -> Option<&str> {
     let digits = text.strip_prefix("0x")?;
     let rest = digits.trim_start_matches(|c: char| c.is_ascii_hexdigit());
-    (digits.len() - rest.len() > 8).then_some(rest)
+    let is_address = digits.len() - rest.len() > 8;
+    if is_address { Some(rest) } else { None }
 }
 
 /// If `text` starts with a time such as `10:21:40,123` or `2026-01-31T10:21:40Z`, returns the text after it.
@@ -204,8 +213,13 @@ fn skip_timestamp(text: &str) -> Option<&str> {
     let is_part = |byte: &u8| byte.is_ascii_digit() || b"-+:.,TZ".contains(byte);
     let length = text.bytes().take(LONGEST).take_while(is_part).count();
     let time = text[..length].trim_end_matches([':', '.', ',']);
+
     let is_time = time.starts_with(|c: char| c.is_ascii_digit()) && time.matches(':').count() >= 2;
-    is_time.then(|| &text[time.len()..])
+    if is_time {
+        Some(&text[time.len()..])
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]

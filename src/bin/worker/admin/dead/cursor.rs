@@ -54,6 +54,7 @@ impl<'a> Marker<'a> {
     ) -> Result<Option<Self>, Fault> {
         let mut consumer =
             channel.consume(connection, queue.as_str(), ConsumeOptions::new(1.into()))?;
+
         let deadline = Instant::now() + DELIVERY_TIMEOUT;
         let mut is_empty = false;
         while Instant::now() < deadline {
@@ -65,16 +66,19 @@ impl<'a> Marker<'a> {
                     is_acknowledged: false,
                 }));
             }
+
             if is_empty {
                 for late in consumer.cancel()? {
                     channel.requeue(late.token)?;
                 }
                 return Ok(None);
             }
+
             // Even if the count is 0, try once more to receive: the broker may have sent this consumer the last message
             // just before counting. That message would have arrived by the time the count does.
             is_empty = count(channel, queue)?.ready == 0;
         }
+
         let text = format!("queue `{queue}` does not deliver its dead letters");
         Err(Fault::new(Kind::NotAccepted, text))
     }
@@ -91,6 +95,7 @@ fn count(channel: &Channel, queue: &QueueName) -> Result<Declared, Fault> {
         }
         thread::sleep(Duration::from_millis(20));
     }
+
     let text = format!("the broker cannot count the dead letters in queue `{queue}`");
     Err(Fault::new(Kind::NotAccepted, text))
 }
@@ -140,6 +145,7 @@ impl<'a> Cursor<'a> {
         let Some(marker) = Marker::start(connection, channel, queue)? else {
             return Ok(None);
         };
+
         let counts = count(channel, queue)?;
         Ok(Some(Self {
             connection,
@@ -182,12 +188,14 @@ impl<'a> Cursor<'a> {
         if self.unfetched == 0 {
             return Ok(vec![first]);
         }
+
         let first_token = first.token;
         self.groups.push(Group {
             last: first_token,
             unsettled: 1,
         });
         let batch = self.fetch_after(first, on_progress)?;
+
         // Start a new marker (a consumer that holds one message, to show other commands that the queue is being read)
         // on the next message. If no message is left, the old marker stays until the cursor is closed.
         if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
@@ -199,6 +207,16 @@ impl<'a> Cursor<'a> {
         Ok(batch)
     }
 
+    /// Returns how many messages to fetch after `first`, judging their size by that of `first`.
+    fn prefetch_after(&self, first: &Delivery, fetched: u32) -> u16 {
+        let size = first.body.len() + first.properties.header_len() + MESSAGE_OVERHEAD;
+        let limit = fetched as usize * BATCH_GROWTH;
+        let count = (BATCH_BYTES / size)
+            .min(limit)
+            .min(self.unfetched as usize - 1);
+        u16::try_from(count).unwrap_or(u16::MAX)
+    }
+
     /// Fetches a batch that starts with `first`. Leaves at least one message in the queue, so that a `Marker` (a
     /// consumer that shows other commands that the queue is being read) has a message to hold.
     fn fetch_after(
@@ -207,20 +225,17 @@ impl<'a> Cursor<'a> {
         mut on_progress: impl FnMut(u32),
     ) -> Result<Vec<Delivery>, Fault> {
         let fetched = self.total.saturating_sub(self.unfetched);
-        let size = first.body.len() + first.properties.header_len() + MESSAGE_OVERHEAD;
-        let limit = fetched as usize * BATCH_GROWTH;
-        let count = (BATCH_BYTES / size)
-            .min(limit)
-            .min(self.unfetched as usize - 1);
-        let count = u16::try_from(count).unwrap_or(u16::MAX);
+        let count = self.prefetch_after(&first, fetched);
         let mut batch = vec![first];
         if count == 0 {
             return Ok(batch);
         }
+
         let options = ConsumeOptions::new(count.into());
         let mut consumer = self
             .channel
             .consume(self.connection, self.queue.as_str(), options)?;
+
         let mut body_bytes = 0;
         for number in 1..=u32::from(count) {
             let Some(delivery) = receive(&mut consumer, self.queue)? else {
@@ -234,6 +249,7 @@ impl<'a> Cursor<'a> {
             }
         }
         batch.extend(consumer.cancel()?);
+
         if let [_, rest @ ..] = batch.as_slice() {
             let unsettled = u32::try_from(rest.len()).unwrap_or(u32::MAX);
             // The subtraction saturates in case the broker delivers more messages than the prefetch allows.
@@ -261,6 +277,7 @@ impl<'a> Cursor<'a> {
             marker.is_acknowledged |= tokens.contains(&marker.token);
             tokens.retain(|token| *token != marker.token);
         }
+
         for token in &tokens {
             let index = self.groups.partition_point(|group| group.last < *token);
             if let Some(group) = self.groups.get_mut(index) {
@@ -276,6 +293,7 @@ impl<'a> Cursor<'a> {
         let Some(mut marker) = self.marker.take() else {
             return Ok(());
         };
+
         // `marker` is the only consumer that is still active, and holds one message. Requeue the messages in their
         // original order: the other messages first if the marker's is the last. Otherwise cancel the marker before
         // requeuing anything, because it would receive the requeued messages again.
@@ -286,6 +304,7 @@ impl<'a> Cursor<'a> {
         if is_last {
             self.requeue_groups()?;
         }
+
         marker.consumer.cancel()?;
         if marker.is_acknowledged {
             self.acknowledge(vec![marker.token])?;
@@ -293,6 +312,7 @@ impl<'a> Cursor<'a> {
             self.channel.requeue(marker.token)?;
         }
         self.requeue_groups()?;
+
         // Wait until our consumers are gone from the count. A quorum queue counts a cancelled
         // consumer until its messages are acknowledged or requeued.
         self.wait_for(|counts| counts.consumers <= self.other_consumers)
@@ -308,6 +328,7 @@ impl<'a> Cursor<'a> {
         if groups.is_empty() {
             return Ok(());
         }
+
         let mut expected = self.channel.inspect(self.queue.as_str())?.ready;
         let mut is_counting = true;
         for group in groups {

@@ -21,11 +21,13 @@ pub fn discard(
 ) -> Result<(), Fault> {
     let queue = &config.dead_letters;
     let session = Session::open(config, queue, report)?;
+
     let purpose = match consent {
         Consent::Given => Purpose::Remove,
         Consent::Missing => Purpose::Look,
     };
     let mut letters = session.letters(selection, purpose, report)?;
+
     while let Some(batch) = letters.next_batch()? {
         if consent == Consent::Missing {
             continue;
@@ -40,13 +42,16 @@ pub fn discard(
                     json!({ "id": letter.task.id() }),
                 );
             }
+
             letters.print(|| report.flush());
             report.result()?;
             letters.acknowledge(group.iter().map(|letter| letter.token).collect())?;
         }
     }
+
     let count = letters.selected();
     letters.finish(report)?;
+
     let what = counted(count.into(), "dead letter");
     consent.require(count, &what, queue)?;
     report.note(&format!("{what} discarded from queue `{queue}`"));

@@ -50,12 +50,16 @@ impl Selection {
             ("host", &self.hosts),
             ("exit code", &exit_codes),
         ];
+
         let criteria: Vec<String> = lists
             .into_iter()
             .filter(|(_, values)| !values.is_empty())
             .map(|(name, values)| format!("the {name} `{}`", values.join("` or `")))
             .collect();
-        (!criteria.is_empty()).then(|| criteria.join(" and "))
+        if criteria.is_empty() {
+            return None;
+        }
+        Some(criteria.join(" and "))
     }
 }
 
@@ -109,11 +113,13 @@ impl Copies {
                 is_repeat: false,
             };
         }
+
         // The hash omits the broker's own headers, which count deliveries and so differ between copies.
         let key = self
             .0
             .hasher()
             .hash_one((&task.body, task.properties.for_republish()));
+
         let count = self.0.entry(key).or_default();
         *count += 1;
         Recorded {

@@ -86,11 +86,13 @@ impl<'a> Letters<'a> {
         let Some(cursor) = &mut self.cursor else {
             return Ok(None);
         };
+
         let total = cursor.total().into();
         let batch = cursor.next_batch(|read| self.bar.count(read.into(), total, "dead letters"))?;
         if batch.is_empty() {
             return Ok(None);
         }
+
         let mut selected = Vec::new();
         let mut kept = Vec::new();
         for letter in batch.into_iter().map(Letter::from) {
@@ -101,17 +103,23 @@ impl<'a> Letters<'a> {
                     .failed_before
                     .is_some_and(|began| failed_since(&letter.task, began));
             let is_selected = is_match && !is_too_new;
+
             self.read += 1;
             self.too_new += u32::from(is_too_new);
             self.selected += u32::from(is_selected);
+
             let origin = letter.task.properties.header(headers::QUEUE);
             let is_foreign = origin.is_some_and(|origin| origin != self.scope.work.as_str());
             self.foreign += u32::from(is_selected && is_foreign);
-            kept.extend(
-                (!is_selected || self.scope.purpose == Purpose::Look).then_some(letter.token),
-            );
-            selected.extend(is_selected.then_some(letter));
+
+            if !is_selected || self.scope.purpose == Purpose::Look {
+                kept.push(letter.token);
+            }
+            if is_selected {
+                selected.push(letter);
+            }
         }
+
         cursor.keep(&kept);
         Ok(Some(selected))
     }
@@ -142,6 +150,7 @@ impl<'a> Letters<'a> {
     /// has criteria that no letter met.
     pub(super) fn finish(mut self, report: &Report) -> Result<(), Fault> {
         self.requeue()?;
+
         let queue = self.scope.queue;
         if self.too_new > 0 {
             let letters = counted(self.too_new.into(), "dead letter");
@@ -157,6 +166,7 @@ impl<'a> Letters<'a> {
                 self.scope.work
             ));
         }
+
         if self.read < self.total() {
             let text = format!(
                 "only {} of {} dead letters could be read; another client has taken the others \

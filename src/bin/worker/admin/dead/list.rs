@@ -21,6 +21,7 @@ const LAST_LINES: usize = 3;
 pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
     let mut letters = session.letters(selection, Purpose::Look, report)?;
+
     let mut copies = Copies::default();
     // Only the text to print is kept for each dead letter, because all their bodies may not fit in memory.
     let mut entries = Vec::new();
@@ -37,29 +38,41 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
                 entries.push((recorded.key, Entry::new(&task)));
             }
         }
+
         letters.print(|| report.flush());
         report.result()?;
     }
     letters.requeue()?;
-    let detail = match terminal_size() {
-        None => Detail::Pipe,
-        Some(_) if entries.len() == 1 => Detail::Whole,
-        Some((_, width)) => Detail::LastLines { width },
-    };
-    for (key, entry) in &entries {
-        let text = || Some(entry.text(copies.count(*key), detail));
-        report.event("dead_letter", text, || json!({}));
-        report.flush();
-    }
-    if matches!(detail, Detail::LastLines { .. }) && entries.iter().any(|(_, it)| it.has_more()) {
-        report
-            .note("to see a dead letter's whole stderr and the name of its log file, add --id ID");
-    }
+
+    print_entries(&entries, &copies, report);
+
     note_total(config, letters.total(), report);
     if letters.total() == 0 {
         point_to_retries(config, report);
     }
     letters.finish(report)
+}
+
+/// Prints `entries`, each of which comes with its key in `copies`, in as much detail as suits the output.
+fn print_entries(entries: &[(Option<u64>, Entry)], copies: &Copies, report: &mut Report) {
+    let detail = match terminal_size() {
+        None => Detail::Pipe,
+        Some(_) if entries.len() == 1 => Detail::Whole,
+        Some((_, width)) => Detail::LastLines { width },
+    };
+
+    for (key, entry) in entries {
+        let text = || Some(entry.text(copies.count(*key), detail));
+        report.event("dead_letter", text, || json!({}));
+        report.flush();
+    }
+
+    if matches!(detail, Detail::LastLines { .. })
+        && entries.iter().any(|(_, entry)| entry.has_more())
+    {
+        report
+            .note("to see a dead letter's whole stderr and the name of its log file, add --id ID");
+    }
 }
 
 /// How much of a dead letter's stderr is shown, and in what form.
@@ -91,6 +104,7 @@ impl Entry {
         let error = header(headers::ERROR).unwrap_or_else(|| "no reason given".to_owned());
         let attempts = counted(headers::count(task, headers::ATTEMPTS), "attempt");
         let stderr = task.properties.header(headers::STDERR).unwrap_or_default();
+
         Self {
             heading: format!("{failed_at} {}", escape(task.id().as_bytes())),
             details: format!(" after {attempts} on {host}: {error}\n    {}", task.line()),
@@ -112,6 +126,7 @@ impl Entry {
             1 => format!("{heading}{details}"),
             _ => format!("{heading} (×{copies}){details}"),
         }];
+
         let stderr = visible_lines(&self.stderr).map(|line| escape(line.as_bytes()));
         let log = self.log.iter().map(|log| format!("log: {log}"));
         match detail {

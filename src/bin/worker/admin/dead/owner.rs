@@ -33,16 +33,20 @@ impl<'a> OwnerCheck<'a> {
             let origin = origin.or_else(|| properties.header("x-first-death-queue"));
             origin.as_deref() == Some(self.work.as_str())
         };
+
         if self.session.has_readers()? {
             return Ok(self.session.peek()?.as_ref().is_none_or(is_own));
         }
+
         let all = Selection::default();
         let mut letters = self.session.letters(&all, Purpose::Look, report)?;
+
         // Check the first message before fetching a whole batch. The queue may be somebody's work queue that merely has
         // the name of a dead-letter queue, and fetching would raise the delivery count of its tasks.
         if !letters.peek().is_none_or(is_own) {
             return Ok(false);
         }
+
         while let Some(batch) = letters.next_batch()? {
             if !batch.iter().all(|letter| is_own(&letter.task.properties)) {
                 return Ok(false);

@@ -14,6 +14,7 @@ pub(super) fn point_to_retries(config: &Config, report: &Report) {
     if report.is_quiet() {
         return;
     }
+
     let connector = config.connector.without_retries();
     let Ok(mut connection) = connector.connect() else {
         return;
@@ -23,14 +24,18 @@ pub(super) fn point_to_retries(config: &Config, report: &Report) {
     let Some(snapshot) = snapshot.ok().filter(|snapshot| snapshot.remaining() > 0) else {
         return;
     };
+
     // The failure count of a worker is lost when the worker exits, so a total of 0 proves nothing. In that case the
     // history is read, because it outlasts the workers.
     let failed = snapshot.total(|worker| worker.failed);
-    let recorded = (failed == 0).then(|| awaiting_retry(config, None).min(snapshot.remaining()));
-    if let Some(count @ 1..) = recorded {
-        let hint = config.queue.name.hint("worker", "history list --failed");
-        return note_awaiting_retry(count, TASK.as_str(), &hint, report);
+    if failed == 0 {
+        let count = awaiting_retry(config, None).min(snapshot.remaining());
+        if count > 0 {
+            let hint = config.queue.name.hint("worker", "history list --failed");
+            return note_awaiting_retry(count, TASK.as_str(), &hint, report);
+        }
     }
+
     let reason = match failed {
         0 => format!(
             "{} only after its last retry",
@@ -54,6 +59,7 @@ pub fn note_awaiting_retry(count: u64, noun: &str, hint: &str, report: &Report) 
         "have failed and wait"
     };
     let tasks = counted(count, noun);
+
     report.note(&format!("{tasks} {verbs} for a retry; to see the errors:"));
     report.line_on_stderr(&format!("  {hint}"));
 }

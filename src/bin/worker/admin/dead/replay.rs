@@ -38,6 +38,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         report.note(&format!("queue `{}` is empty", config.dead_letters));
         return letters.finish(report);
     }
+
     let mut replay = Replay {
         config,
         report,
@@ -48,9 +49,11 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         counts: Counts::default(),
         fault: None,
     };
+
     let mut core = Core::new(publisher_config(session.work_queue()), Instant::now());
     core.prepare(&Destination::Work);
     let (mut core, ended) = Driver::new(session.connector().clone(), core, &mut replay).run();
+
     let unfinished = core.take_unfinished().into_iter();
     let undecided = unfinished.filter(|(_, _, sent)| *sent == Sent::Perhaps);
     replay.finish(ended, undecided.count() as u64)
@@ -137,6 +140,7 @@ impl Replay<'_> {
         let settled = self
             .acknowledge_finished()
             .and_then(|()| self.letters.requeue());
+
         let Counts {
             confirmed, copies, ..
         } = self.counts;
@@ -149,6 +153,7 @@ impl Replay<'_> {
             text = format!("{text}; {copies} removed as duplicates of those tasks");
         }
         self.letters.print(|| self.report.note(&text));
+
         let in_both = if settled.is_err() {
             confirmed + undecided
         } else {
@@ -159,6 +164,7 @@ impl Replay<'_> {
             self.warn(&format!("up to {tasks} may be in both the work queue and the dead-letter queue, and would run \
                 twice after another replay"));
         }
+
         self.fault.take().map_or(ended, Err).and(settled)?;
         self.letters.finish(self.report)
     }
@@ -183,6 +189,7 @@ impl MessageSource for Replay<'_> {
         if !core.has_room(&Destination::Work, now) {
             return;
         }
+
         for Letter { task, token } in unsent {
             // A duplicate of an earlier dead letter can be removed without being sent. The task cannot be lost, because
             // the earlier letter stays in the queue until the broker has confirmed its replay.
@@ -191,6 +198,7 @@ impl MessageSource for Replay<'_> {
                 self.finished.push(token);
                 continue;
             }
+
             self.counts.published += 1;
             let message = Message {
                 number: self.counts.published,

@@ -7,7 +7,7 @@ use crate::admin::config::Config;
 use crate::observe::readers;
 use std::time::{Duration, Instant, SystemTime};
 use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::amqp::{BrokerVersion, Channel, Connection, Properties};
+use work_queue::amqp::{BrokerVersion, Channel, Connection, Declared, Properties};
 use work_queue::base::refusal::Mismatch;
 use work_queue::base::{Fault, Kind, jittered};
 use work_queue::output::Report;
@@ -58,6 +58,7 @@ impl<'a> Session<'a> {
         let began = SystemTime::now();
         let work = &config.queue.name;
         let connector = config.connector_with_grace(SIGNAL_GRACE)?;
+
         let first_step = |mut connection: Connection| {
             connection.hide_latency();
             if inspect(&mut connection, queue.as_str())?.is_some() {
@@ -69,8 +70,10 @@ impl<'a> Session<'a> {
             }
             Ok((None, connection))
         };
+
         let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
         let (channel, connection) = connector.connect_with(None, first_step, retrying)?;
+
         Ok(Self {
             config,
             queue,
@@ -100,15 +103,21 @@ impl<'a> Session<'a> {
             Some(channel) => self.take_turn(channel, report)?,
             None => Turn::default(),
         };
+
+        // Exclude the tasks that failed after this command began, but only if it had to wait for another reader.
+        // Without a wait, such tasks are queued behind the letters that will be read, so the check, which depends
+        // on the workers' clocks, is needless.
+        let failed_before = match purpose {
+            Purpose::Remove if has_waited => Some(self.began),
+            Purpose::Remove | Purpose::Look => None,
+        };
+
         let scope = Scope {
             queue: self.queue,
             work: &self.config.queue.name,
             selection,
             purpose,
-            // Exclude the tasks that failed after this command began, but only if it had to wait for another reader.
-            // Without a wait, such tasks are queued behind the letters that will be read, so the check, which depends
-            // on the workers' clocks, is needless.
-            failed_before: (purpose == Purpose::Remove && has_waited).then_some(self.began),
+            failed_before,
         };
         Ok(Letters::new(scope, cursor, self.config.interrupt(), report))
     }
@@ -121,6 +130,7 @@ impl<'a> Session<'a> {
         if channel.count(self.queue.as_str())?.ready == 0 {
             return Ok(None);
         }
+
         Ok(self
             .cursor(channel)?
             .and_then(|cursor| cursor.peek().cloned()))
@@ -135,6 +145,7 @@ impl<'a> Session<'a> {
                 .arguments(&self.config.queue, QueueType::Classic);
             channel.declare(self.queue.as_str(), &arguments).is_ok()
         };
+
         let may_declare = self.channel.is_some() && self.config.queue.declare == Declare::Yes;
         self.connection.version() >= FIRST_WITH_FREE_REQUEUES
             || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
@@ -148,11 +159,17 @@ impl<'a> Session<'a> {
         if work.declare == Declare::No || work.max_priority.is_some() {
             return work;
         }
+
         // Only a mismatch of arguments matters here. Any other fault recurs when the publisher declares the queue.
         let mut connection = self.connection.share();
         let exists = matches!(inspect(&mut connection, work.name.as_str()), Ok(Some(_)));
-        let fault = exists.then(|| work.open(&mut connection).err()).flatten();
+        let fault = if exists {
+            work.open(&mut connection).err()
+        } else {
+            None
+        };
         let mismatch = fault.and_then(|fault| Mismatch::parse(&fault.reply()?.text));
+
         let is_optional = |name: &str| name.starts_with("x-") && name != "x-queue-type";
         if mismatch.is_some_and(|found| is_optional(&found.argument)) {
             work.declare = Declare::No;
@@ -162,12 +179,11 @@ impl<'a> Session<'a> {
 
     pub(super) fn has_readers(&self) -> Result<bool, Fault> {
         let queue = self.queue.as_str();
-        let counts = self.channel.as_ref().map(|channel| channel.count(queue));
-        Ok(readers(
-            &self.connection,
-            queue,
-            counts.transpose()?.unwrap_or_default(),
-        ) > 0)
+        let counts = match &self.channel {
+            Some(channel) => channel.count(queue)?,
+            None => Declared::default(),
+        };
+        Ok(readers(&self.connection, queue, counts) > 0)
     }
 
     fn take_turn<'s>(&'s self, channel: &'s Channel, report: &Report) -> Result<Turn<'s>, Fault> {
@@ -175,17 +191,20 @@ impl<'a> Session<'a> {
         let started = Instant::now();
         let mut has_waited = false;
         let mut was_empty = false;
+
         loop {
             let counts = channel.count(queue)?;
             let is_free = readers(&self.connection, queue, counts) == 0;
             if is_free && counts.ready == 0 {
-                if std::mem::replace(&mut was_empty, true) {
+                if was_empty {
                     return Ok(Turn::default());
                 }
+                was_empty = true;
                 self.config.sleep_until(Instant::now() + RECOUNT_DELAY)?;
                 continue;
             }
             was_empty = false;
+
             // Start reading if no other client is. If another command turns out to have started at the same moment, the
             // filter below drops the cursor, which requeues the letter that it has received.
             let cursor = if is_free { self.cursor(channel)? } else { None };
@@ -197,6 +216,7 @@ impl<'a> Session<'a> {
                     has_waited,
                 });
             }
+
             if matches!(self.connector.retry_for, RetryFor::AtMost(limit) if started.elapsed() >= limit)
             {
                 let text = format!(
@@ -206,7 +226,9 @@ impl<'a> Session<'a> {
                 );
                 return Err(Fault::new(Kind::NotAccepted, text));
             }
-            if !std::mem::replace(&mut has_waited, true) {
+
+            if !has_waited {
+                has_waited = true;
                 report.note(&format!(
                     "waiting for another client that is reading queue `{}`",
                     self.queue

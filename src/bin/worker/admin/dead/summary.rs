@@ -26,12 +26,21 @@ const MAX_EXAMPLES: usize = 3;
 /// Prints the causes of the selected dead letters, the most frequent first.
 pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
     let (groups, letters) = read_groups(config, selection, report)?;
+
     for (rank, group) in groups.iter().enumerate() {
-        let text = || (rank < MAX_CAUSES).then(|| group.text());
+        let text = || {
+            if rank < MAX_CAUSES {
+                Some(group.text())
+            } else {
+                None
+            }
+        };
         report.event("dead_cause", text, || group.fields());
         report.flush();
     }
-    if let Some(rest @ [_, ..]) = groups.get(MAX_CAUSES..).filter(|_| !report.is_json()) {
+
+    if groups.len() > MAX_CAUSES && !report.is_json() {
+        let rest = &groups[MAX_CAUSES..];
         let tasks = counted(rest.iter().map(|group| group.count).sum(), "task");
         let causes = counted(rest.len() as u64, "other cause");
         let hint = config
@@ -40,6 +49,7 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
             .dead_letter_hint(&config.dead_letters, "dead list");
         report.note(&format!("not shown: {tasks} with {causes}; see `{hint}`"));
     }
+
     note_total(config, letters, report);
     if letters == 0 {
         point_to_retries(config, report);
@@ -87,9 +97,11 @@ fn read_groups(
 ) -> Result<(Vec<Group>, u32), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
     let mut letters = session.letters(selection, Purpose::Look, report)?;
+
     let groups = group_by_pattern(&mut letters)?;
     let total = letters.total();
     letters.finish(report)?;
+
     drop(session);
     Ok((merged(groups), total))
 }
@@ -98,11 +110,13 @@ fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
     let mut copies = Copies::default();
     let mut groups: Vec<Group> = Vec::new();
     let mut positions = HashMap::new();
+
     while let Some(batch) = letters.next_batch()? {
         for Letter { task, .. } in batch {
             if copies.record(&task).is_repeat {
                 continue;
             }
+
             let mut group = Group::of(&task);
             let position = *positions
                 .entry(Rc::clone(&group.pattern))
@@ -116,6 +130,7 @@ fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
             }
         }
     }
+
     // If a placeholder stands for the same word in all tasks of a group, the word is put back into the pattern.
     for group in groups.iter_mut().filter(|group| group.count > 1) {
         group.pattern = group.cause.pattern_with(&group.words).into();
@@ -127,6 +142,7 @@ fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
 /// matches the larger group's error pattern.
 fn merged(mut groups: Vec<Group>) -> Vec<Group> {
     groups.sort_unstable_by(|one, other| one.rank().cmp(&other.rank()));
+
     let mut frequent: Vec<Group> = Vec::new();
     // The groups are merged in place to save memory, since every dead letter may have a group of its own.
     groups.retain_mut(|group| {
@@ -138,6 +154,7 @@ fn merged(mut groups: Vec<Group>) -> Vec<Group> {
         }
         false
     });
+
     frequent.sort_by_key(|group| Reverse(group.count));
     groups.splice(..0, frequent);
     groups
@@ -189,8 +206,10 @@ impl Group {
 
     fn absorb(&mut self, other: &mut Self) {
         self.count += other.count;
+
         let room = MAX_EXAMPLES - self.examples.len();
         self.examples.extend(other.examples.drain(..).take(room));
+
         for (host, count) in other.hosts.drain(..) {
             match self.hosts.binary_search_by(|(known, _)| known.cmp(&host)) {
                 Ok(position) => self.hosts[position].1 += count,
@@ -228,6 +247,7 @@ impl Group {
             .take(MAX_HOSTS)
             .map(|(host, count)| format!("{} ({count})", line(host.as_bytes())))
             .collect();
+
         match hosts.len() {
             0 => "unknown".to_owned(),
             1..=MAX_HOSTS => shown.join(", "),

@@ -75,8 +75,13 @@ pub(super) fn is_own_exchange(
         Err(fault) if has_code(&fault, 404) => return Ok(None),
         result => result?,
     }
-    let flag_kind = (name == Auxiliary::StreamExchange.name(work)).then_some(ExchangeKind::Direct);
-    for kind in flag_kind.into_iter().chain([ExchangeKind::Fanout]) {
+
+    let kinds: &[ExchangeKind] = if name == Auxiliary::StreamExchange.name(work) {
+        &[ExchangeKind::Direct, ExchangeKind::Fanout]
+    } else {
+        &[ExchangeKind::Fanout]
+    };
+    for &kind in kinds {
         match connection.channel()?.declare_exchange(name, kind) {
             Err(fault) if has_code(&fault, 406) => {}
             result => return result.map(|()| Some(true)),
@@ -95,6 +100,7 @@ pub(super) fn find_queues(
     let work = &config.queue.name;
     let dead = work.dead_letters();
     let open = || OwnerCheck::open(config, &dead, report);
+
     // Count all queues before reading the dead letters, which may take long. A message that arrives meanwhile then
     // exceeds these counts, and stops the deletion.
     let (existing, mut check) = connection.overlap(
@@ -102,10 +108,11 @@ pub(super) fn find_queues(
         |connection| {
             let opens_ahead = connection.hide_latency()
                 && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_)));
-            opens_ahead.then(open)
+            if opens_ahead { Some(open()) } else { None }
         },
     );
     let existing = existing?;
+
     let verdicts = connection.batch(&existing, |connection, (candidate, _)| {
         candidate.is_own(work, connection)
     });
@@ -115,6 +122,7 @@ pub(super) fn find_queues(
             .unwrap_or_else(open)?
             .has_only_own_letters(report)
     };
+
     let mut queues = Vec::new();
     for ((candidate, counts), is_own) in existing.into_iter().zip(verdicts) {
         let has_letters = candidate.contents == Contents::DeadLetters;
@@ -146,8 +154,12 @@ fn existing_candidates(
         |connection| candidates(config, connection),
     );
     let mut candidates = trusted.and(candidates)?;
-    candidates.retain(|it| Some(&*it.name) != without);
-    let counts = inspect_all(connection, candidates.iter().map(|it| &it.name));
+    candidates.retain(|candidate| Some(&*candidate.name) != without);
+
+    let counts = inspect_all(
+        connection,
+        candidates.iter().map(|candidate| &candidate.name),
+    );
     let mut existing = Vec::new();
     for (candidate, counts) in candidates.into_iter().zip(counts) {
         existing.extend(counts?.map(|counts| (candidate, counts)));
@@ -169,6 +181,7 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
             contents,
         });
     };
+
     let mut finder = DelayFinder::new(work, &config.retry_delays);
     let (delays, results) = connection.overlap(
         |connection| finder.search(connection),
@@ -178,6 +191,7 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
     if let Some(fault) = delays.fault() {
         return Err(fault.clone());
     }
+
     for delay in delays.found.into_keys().rev().map(Auxiliary::Delay) {
         let arguments = delay.arguments(work);
         add(
@@ -186,6 +200,7 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
             Contents::Tasks,
         );
     }
+
     let results = results?.unwrap_or_default();
     for queue in results
         .iter()
@@ -198,20 +213,21 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
         );
         add(queue, Evidence::Expires, Contents::Results);
     }
+
     add(
         Auxiliary::DeadLetters.name(work),
         Evidence::Named,
         Contents::DeadLetters,
     );
     add(work.as_str().to_owned(), Evidence::Named, Contents::Tasks);
+
     for object in Auxiliary::SINGLETONS {
         let is_stored = matches!(object.lifetime(), Lifetime::Permanent | Lifetime::Expiring);
-        if is_stored
-            && matches!(
-                object.object_type(),
-                ObjectType::Queue(_) | ObjectType::Stream
-            )
-        {
+        let holds_messages = matches!(
+            object.object_type(),
+            ObjectType::Queue(_) | ObjectType::Stream
+        );
+        if is_stored && holds_messages {
             let evidence = match object {
                 Auxiliary::ResultsIndex => Evidence::ResultsIndex,
                 _ => Evidence::Arguments(object.arguments(work)),
@@ -232,6 +248,7 @@ impl Candidate {
                 _ => Err(fault),
             },
         };
+
         match &self.evidence {
             Evidence::Named => Ok(true),
             Evidence::Arguments(arguments) => Ok(mismatch(arguments)?.is_none()),

@@ -25,12 +25,10 @@ impl<'a> Guard<'a> {
         let work = &config.queue.name;
         let paused = Auxiliary::Paused.name(work);
         let mut worker_lists = vec![Auxiliary::Roster.name(work), Auxiliary::Unlisted.name(work)];
-        worker_lists.extend(
-            queues
-                .iter()
-                .any(|queue| queue.name == paused)
-                .then_some(paused),
-        );
+        if queues.iter().any(|queue| queue.name == paused) {
+            worker_lists.push(paused);
+        }
+
         let with_tasks = queues
             .iter()
             .filter(|queue| queue.contents == Contents::Tasks);
@@ -60,12 +58,20 @@ impl<'a> Guard<'a> {
         if queue.name == self.work.as_str() {
             self.check_delay_queues(connection)?;
         }
+
         let is_watched =
             queue.name != self.work.as_str() && queue.contents != Contents::Bookkeeping;
         let (seen, counts) = connection.overlap(
             |connection| self.check_work_queue(connection),
-            |connection| is_watched.then(|| inspect_briefly(connection, &queue.name)),
+            |connection| {
+                if is_watched {
+                    Some(inspect_briefly(connection, &queue.name))
+                } else {
+                    None
+                }
+            },
         );
+
         let mut seen = seen?;
         if let Some(counts) = counts {
             let counts = counts?.unwrap_or_default();
@@ -77,6 +83,7 @@ impl<'a> Guard<'a> {
             }
             seen = counts.ready;
         }
+
         let deleted = connection.channel()?.delete(&queue.name)?;
         if queue.contents == Contents::Tasks {
             self.tasks = self.tasks.saturating_sub(deleted.into());
@@ -87,13 +94,8 @@ impl<'a> Guard<'a> {
     /// Fails if a sender has created a new delay queue since this command deleted the delay queues. The work queue must
     /// then be kept, because the new queue's tasks move to it when their delay is over.
     fn check_delay_queues(&mut self, connection: &mut Connection) -> Result<(), Fault> {
-        for delay in self
-            .delays
-            .search(connection)?
-            .found
-            .into_keys()
-            .map(Auxiliary::Delay)
-        {
+        let delays = self.delays.search(connection)?.found;
+        for delay in delays.into_keys().map(Auxiliary::Delay) {
             let name = delay.name(self.work);
             // Redeclare the queue with the arguments of a delay queue, which succeeds only if it is one. An unrelated
             // queue that merely has such a name was deliberately not deleted, and must not cause an error.
@@ -111,12 +113,14 @@ impl<'a> Guard<'a> {
     /// Returns the number of waiting tasks. Fails if a worker is connected or if new tasks have arrived.
     fn check_work_queue(&self, connection: &Connection) -> Result<u32, Fault> {
         let names = self.worker_lists.iter().map(String::as_str);
-        let (mut workers, mut counts) = (0, Declared::default());
+        let mut workers = 0;
+        let mut counts = Declared::default();
         // The work queue is inspected last, so after the loop `counts` holds its counts.
         for counted in inspect_all(connection, names.chain([self.work.as_str()])) {
             counts = counted?.unwrap_or_default();
             workers = workers.max(counts.consumers);
         }
+
         if workers > 0 {
             let workers = counted(workers.into(), "connected worker");
             let hint = self.work.hint("worker", "stop");

@@ -22,6 +22,7 @@ impl Balance {
     pub fn new(accounts: &Accounts, snapshot: Option<&Snapshot>, sent_before: u64) -> Self {
         let workers = snapshot.map_or(&[][..], |snapshot| &snapshot.workers);
         let (totals, gaps) = accounts.account(workers);
+
         let left = match snapshot {
             Some(snapshot) if snapshot.blind_spots().is_empty() => {
                 Count::Exactly(snapshot.remaining())
@@ -29,6 +30,7 @@ impl Balance {
             Some(snapshot) => Count::AtLeast(snapshot.remaining()),
             None => Count::AtLeast(0),
         };
+
         // Missing tasks can be counted only if no task is moving between queues and workers, and the history is
         // complete. For example, if the broker has dropped the oldest records, a task's outcome may have been among
         // them.
@@ -37,6 +39,7 @@ impl Balance {
             && snapshot.is_some_and(is_at_rest)
             && totals.sent == sent_before
             && !gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
+
         let missing = totals.unfinished().saturating_sub(left.minimum());
         let unaccounted = if totals.unfinished() == 0 && totals.knows_all_sent {
             Count::Exactly(0)
@@ -49,6 +52,7 @@ impl Balance {
             // unfinished tasks, but some may instead have been replayed, or sent without `--history`.
             Count::AtLeast(missing)
         };
+
         Self {
             totals,
             gaps,

@@ -42,7 +42,7 @@ impl Follower {
     /// found missing and no worker is recording a history.
     pub fn may_have_history(&self, snapshot: &Snapshot) -> bool {
         let mut workers = snapshot.workers.iter();
-        workers.any(|it| it.history_records.is_some())
+        workers.any(|worker| worker.history_records.is_some())
             || self
                 .missed_at
                 .is_none_or(|at| at.elapsed() >= SEARCH_INTERVAL)
@@ -51,61 +51,72 @@ impl Follower {
     /// Reads the new records and returns the totals so far, or `None` if there is no readable history. Errors are not
     /// returned, because an unreadable history must not make a status fail.
     pub fn read(&mut self, connection: &mut Connection, snapshot: &Snapshot) -> Option<Recorded> {
-        let workers = &snapshot.workers;
         if !self.may_have_history(snapshot) {
             return None;
         }
+
         let read = self
             .reader
             .read(connection, |_, _| ControlFlow::Continue(()));
         let accounts = self.reader.accounts();
+
         let is_missing = match &read {
             Ok(exists) => !exists,
             Err(fault) => !fault.is_transient(),
         };
-        self.missed_at = is_missing.then(Instant::now);
+        self.missed_at = if is_missing {
+            Some(Instant::now())
+        } else {
+            None
+        };
         if is_missing || (read.is_err() && self.sent.is_none()) {
             return None;
         }
+
         let sent = accounts.account(&[]).0.sent;
-        let balance = Balance::new(
-            accounts,
-            Some(snapshot),
-            self.sent.replace(sent).unwrap_or(sent),
-        );
-        let late = accounts.late_successes(workers);
+        let sent_before = self.sent.replace(sent).unwrap_or(sent);
+        let balance = Balance::new(accounts, Some(snapshot), sent_before);
+
+        let late = accounts.late_successes(&snapshot.workers);
         let done = balance.totals.done.saturating_add(late);
-        // History records that a worker has lost do not affect the number of done tasks if every task has an outcome.
-        let is_harmless = |gap: &Gap| match gap {
-            Gap::WorkerGone(_) | Gap::Lost(..) => balance.unaccounted == Count::Exactly(0),
-            Gap::Late(..) => true,
-            _ => !gap.hides_outcomes(),
-        };
-        // The number of done tasks is not exact if a task has no recorded outcome, because a worker
-        // without `--history` may have done it.
-        let is_exact = balance.unaccounted.minimum() == 0
-            && balance.gaps.iter().all(is_harmless)
-            && snapshot.is_complete();
-        let count = |number, is_exact| {
-            if is_exact && read.is_ok() {
-                Count::Exactly(number)
-            } else {
-                Count::AtLeast(number)
-            }
-        };
+        let failed = accounts.failed_attempts(&snapshot.workers);
+
         // The number of failed attempts is exact only if no record is missing, even when every task has an outcome.
-        let has_all_records = balance
-            .gaps
-            .iter()
-            .all(|gap| matches!(gap, Gap::Late(..)) || !gap.hides_outcomes());
+        let is_done_exact = read.is_ok() && knows_all_done(&balance) && snapshot.is_complete();
+        let is_failed_exact = is_done_exact && has_all_records(&balance);
+
         Some(Recorded {
-            done: count(done, is_exact),
-            failed: count(
-                accounts.failed_attempts(workers),
-                is_exact && has_all_records,
-            ),
+            done: count(done, is_done_exact),
+            failed: count(failed, is_failed_exact),
             failures: accounts.failures().clone(),
             retrying: balance.totals.retrying,
         })
+    }
+}
+
+/// Whether the history shows every done task. A task without a recorded outcome may have been done by a worker without
+/// `--history`.
+fn knows_all_done(balance: &Balance) -> bool {
+    // History records that a worker has lost do not affect the number of done tasks if every task has an outcome.
+    let is_harmless = |gap: &Gap| match gap {
+        Gap::WorkerGone(_) | Gap::Lost(..) => balance.unaccounted == Count::Exactly(0),
+        Gap::Late(..) => true,
+        _ => !gap.hides_outcomes(),
+    };
+    balance.unaccounted.minimum() == 0 && balance.gaps.iter().all(is_harmless)
+}
+
+fn has_all_records(balance: &Balance) -> bool {
+    balance
+        .gaps
+        .iter()
+        .all(|gap| matches!(gap, Gap::Late(..)) || !gap.hides_outcomes())
+}
+
+fn count(number: u64, is_exact: bool) -> Count {
+    if is_exact {
+        Count::Exactly(number)
+    } else {
+        Count::AtLeast(number)
     }
 }

@@ -46,7 +46,7 @@ impl<'a> Selector<'a> {
             bodies: filter
                 .bodies
                 .iter()
-                .flat_map(|it| RecordedBody::named_by(it))
+                .flat_map(|body| RecordedBody::named_by(body))
                 .collect(),
             selected: 0,
             uncertain: 0,
@@ -62,6 +62,7 @@ impl<'a> Selector<'a> {
             && allows(&self.bodies, |body| body.matches(attempt));
         let is_uncertain =
             !self.bodies.is_empty() && attempt.size.is_some() && attempt.digest.is_none();
+
         self.selected += u64::from(is_selected);
         self.uncertain += u64::from(is_selected && is_uncertain);
         is_selected
@@ -94,12 +95,14 @@ pub fn list(config: &Config, filter: &Filter, report: &mut Report) -> Result<(),
         if !selector.selects(header, attempt) {
             return;
         }
+
         let text = || Some(text(header, attempt, filter.names_one_task()));
         report.event("attempt", text, || fields(header, attempt));
         if selector.selected % LINES_PER_WRITE == 0 {
             report.flush();
         }
     })?;
+
     report.flush();
     selector.finish(&reading.balance, report);
     Ok(())
@@ -124,16 +127,19 @@ fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
         line(attempt.body.as_bytes()),
         if attempt.size.is_some() { "…" } else { "" },
     )];
-    let (error, stderr) = (attempt.error.as_deref(), attempt.stderr.as_deref());
-    let stderr = stderr.unwrap_or_default();
+
+    let error = attempt.error.as_deref();
+    let stderr = attempt.stderr.as_deref().unwrap_or_default();
     if has_details {
         parts.extend(error.unwrap_or_default().lines().map(escaped));
         parts.extend(visible_lines(stderr).map(|line| format!("| {}", escaped(line))));
     } else {
         parts.extend(error.map(escaped));
-        let cause = error_line(stderr.as_bytes()).filter(|_| attempt.outcome != Outcome::Done);
-        parts.extend(cause.as_deref().map(escape));
+        if attempt.outcome != Outcome::Done {
+            parts.extend(error_line(stderr.as_bytes()).as_deref().map(escape));
+        }
     }
+
     parts.extend(
         attempt
             .log
@@ -156,7 +162,7 @@ fn fields(header: &Header, attempt: &Attempt<'_>) -> Fields {
         "pid": header.pid,
         "slot": attempt.slot,
         "started": format_rfc3339_millis(time(attempt.start_ms)).to_string(),
-        "duration_ms": attempt.duration_us.map(|it| it as f64 / 1000.0),
+        "duration_ms": attempt.duration_us.map(|micros| micros as f64 / 1000.0),
         "exit_code": attempt.exit_status(),
         "signal": attempt.signal,
         "error": attempt.error,

@@ -16,7 +16,7 @@ use std::io::{self, Read as _, Write as _};
 use std::time::Duration;
 use work_queue::base::{Fault, Kind, counted, escape, interruptible};
 use work_queue::history::{Attempt, Header, Outcome, RecordedBody, now_ms};
-use work_queue::output::{Report, stdout_fault};
+use work_queue::output::{Fields, Report, stdout_fault};
 use work_queue::task::line;
 
 /// The maximum number of tasks that are listed on a terminal if several match the search. The latest are shown.
@@ -50,6 +50,18 @@ impl Found {
     fn state(&self) -> &str {
         self.outcome.as_ref().map_or("running", Outcome::as_ref)
     }
+
+    fn fields(&self) -> Fields {
+        json!({
+            "id": self.id,
+            "body": self.body,
+            "attempt": self.attempt,
+            "outcome": self.state(),
+            "host": self.host,
+            "log": self.log,
+            "stderr": self.stderr,
+        })
+    }
 }
 
 struct Search<'a> {
@@ -74,15 +86,25 @@ impl Search<'_> {
 
     fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
         self.has_cut_bodies |= attempt.size.is_some();
-        let is_whole_body = self.wholes.iter().any(|it| it.matches(attempt));
-        let quality = self.quality(&attempt.id, &attempt.body, is_whole_body);
-        let Some(quality) = quality.filter(|_| attempt.duration_us.is_some()) else {
-            return;
-        };
-        let (task, sequence) = (attempt.task_number(), attempt.sequence());
-        if self.recorded.get(&task).is_some_and(|it| it.0 > sequence) {
+        if attempt.duration_us.is_none() {
             return;
         }
+
+        let is_whole_body = self.wholes.iter().any(|whole| whole.matches(attempt));
+        let Some(quality) = self.quality(&attempt.id, &attempt.body, is_whole_body) else {
+            return;
+        };
+
+        let task = attempt.task_number();
+        let sequence = attempt.sequence();
+        if self
+            .recorded
+            .get(&task)
+            .is_some_and(|(latest, _)| *latest > sequence)
+        {
+            return;
+        }
+
         let found = Found {
             quality,
             id: attempt.id.to_string(),
@@ -100,21 +122,25 @@ impl Search<'_> {
     /// Returns the last attempts of the tasks that match best, oldest first. Attempts that are running on `workers`
     /// are not in the history yet, so they are added here and replace the earlier attempts of their tasks.
     fn finish(mut self, workers: &[WorkerStatus]) -> Vec<Found> {
-        let mut all: Vec<_> = self.recorded.drain().map(|(_, it)| it.1).collect();
-        for (worker, task) in workers
+        let mut all: Vec<_> = self.recorded.drain().map(|(_, (_, found))| found).collect();
+
+        let running = workers
             .iter()
-            .flat_map(|it| it.tasks.iter().map(move |task| (it, task)))
-        {
-            let is_whole_body = self.wholes.iter().any(|it| it.start == task.body);
+            .flat_map(|worker| worker.tasks.iter().map(move |task| (worker, task)));
+        for (worker, task) in running {
+            let is_whole_body = self.wholes.iter().any(|whole| whole.start == task.body);
             let Some(quality) = self.quality(&task.id, &task.body, is_whole_body) else {
                 continue;
             };
+
             // Remove the recorded attempts with the same ID and body, since the running attempt supersedes them. Keep
             // one that succeeded and has a different log file, because it must belong to a different task.
-            all.retain(|it| {
-                let may_be_same =
-                    it.outcome.is_some_and(|it| it != Outcome::Done) || it.log == task.log;
-                !(may_be_same && it.id == task.id && it.body == task.body)
+            all.retain(|found| {
+                let may_be_same = found
+                    .outcome
+                    .is_some_and(|outcome| outcome != Outcome::Done)
+                    || found.log == task.log;
+                !(may_be_same && found.id == task.id && found.body == task.body)
             });
             all.push(Found {
                 quality,
@@ -128,9 +154,10 @@ impl Search<'_> {
                 stderr: None,
             });
         }
-        let best = all.iter().map(|it| it.quality).max();
-        all.retain(|it| Some(it.quality) == best);
-        all.sort_by_key(|it| it.start_ms);
+
+        let best = all.iter().map(|found| found.quality).max();
+        all.retain(|found| Some(found.quality) == best);
+        all.sort_by_key(|found| found.start_ms);
         all
     }
 }
@@ -147,6 +174,7 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
         recorded: HashMap::new(),
         has_cut_bodies: false,
     };
+
     let add = |_: &mut Report, header: &Header, attempt: &Attempt<'_>| search.add(header, attempt);
     let reading =
         read(config, &Period::default(), report, add).map_err(|fault| match fault.kind {
@@ -156,13 +184,14 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
             ),
             _ => fault,
         })?;
+
     let has_cut_bodies = search.has_cut_bodies;
     let found = search.finish(&reading.workers);
-    for it in &found {
-        report.json_event("log", || {
-            json!({ "id": it.id, "body": it.body, "attempt": it.attempt, "outcome": it.state(), "host": it.host, "log": it.log, "stderr": it.stderr })
-        });
+
+    for task in &found {
+        report.json_event("log", || task.fields());
     }
+
     let text = line(text);
     let problem = match &found[..] {
         [found] => return print(config, found, report),
@@ -190,8 +219,12 @@ fn not_found(text: &str, has_cut_bodies: bool, gaps: &[Gap]) -> String {
 }
 
 fn table(found: &[Found]) -> Vec<String> {
-    let (width, room) = terminal_size().map_or((usize::MAX, usize::MAX), |it| (it.1, MAX_LISTED));
+    let (width, room) = match terminal_size() {
+        Some((_, width)) => (width, MAX_LISTED),
+        None => (usize::MAX, usize::MAX),
+    };
     let (hidden, shown) = found.split_at(found.len().saturating_sub(room));
+
     let columns = [
         ("AGE", Column::Number),
         ("OUTCOME", Column::Text(11)),
@@ -199,24 +232,31 @@ fn table(found: &[Found]) -> Vec<String> {
         ("ID", Column::Text(usize::MAX)),
     ];
     let now = now_ms();
-    let rows = shown.iter().map(|it| {
-        let age = compact(Duration::from_millis(now.saturating_sub(it.start_ms)));
+    let rows = shown.iter().map(|task| {
+        let age = compact(Duration::from_millis(now.saturating_sub(task.start_ms)));
         [
             age,
-            it.state().to_owned(),
-            task_label(&it.body),
-            it.id.clone(),
+            task.state().to_owned(),
+            task_label(&task.body),
+            task.id.clone(),
         ]
     });
     let mut rows = columns::render(columns, rows, width).into_iter();
     let mut lines: Vec<_> = rows.next().into_iter().collect();
+
     // If several tasks share an ID, the user can tell them apart only by the paths of their log files.
-    let ids: HashSet<_> = found.iter().map(|it| &it.id).collect();
-    for (row, it) in rows.zip(shown) {
+    let ids: HashSet<_> = found.iter().map(|task| &task.id).collect();
+    for (row, task) in rows.zip(shown) {
         lines.push(row);
-        let log = it.log.as_ref().filter(|_| ids.len() < found.len());
-        lines.extend(log.map(|log| escape(format!("     log on {}: {log}", it.host).as_bytes())));
+        if ids.len() < found.len() {
+            let log = task
+                .log
+                .as_ref()
+                .map(|log| format!("     log on {}: {log}", task.host));
+            lines.extend(log.map(|log| escape(log.as_bytes())));
+        }
     }
+
     if !hidden.is_empty() {
         lines.push(format!("… and {} earlier", hidden.len()));
     }
@@ -230,6 +270,7 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
         "attempt {attempt} of `{body}` ({}, on {host})",
         found.state()
     );
+
     let Some(path) = found.log.clone() else {
         return print_stored_stderr(found, &name, config.instead_of_log.as_deref(), report);
     };
@@ -237,28 +278,40 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
         return Ok(());
     }
     report.note(&format!("{name}: {path}"));
-    let place = (host != report.host()).then(|| host.clone());
+
     // The read must be interruptible, because the disk may hang.
+    let other_host = if host == report.host() {
+        None
+    } else {
+        Some(host.clone())
+    };
     interruptible(config.interrupt(), move || {
-        let unreadable = |error: io::Error| {
-            let text = match &place {
-                Some(host) => {
-                    format!("the log is {path} on host {host}, and cannot be read here: {error}")
-                }
-                None => format!("cannot read {path}: {error}"),
-            };
-            Fault::new(Kind::InputOutput, text)
-        };
-        let mut file = open(&path).map_err(unreadable)?;
-        let (mut stdout, mut buffer) = (io::stdout(), vec![0; 64 << 10]);
-        loop {
-            let written = match file.read(&mut buffer).map_err(unreadable)? {
-                0 => return stdout.flush().map_err(|error| stdout_fault(&error)),
-                count => stdout.write_all(&buffer[..count]),
-            };
-            written.map_err(|error| stdout_fault(&error))?;
-        }
+        copy_to_stdout(&path, other_host.as_deref())
     })
+}
+
+/// Prints the log file at `path`. `other_host` is the host that wrote the file, unless it is this host.
+fn copy_to_stdout(path: &str, other_host: Option<&str>) -> Result<(), Fault> {
+    let unreadable = |error: io::Error| {
+        let text = match other_host {
+            Some(host) => {
+                format!("the log is {path} on host {host}, and cannot be read here: {error}")
+            }
+            None => format!("cannot read {path}: {error}"),
+        };
+        Fault::new(Kind::InputOutput, text)
+    };
+    let mut file = open(path).map_err(unreadable)?;
+
+    let mut stdout = io::stdout();
+    let mut buffer = vec![0; 64 << 10];
+    loop {
+        let written = match file.read(&mut buffer).map_err(unreadable)? {
+            0 => return stdout.flush().map_err(|error| stdout_fault(&error)),
+            count => stdout.write_all(&buffer[..count]),
+        };
+        written.map_err(|error| stdout_fault(&error))?;
+    }
 }
 
 /// For an attempt without a log file, prints the end of its stderr from the history, if any. Always
@@ -274,11 +327,13 @@ fn print_stored_stderr(
         let text = format!("{name} has no log file; {advice}");
         return Err(Fault::new(Kind::Other, text));
     };
+
     if !report.is_json() {
         let lines = visible_lines(stderr).map(|line| escape(line.as_bytes()));
         let text = lines.collect::<Vec<_>>().join("\n");
         report.event("log", || Some(text), || json!({}));
     }
+
     let advice = advice.unwrap_or("--log-dir DIR keeps all output");
     let text = format!("{name} has no log file, and only the end of its stderr was kept; {advice}");
     Err(Fault::new(Kind::Other, text))
@@ -293,7 +348,8 @@ fn open(path: &str) -> io::Result<File> {
         .unwrap_or_default()
         .split('.')
         .skip(1);
-    let has_attempt = parts.next().is_some_and(|it| it.parse::<u64>().is_ok());
+    let has_attempt = parts.next().is_some_and(|part| part.parse::<u64>().is_ok());
+
     if has_attempt && parts.last() == Some("log") && fs::symlink_metadata(path)?.is_file() {
         File::open(path)
     } else {

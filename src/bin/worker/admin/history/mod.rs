@@ -24,8 +24,8 @@ use super::config::Config;
 use super::stats_poller::StatsPoller;
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
-use crate::observe::Observer;
 use crate::observe::history::{Gap, Reader, Scope};
+use crate::observe::{Observer, Snapshot};
 use crate::requests::WorkerStatus;
 use crate::sink::Batches;
 use balance::Balance;
@@ -69,93 +69,137 @@ fn read(
     config: &Config,
     period: &Period,
     report: &mut Report,
-    mut on_attempt: impl FnMut(&mut Report, &Header, &Attempt<'_>),
+    on_attempt: impl FnMut(&mut Report, &Header, &Attempt<'_>),
 ) -> Result<Reading, Fault> {
-    period.note.iter().for_each(|note| report.note(note));
-    let queue = &config.queue.name;
-    let queues = config.job_queues();
+    if let Some(note) = &period.note {
+        report.note(note);
+    }
+
     let report = RefCell::new(report);
-    let mut reader =
-        Reader::new(queue, period.scope.clone()).skipping_replaced(period.lists.clone());
-    let mut read_new = |reader: &mut Reader, connection: &mut Connection| {
-        let exists = await_replica(config, &report, || {
-            reader.read(connection, |header, attempt| {
-                let mut report = report.borrow_mut();
-                on_attempt(&mut report, header, attempt);
-                report
-                    .failure()
-                    .map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
-            })
-        })?;
-        report.borrow().result()?;
-        exists.then_some(()).ok_or_else(|| {
-            let text = format!(
-                "queue `{queue}` has no history; to record one, give --history to new_task and \
-                 to every worker, or set TASK_HISTORY=1"
-            );
-            Fault::new(Kind::Queue, text)
-        })
+    let reader = Reader::new(&config.queue.name, period.scope.clone())
+        .skipping_replaced(period.lists.clone());
+    let mut comparison = Comparison {
+        config,
+        period,
+        report: &report,
+        reader,
+        on_attempt,
     };
-    let mut compare = |connection: &mut Connection| {
-        let mut observer = Observer::new(&queues, &config.connector);
-        let is_distant = connection.hide_latency();
-        let ((), read) = connection.overlap(
-            |_| drop(is_distant.then(|| observer.client().connection())),
-            |connection| read_new(&mut reader, connection),
-        );
-        read?;
-        let sent_before = reader.accounts().account(&[]).0.sent;
-        let mut outages = Outages::new(Instant::now());
-        let snapshot = match display_snapshot(&mut observer, &mut outages, connection) {
-            Ok(mut snapshot) => {
-                snapshot.stats = StatsPoller::default().fetch(config, &report.borrow())?;
-                Some(snapshot)
-            }
-            Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
-                return Err(fault);
-            }
-            // The queue's state is optional, because a user may be allowed to read the history and nothing else.
-            Err(_) => None,
-        };
-        // The first read may have skipped the records of the job's earlier input lists. If workers are running, read
-        // again from the start, because only the whole history shows whether all of a worker's records have arrived.
-        if period.lists.is_some() && snapshot.iter().any(|it| !it.workers.is_empty()) {
-            reader.rewind();
-        }
-        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-        let ((), read) = connection.overlap(
-            |_| drop(observer),
-            |connection| read_new(&mut reader, connection),
-        );
-        read?;
-        loop {
-            let balance = Balance::new(reader.accounts(), snapshot.as_ref(), sent_before);
-            let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
-            if !is_late || Instant::now() >= deadline {
-                let workers = snapshot.map(|it| it.workers).unwrap_or_default();
-                return Ok(Reading { balance, workers });
-            }
-            config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
-            read_new(&mut reader, connection)?;
-        }
-    };
+
     let reading = |mut connection: Connection| {
-        let mut reading = compare(&mut connection)?;
+        let mut reading = comparison.run(&mut connection)?;
+
         // A worker that has records but did not reply may just be starting or exiting, so compare once more.
-        if reading
-            .balance
-            .gaps
-            .iter()
-            .any(|gap| matches!(gap, Gap::WorkerGone(_)))
-        {
+        let gaps = &reading.balance.gaps;
+        if gaps.iter().any(|gap| matches!(gap, Gap::WorkerGone(_))) {
             config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
-            reading = compare(&mut connection)?;
+            reading = comparison.run(&mut connection)?;
         }
+
         let _ = connection.close();
         Ok(reading)
     };
     let retrying = |fault: &Fault| report.borrow().warn(&format!("{fault}; retrying"));
     config.connector.connect_with(None, reading, retrying)
+}
+
+/// Compares the history with the queue. It outlives a connection, so that no attempt is passed on twice.
+struct Comparison<'a, 'r, F> {
+    config: &'a Config,
+    period: &'a Period,
+    report: &'a RefCell<&'r mut Report>,
+    reader: Reader,
+    on_attempt: F,
+}
+
+impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
+    /// Reads the history before and after a snapshot of the queue.
+    fn run(&mut self, connection: &mut Connection) -> Result<Reading, Fault> {
+        let mut observer = Observer::new(&self.config.job_queues(), &self.config.connector);
+        let is_distant = connection.hide_latency();
+        let ((), read) = connection.overlap(
+            |_| {
+                if is_distant {
+                    let _ = observer.client().connection();
+                }
+            },
+            |connection| self.read_new(connection),
+        );
+        read?;
+
+        let sent_before = self.reader.accounts().account(&[]).0.sent;
+        let snapshot = self.snapshot(&mut observer, connection)?;
+
+        // The first read may have skipped the records of the job's earlier input lists. If workers are running, read
+        // again from the start, because only the whole history shows whether all of a worker's records have arrived.
+        let has_workers = snapshot.iter().any(|snapshot| !snapshot.workers.is_empty());
+        if self.period.lists.is_some() && has_workers {
+            self.reader.rewind();
+        }
+
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        let ((), read) =
+            connection.overlap(|_| drop(observer), |connection| self.read_new(connection));
+        read?;
+
+        loop {
+            let balance = Balance::new(self.reader.accounts(), snapshot.as_ref(), sent_before);
+            let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
+            if !is_late || Instant::now() >= deadline {
+                let workers = snapshot
+                    .map(|snapshot| snapshot.workers)
+                    .unwrap_or_default();
+                return Ok(Reading { balance, workers });
+            }
+
+            self.config
+                .sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
+            self.read_new(connection)?;
+        }
+    }
+
+    /// Passes on the attempts that were recorded since the last read.
+    fn read_new(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        let exists = await_replica(self.config, self.report, || {
+            self.reader.read(connection, |header, attempt| {
+                let mut report = self.report.borrow_mut();
+                (self.on_attempt)(&mut report, header, attempt);
+                match report.failure() {
+                    Some(_) => ControlFlow::Break(()),
+                    None => ControlFlow::Continue(()),
+                }
+            })
+        })?;
+        self.report.borrow().result()?;
+
+        if !exists {
+            let queue = &self.config.queue.name;
+            let text = format!(
+                "queue `{queue}` has no history; to record one, give --history to new_task and \
+                 to every worker, or set TASK_HISTORY=1"
+            );
+            return Err(Fault::new(Kind::Queue, text));
+        }
+        Ok(())
+    }
+
+    /// Returns the queue's state. It is optional, because a user may be allowed to read the history and nothing else.
+    fn snapshot(
+        &self,
+        observer: &mut Observer,
+        connection: &mut Connection,
+    ) -> Result<Option<Snapshot>, Fault> {
+        let mut outages = Outages::new(Instant::now());
+        match display_snapshot(observer, &mut outages, connection) {
+            Ok(mut snapshot) => {
+                snapshot.stats =
+                    StatsPoller::default().fetch(self.config, &self.report.borrow())?;
+                Ok(Some(snapshot))
+            }
+            Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => Err(fault),
+            Err(_) => Ok(None),
+        }
+    }
 }
 
 /// Repeats `read` while the broker's node has no running replica of the history stream, for at most [`REPLICA_TIMEOUT`]
@@ -170,12 +214,14 @@ fn await_replica<T>(
         RetryFor::AtMost(limit) => limit.min(REPLICA_TIMEOUT),
         RetryFor::Forever => REPLICA_TIMEOUT,
     };
+
     let mut result = read();
     let deadline = Instant::now() + timeout;
     if result.as_ref().is_err_and(lacks_replica) && !timeout.is_zero() {
         let text = "waiting for the broker to start the stream that holds the history";
         report.borrow().note(text);
     }
+
     while result.as_ref().is_err_and(lacks_replica) && Instant::now() < deadline {
         config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
         result = read();

@@ -34,10 +34,11 @@ pub fn attempts(
 /// `lists` (the batch IDs of a job's successive input lists) is given, only the tasks of the latest list count.
 pub fn awaiting_retry(config: &Config, lists: Option<Batches>) -> u64 {
     let scope = Scope {
-        batches: Vec::from_iter(lists.as_ref().map(|it| it.latest().to_owned())),
+        batches: Vec::from_iter(lists.as_ref().map(|lists| lists.latest().to_owned())),
         since_ms: None,
     };
     let mut reader = Reader::new(&config.queue.name, scope).skipping_replaced(lists);
+
     let Ok(mut connection) = config.connector.without_retries().connect() else {
         return 0;
     };

@@ -18,9 +18,13 @@ impl Runs {
     pub fn add(&mut self, attempt: &Attempt<'_>) {
         // Ignore tasks that were replayed from the dead letters. A late replay would stretch its batch's time span over
         // all batches that ran in between, and all these batches would then be merged into one run.
-        let Some((batch, start_ms)) = attempt.origin().filter(|_| attempt.replays == 0) else {
+        if attempt.replays > 0 {
+            return;
+        }
+        let Some((batch, start_ms)) = attempt.origin() else {
             return;
         };
+
         let span = Span {
             start_ms,
             end_ms: attempt.end_ms(),
@@ -32,6 +36,7 @@ impl Runs {
     pub fn list(&self) -> Vec<Run> {
         let mut batches: Vec<_> = self.0.iter().collect();
         batches.sort_by_key(|(_, span)| span.start_ms);
+
         let mut runs: Vec<Run> = Vec::new();
         for (&batch, &span) in batches {
             match runs.last_mut() {

@@ -53,11 +53,14 @@ pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result
     // The last attempt of each task. All attempts are tracked here, because the filter may exclude the last one.
     let mut last = HashMap::new();
     let mut position = 0;
+
     let reading = read(config, &filter.period, report, |_, header, attempt| {
         position += 1;
-        let (task, rank) = (attempt.task_number(), (attempt.sequence(), position));
+        let task = attempt.task_number();
+        let rank = (attempt.sequence(), position);
         let latest = last.entry(task).or_insert(rank);
         *latest = rank.max(*latest);
+
         if selector.selects(header, attempt) {
             let cells = cells(header, attempt);
             rows.push(Row {
@@ -67,7 +70,11 @@ pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result
             });
         }
     })?;
-    let is_last = |row: &Row| last.get(&row.task).is_some_and(|it| it.1 == row.position);
+
+    let is_last = |row: &Row| {
+        last.get(&row.task)
+            .is_some_and(|(_, position)| *position == row.position)
+    };
     write(&rows, is_last).map_err(|error| stdout_fault(&error))?;
     selector.finish(&reading.balance, report);
     Ok(())
@@ -81,6 +88,7 @@ fn write(rows: &[Row], is_last: impl Fn(&Row) -> bool) -> io::Result<()> {
         csv::ErrorKind::Io(error) => error,
         other => io::Error::other(format!("{other:?}")),
     };
+
     // The header bypasses the CSV writer, which would quote the names, because scripts compare it literally.
     io::Write::write_all(&mut io::stdout(), (COLUMNS.join(",") + "\n").as_bytes())?;
     for row in rows {
@@ -93,7 +101,8 @@ fn write(rows: &[Row], is_last: impl Fn(&Row) -> bool) -> io::Result<()> {
 
 fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     let optional = |value: Option<&str>| text(value.unwrap_or_default().as_bytes());
-    let number = |value: Option<i32>| value.map(|it| it.to_string()).unwrap_or_default();
+    let number = |value: Option<i32>| value.map(|value| value.to_string()).unwrap_or_default();
+
     let cut = if attempt.size.is_some() { "…" } else { "" };
     let seconds = attempt
         .duration_us
@@ -101,6 +110,7 @@ fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     // The `T` and the `Z` of this timestamp are removed below, because spreadsheets would not recognize it as a time.
     let started = format_rfc3339_millis(time(attempt.start_ms)).to_string();
     let stderr = attempt.stderr.as_deref().unwrap_or_default();
+
     StringRecord::from(vec![
         text(attempt.body.as_bytes()) + cut,
         attempt.outcome.as_ref().to_owned(),

@@ -40,16 +40,21 @@ pub struct Statistics {
 
 impl Statistics {
     pub fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
-        let (start_ms, end_ms) = (attempt.start_ms, attempt.end_ms());
-        let span = Span { start_ms, end_ms };
+        let start_ms = attempt.start_ms;
+        let span = Span {
+            start_ms,
+            end_ms: attempt.end_ms(),
+        };
         self.span.get_or_insert(span).include(span);
         self.runs.add(attempt);
+
         let Some(duration_us) = attempt.duration_us else {
             return;
         };
         self.attempts += 1;
         let host = self.hosts.entry(header.host.clone()).or_default();
         host.failed += u64::from(attempt.outcome.is_failure());
+
         if attempt.outcome != Outcome::Done {
             return;
         }
@@ -57,9 +62,13 @@ impl Statistics {
             start_ms,
             duration_us,
         });
+        self.add_if_slow(header, attempt, duration_us);
+    }
+
+    fn add_if_slow(&mut self, header: &Header, attempt: &Attempt<'_>, duration_us: u64) {
         let rank = self
             .slowest
-            .partition_point(|it| it.duration_us >= duration_us);
+            .partition_point(|task| task.duration_us >= duration_us);
         if rank < SLOWEST_TASKS {
             let task = SlowTask {
                 duration_us,
@@ -114,6 +123,7 @@ impl Host {
     pub fn throughput(&self, span: Span, count: usize) -> Vec<f64> {
         let parts_per_ms = count as f64 / (span.end_ms - span.start_ms + 1) as f64;
         let mut parts = vec![0.0; count];
+
         for run in &self.runs {
             let start = (run.start_ms - span.start_ms) as f64 * parts_per_ms;
             let length = (run.duration_us as f64 / 1000.0).max(0.5) * parts_per_ms;

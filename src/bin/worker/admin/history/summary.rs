@@ -34,6 +34,7 @@ pub fn summarize(config: &Config, period: &Period, report: &mut Report) -> Resul
             statistics.add(header, attempt);
         }
     })?;
+
     let queue = &config.queue.name;
     let width = terminal_size().map_or(usize::MAX, |(_, width)| width);
     let alert = report.highlight_style();
@@ -42,20 +43,24 @@ pub fn summarize(config: &Config, period: &Period, report: &mut Report) -> Resul
         lines.extend(times(&statistics, &balance));
         lines.extend(host_table(
             &statistics,
-            |it| balance.counted(it),
+            |number| balance.counted(number),
             width,
             alert,
         ));
         lines.extend(slowest_table(&statistics, width));
+
         let mut remarks = remarks(&balance, &statistics, alert);
         if period.scope.is_everything() {
             remarks.extend(several_runs(queue, &statistics.runs.list()));
         }
-        lines.extend((!remarks.is_empty()).then(String::new));
-        lines.extend(remarks);
+        if !remarks.is_empty() {
+            lines.push(String::new());
+            lines.extend(remarks);
+        }
         Some(lines.join("\n"))
     };
     report.event("history", text, || fields(queue, &balance, &statistics));
+
     if balance.totals.sent == 0 && !period.scope.is_everything() {
         report.flush();
         report.note("no recorded task matches");
@@ -73,6 +78,7 @@ fn counts(queue: &QueueName, balance: &Balance) -> Vec<String> {
         0 => String::new(),
         count => format!(", dropped {}", balance.counted(count)),
     };
+
     let outcomes = format!(
         "sent {}, done {}, dead {}{dropped}, cancelled {}, unaccounted for {}",
         balance.sent(),
@@ -88,6 +94,7 @@ fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
     let Some(Span { start_ms, end_ms }) = statistics.span else {
         return Vec::new();
     };
+
     let [mut start, end] =
         [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)).to_string());
     let mut wall = precise((end_ms - start_ms) * 1000);
@@ -95,6 +102,7 @@ fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
         "?".clone_into(&mut start);
         wall.push('+');
     }
+
     let of = |number, noun| match balance.counted(number) {
         Count::Exactly(number) => counted(number, noun),
         count @ Count::AtLeast(_) => format!("{count} {noun}s"),
@@ -105,10 +113,12 @@ fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
         balance.counted(statistics.failed()),
         of(balance.totals.retried, "task"),
     );
-    if let [Some(median), Some(slow)] = [50, 95].map(|it| statistics.percentile_us(it).map(precise))
+    if let [Some(median), Some(slow)] =
+        [50, 95].map(|percent| statistics.percentile_us(percent).map(precise))
     {
         attempts = format!("{attempts}; median {median}, 95th percentile {slow}");
     }
+
     vec![format!("from {start} to {end}, wall time {wall}"), attempts]
 }
 
@@ -118,22 +128,26 @@ fn host_table(
     width: usize,
     alert: Style,
 ) -> Vec<String> {
-    let Some(span) = statistics.span.filter(|_| !statistics.hosts.is_empty()) else {
-        return Vec::new();
-    };
     let hosts = &statistics.hosts;
+    let span = match statistics.span {
+        Some(span) if !hosts.is_empty() => span,
+        _ => return Vec::new(),
+    };
+
     let charts: Vec<_> = hosts
         .values()
         .map(|host| host.throughput(span, CHART_WIDTH))
         .collect();
     // The charts of all hosts share one scale, so that a host with half the speed gets bars of half the height.
     let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
+
     let typical = statistics.typical_host_us();
     let is_job_sound = hosts.values().any(|host| !host.mostly_fails());
     let faults: Vec<_> = hosts
         .values()
         .map(|host| fault(host, typical, is_job_sound))
         .collect();
+
     let rows = hosts
         .iter()
         .zip(&charts)
@@ -157,13 +171,11 @@ fn host_table(
         ("", Column::Text(12)),
     ];
     let mut lines = columns::render(columns, rows, width);
-    for (line, _) in lines
-        .iter_mut()
-        .skip(1)
-        .zip(&faults)
-        .filter(|(_, it)| it.is_some())
-    {
-        *line = format!("{alert}{line}{alert:#}");
+
+    for (line, fault) in lines.iter_mut().skip(1).zip(&faults) {
+        if fault.is_some() {
+            *line = format!("{alert}{line}{alert:#}");
+        }
     }
     lines.insert(0, String::new());
     lines
@@ -175,8 +187,14 @@ fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<Str
     if is_job_sound && host.mostly_fails() {
         return Some("mostly fails".to_owned());
     }
-    let factor = host.median_us()? as f64 / typical_us.filter(|it| *it > 0)? as f64;
-    (factor >= SLOW_FACTOR).then(|| format!("{factor:.1}× slower"))
+
+    let typical_us = typical_us.filter(|micros| *micros > 0)?;
+    let factor = host.median_us()? as f64 / typical_us as f64;
+    if factor >= SLOW_FACTOR {
+        Some(format!("{factor:.1}× slower"))
+    } else {
+        None
+    }
 }
 
 /// Returns the bar character whose height is nearest to `share` of the full height. The bar is blank only if no work
@@ -192,6 +210,7 @@ fn slowest_table(statistics: &Statistics, width: usize) -> Vec<String> {
     if statistics.slowest.is_empty() {
         return Vec::new();
     }
+
     let columns = [
         ("TIME", Column::Number),
         ("HOST", Column::Name(10)),
@@ -205,6 +224,7 @@ fn slowest_table(statistics: &Statistics, width: usize) -> Vec<String> {
             task_label(&task.body),
         ]
     });
+
     let mut lines = vec![String::new()];
     lines.extend(columns::render(columns, rows, width));
     lines

@@ -33,6 +33,7 @@ impl Address {
         if !lower.starts_with("http://") && !lower.starts_with("https://") {
             return Err(invalid_url("it should look like http://HOST:15672"));
         }
+
         let mut url = Url::parse(text).map_err(|error| {
             invalid_url(&format!(
                 "{error}; special characters in a password are percent-encoded, as %23 for #"
@@ -48,6 +49,7 @@ impl Address {
                 "there is an `@` in its path; write %2F for a `/` in a password",
             ));
         }
+
         let user = match url.username() {
             "" => None,
             user => Some(decode(user)?),
@@ -56,6 +58,7 @@ impl Address {
         // The setters fail only for a URL without a host, which has no credentials.
         let _ = url.set_username("");
         let _ = url.set_password(None);
+
         Ok(Self {
             url,
             user,

@@ -45,6 +45,7 @@ impl Client {
             .user_agent(concat!("work-queue/", env!("CARGO_PKG_VERSION")))
             .accept("application/json")
             .build();
+
         let connector = TcpConnector::default().chain(TlsConnector::new(address, tls));
         let credentials = format!("{user}:{}", password.reveal());
         Self {
@@ -67,12 +68,14 @@ impl Client {
             .build()
             .call()
             .map_err(|error| self.transport_fault(error))?;
+
         let body = response
             .body_mut()
             .with_config()
             .limit(MAX_BODY_BYTES)
             .read_to_vec()
             .map_err(|error| self.transport_fault(error))?;
+
         parse_response(response.status().as_u16(), &body, &self.user)
             .map_err(|reason| self.fault(&reason))
     }
@@ -113,6 +116,7 @@ fn parse_response(status: u16, body: &[u8], user: &str) -> Result<Value, String>
     let body = body.filter(Value::is_object);
     let user = escape(user.as_bytes());
     let reason = reason(body.as_ref());
+
     Err(match (status, body) {
         (200, Some(body)) => return Ok(body),
         (401 | 403, _) if reason.contains("Not management user") => format!(

@@ -55,6 +55,7 @@ impl Management {
                 return Err(Fault::new(Kind::Config, text));
             }
         };
+
         let password: &Password = address.password.as_ref().unwrap_or(&endpoint.password);
         Ok(Self {
             client: Client::new(address, user, password, &options.tls),
@@ -77,6 +78,7 @@ impl Management {
                 delayed: api.delayed(&queue, deadline)?,
             })
         });
+
         // `None` means that `run_with_timeout` gave up. Unlike the HTTP timeout, it also covers name resolution.
         stats.unwrap_or_else(|| Err(self.client.fault(TIMED_OUT)))
     }
@@ -87,6 +89,7 @@ impl Management {
         let list = run_with_timeout(TIMEOUT, &self.when_interrupted, move || {
             api.list("columns=name", Instant::now() + TIMEOUT)
         });
+
         let list = list.unwrap_or_else(|| Err(self.client.fault(TIMED_OUT)))?;
         let list = list.ok_or_else(|| self.client.fault("it lists no queues"))?;
         let names = list.iter().filter_map(|item| item["name"].as_str());
@@ -102,10 +105,12 @@ impl Management {
                 return Ok(count);
             }
         }
+
         // Fall back to listing the queues, because before RabbitMQ 3.13.1 only a list includes the message totals.
         let pattern = name_filter(&escape_regex(name));
         let list = format!("?{TOTALS}&page=1&page_size=1&use_regex=true&name={pattern}");
         let response = self.queues(&list, deadline)?;
+
         let mut items = response["items"].as_array().into_iter().flatten();
         let item = items.find(|item| item["name"] == name);
         item.and_then(unacknowledged_count).ok_or_else(|| {
@@ -119,6 +124,7 @@ impl Management {
     fn delayed(&self, queue: &QueueName, deadline: Instant) -> Result<Option<u64>, Fault> {
         let pattern = name_filter(&format!(r"{}\.delay\.[0-9]+", escape_regex(queue.as_str())));
         let query = format!("columns=messages&use_regex=true&name={pattern}");
+
         // Unlike `messages_ready`, `messages` includes tasks that are due but could not be moved to the work queue yet.
         let sum = |items: Vec<Value>| {
             let counts = items.iter().filter_map(|item| item["messages"].as_u64());
@@ -138,6 +144,7 @@ impl Management {
                 return Ok(None);
             };
             all.append(items);
+
             let pages = response["page_count"].as_u64();
             if pages.is_none_or(|pages| page >= pages) {
                 break;

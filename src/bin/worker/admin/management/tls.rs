@@ -41,6 +41,7 @@ impl<In: Transport> Connector<In> for TlsConnector {
         if !details.needs_tls() {
             return Ok(Some(Either::A(transport)));
         }
+
         let mut session = self
             .peer
             .session()
@@ -51,6 +52,7 @@ impl<In: Transport> Connector<In> for TlsConnector {
         session
             .complete_io(&mut socket)
             .map_err(|error| explain(&self.peer, error))?;
+
         let config = details.config;
         Ok(Some(Either::B(TlsTransport {
             peer: self.peer.clone(),

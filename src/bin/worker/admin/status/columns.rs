@@ -32,8 +32,10 @@ pub fn render<const N: usize>(
 ) -> Vec<String> {
     let mut cells = vec![columns.map(|(title, _)| title.to_owned())];
     cells.extend(rows.map(|row| row.map(|cell| escape(cell.as_bytes()))));
+
     let columns = columns.map(|(_, column)| column);
     let widths = widths(columns, &cells, width);
+
     let line = |row: &[String; N]| {
         let padded = (0..N).filter_map(|at| fit(&row[at], columns[at], widths[at]));
         padded.collect::<Vec<_>>().join(GAP).trim_end().to_owned()
@@ -48,6 +50,7 @@ fn widths<const N: usize>(columns: [Column; N], cells: &[[String; N]], limit: us
     let mut widths: [usize; N] = std::array::from_fn(|at| widest(at).unwrap_or(0));
     let shown = (0..N).filter(|at| !matches!(columns[*at], Column::Hidden));
     let total: usize = shown.map(|at| widths[at] + GAP.len()).sum();
+
     for _ in limit..total.saturating_sub(GAP.len()) {
         let slack = |at: &usize| match columns[*at] {
             Column::Number | Column::Hidden => 0,
@@ -74,7 +77,9 @@ fn fit(cell: &str, column: Column, width: usize) -> Option<String> {
 /// Breaks `text` into lines of at most `width` columns.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    let (mut line, mut used) = (String::new(), 0);
+    let mut line = String::new();
+    let mut used = 0;
+
     for c in text.chars() {
         let needed = c.width().unwrap_or(0);
         if used + needed > width && used > 0 {
@@ -84,6 +89,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
         line.push(c);
         used += needed;
     }
+
     lines.push(line);
     lines
 }
@@ -101,6 +107,7 @@ pub fn without_middle(text: &str, width: usize) -> String {
     if measure_text_width(text) <= width {
         return text.to_owned();
     }
+
     let head = without_end(text, width / 4);
     let mut used = measure_text_width(&head);
     let tail = text.char_indices().rev().take_while(|(_, c)| {

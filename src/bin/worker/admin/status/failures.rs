@@ -16,6 +16,7 @@ pub fn failure_lines(view: &View, max_errors: usize, width: usize) -> Vec<String
     if failed.minimum() == 0 {
         return Vec::new();
     }
+
     let mut lines = vec![format!("failed attempts {failed}")];
     for failure in view.seen.latest_failures().iter().take(max_errors) {
         let error = escape(failure.error.as_bytes());
@@ -40,14 +41,22 @@ impl FailureLog {
     /// Returns a line with the number of `failed` attempts and the `latest` error. Returns `None` if nothing has
     /// failed, or if nothing has changed since the previous line.
     pub fn line(&mut self, failed: Count, latest: Option<&FailedAttempt>) -> Option<String> {
-        let facts = Some((failed, latest.map(|it| (it.id.clone(), it.attempt))));
+        let facts = Some((
+            failed,
+            latest.map(|failure| (failure.id.clone(), failure.attempt)),
+        ));
         if failed.minimum() == 0 || facts == self.logged {
             return None;
         }
         self.logged = facts;
+
         let count = format!("failed attempts {failed}");
         Some(match latest {
-            Some(it) => format!("{count}; {}: {}", heading(it), escape(it.error.as_bytes())),
+            Some(failure) => format!(
+                "{count}; {}: {}",
+                heading(failure),
+                escape(failure.error.as_bytes())
+            ),
             None => count,
         })
     }

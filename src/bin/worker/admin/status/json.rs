@@ -14,11 +14,13 @@ pub fn fields(view: &View) -> Fields {
         .into_iter()
         .map(|(worker, task)| task_fields(worker, task))
         .collect();
+
     let mut warnings = snapshot.blind_spots();
     warnings.extend(snapshot.describe_backoff());
     warnings.extend(snapshot.senders.describe());
     warnings.extend(snapshot.hidden_dead_letters());
     warnings.extend(not_obeying::warning(&snapshot.workers));
+
     json!({
         "queue": view.queue.as_str(),
         "waiting": snapshot.waiting().exact(),

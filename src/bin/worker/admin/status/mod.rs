@@ -32,21 +32,25 @@ const ERASE_BELOW: &str = "\x1b[J";
 /// Prints the status once, or every second until a signal arrives.
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
     let mut tracker = Tracker::new(config);
-    let (mut is_first, mut is_on_screen) = (true, false);
+    let mut is_first = true;
+    let mut is_on_screen = false;
     let mut failure_log = FailureLog::default();
     let alert = report.highlight_style();
+
     refresh.repeat(config, || {
         let snapshot = tracker.poll(report)?;
         // After a signal, skip this update: the history may have been read only in part, so its figures are inexact.
         if !is_first && is_interrupted(config.interrupt()) {
             return Ok(());
         }
+
         let view = tracker.view(&snapshot);
         let is_live = refresh == Refresh::Watch && terminal_size().is_some() && !report.is_json();
         if is_live && is_in_background(io::stdout()) {
             is_on_screen = false;
             return Ok(());
         }
+
         let failures = failure_log.line(view.seen.failed(), view.seen.latest_failures().first());
         let text = || match (refresh, terminal_size()) {
             (Refresh::Once, None) => screen::render(&view, Layout::Unlimited, alert).join("\n"),
@@ -68,7 +72,9 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             }
         };
         report.event("status", || Some(text()), || json::fields(&view));
-        (is_first, is_on_screen) = (false, true);
+
+        is_first = false;
+        is_on_screen = true;
         report.flush();
         report.result()
     })

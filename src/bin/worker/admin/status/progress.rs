@@ -46,12 +46,14 @@ impl ProgressDisplay {
         if !has_bar && !report.is_verbose() {
             return None;
         }
+
         let notes = report.for_thread(Verbosity::Verbose);
         let (interrupt, when_interrupted) = interrupt_handle();
         config.connector.options.when_interrupted = when_interrupted;
         config.connector.retry_for = RetryFor::Forever;
         // This thread prints no warnings, because the workers already report an outage of the broker.
         let report = report.for_thread(Verbosity::Quiet);
+
         let _ = spawn("progress", move || {
             let mut clock = Clock::start();
             thread::sleep(FIRST_DELAY);
@@ -72,6 +74,7 @@ impl ProgressDisplay {
                 Ok(())
             });
         });
+
         Some(Self {
             bar,
             _interrupt: interrupt,
@@ -115,10 +118,14 @@ impl Clock {
     }
 
     fn update(&mut self, view: &View) {
-        let (done, failed) = (view.seen.done(), view.seen.failed());
-        let ended = done.minimum().saturating_add(failed.minimum());
+        let ended = view
+            .seen
+            .done()
+            .minimum()
+            .saturating_add(view.seen.failed().minimum());
         if ended != self.ended_attempts {
-            (self.ended_attempts, self.last_end) = (ended, Instant::now());
+            self.ended_attempts = ended;
+            self.last_end = Instant::now();
         }
     }
 }
@@ -133,6 +140,7 @@ fn rows(
 ) -> Vec<String> {
     let width = width.saturating_sub(1);
     let mut rows = Vec::new();
+
     if lists_workers {
         let layout = Layout::Live { width, height };
         let room = (height / 2).saturating_sub(TABLE_OVERHEAD);
@@ -142,10 +150,12 @@ fn rows(
         let table = worker_table(workers.collect(), layout, room, Style::new());
         rows.extend(table.into_iter().skip(1));
     }
+
     rows.push(summary(view, clock.started.elapsed(), width));
     if clock.last_end.elapsed() >= QUIET_TIME {
         rows.extend(oldest_task(view, width));
     }
+
     rows.iter().map(|row| without_end(row, width)).collect()
 }
 
@@ -162,6 +172,7 @@ fn summary(view: &View, elapsed: Duration, width: usize) -> String {
     let room = width.saturating_sub(GAP.len() + figures.len());
     let bar = bar(view.percent_done(), room.min(BAR_WIDTH));
     let text = format!("{bar}{GAP}{figures}");
+
     let with_name = format!("{text}{GAP}{}", view.queue);
     if measure_text_width(&with_name) <= width {
         with_name
@@ -179,6 +190,7 @@ fn figures(view: &View, elapsed: Duration) -> String {
     if let retries @ 1.. = view.awaiting_retry() {
         let _ = write!(text, ", {retries} to retry");
     }
+
     let _ = write!(text, ", {} so far", compact(elapsed));
     if snapshot.is_paused() == Some(true) {
         text.push_str(", paused");

@@ -28,6 +28,7 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             .iter()
             .map(|text| format!("{alert}! {text}{alert:#}")),
     );
+
     let workers = worker_rows(view, layout);
     match layout {
         Layout::Unlimited => {
@@ -43,14 +44,17 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
         Layout::Live { width, height } => {
             let errors = error_lines(&workers, width).into_iter();
             lines.extend(errors.map(|line| format!("{alert}{line}{alert:#}")));
+
             // Each error takes two lines, and the errors may take at most a third of the free lines.
             let max_errors = TERMINAL_ERRORS.min(height.saturating_sub(lines.len()) / 6);
             lines.extend(failure_lines(view, max_errors, width));
+
             let room = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
             let for_tasks = view.tasks().len().min(room * 2 / 5);
             lines.extend(worker_table(workers, layout, room - for_tasks, alert));
             let room = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
             lines.extend(task_table(view, layout, room));
+
             lines.truncate(height);
             for line in &mut lines {
                 *line = columns::without_end(line, width);
@@ -89,11 +93,9 @@ fn counts(view: &View) -> String {
         snapshot.delayed(),
         snapshot.dead,
     );
-    text.extend(
-        snapshot
-            .stats
-            .map(|stats| format!(", unacknowledged {}", stats.unacknowledged)),
-    );
+    if let Some(stats) = snapshot.stats {
+        text = format!("{text}, unacknowledged {}", stats.unacknowledged);
+    }
     text
 }
 
@@ -106,6 +108,7 @@ fn progress(view: &View) -> String {
     {
         return format!("done {done}, nothing left");
     }
+
     let throughput = match view.throughput() {
         None => "?".to_owned(),
         Some(rate @ 100.0..) => format!("{rate:.0}/s"),

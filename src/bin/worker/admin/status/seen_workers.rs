@@ -14,10 +14,27 @@ pub struct LastReply {
     pub at: Instant,
 }
 
-struct Tally {
+/// The figures of one worker's latest reply.
+struct Figures {
     done: u64,
     failed: u64,
     failures: LatestFailures,
+}
+
+impl Figures {
+    fn of(worker: &WorkerStatus, now_ms: u64) -> Self {
+        // Adding the oldest failure first keeps the order of failures within the same millisecond.
+        let mut failures = LatestFailures::default();
+        for failure in worker.failures.iter().rev() {
+            failures.add(failure.clone(), now_ms);
+        }
+
+        Self {
+            done: worker.done,
+            failed: worker.failed,
+            failures,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -28,7 +45,7 @@ pub struct SeenWorkers {
     anonymous: usize,
     /// The latest counts of every worker that was ever seen, by worker ID. They are kept so that the progress does not
     /// go backwards when a worker exits.
-    tallies: HashMap<String, Tally>,
+    figures: HashMap<String, Figures>,
     /// The job's totals according to its history stream, if it has one (`--history`).
     recorded: Option<Recorded>,
 }
@@ -39,6 +56,7 @@ impl SeenWorkers {
         self.unresponsive.append(&mut self.replying);
         self.unresponsive
             .retain(|last| !present.contains(&*last.status.id));
+
         // Of the workers that have stopped replying, keep only as many as the broker still counts as connected, and
         // assume that the rest have exited. The sort puts draining workers (those about to exit) last, so that they are
         // dropped first.
@@ -48,22 +66,11 @@ impl SeenWorkers {
         self.unresponsive
             .truncate(silent.saturating_sub(self.anonymous));
         self.anonymous = silent - self.unresponsive.len();
+
         let now_ms = now_ms();
         for worker in &snapshot.workers {
-            let mut failures = LatestFailures::default();
-            // Adding the oldest failure first keeps the order of failures within the same millisecond.
-            for failure in worker.failures.iter().rev() {
-                failures.add(failure.clone(), now_ms);
-            }
-            let (done, failed) = (worker.done, worker.failed);
-            self.tallies.insert(
-                worker.id.clone(),
-                Tally {
-                    done,
-                    failed,
-                    failures,
-                },
-            );
+            self.figures
+                .insert(worker.id.clone(), Figures::of(worker, now_ms));
             self.replying.push(LastReply {
                 status: worker.clone(),
                 at: now,
@@ -81,24 +88,26 @@ impl SeenWorkers {
     }
 
     pub fn done(&self) -> Count {
-        self.total(|it| it.done, |it| it.done)
+        self.total(|worker| worker.done, |history| history.done)
     }
 
     /// Returns the number of failed attempts.
     pub fn failed(&self) -> Count {
-        self.total(|it| it.failed, |it| it.failed)
+        self.total(|worker| worker.failed, |history| history.failed)
     }
 
     /// Returns the number of tasks whose retry has no outcome yet, according to the history.
     pub fn retrying(&self) -> u64 {
-        self.recorded.as_ref().map_or(0, |it| it.retrying)
+        self.recorded.as_ref().map_or(0, |history| history.retrying)
     }
 
     /// Returns the latest failures that the workers or the history report, latest first.
     pub fn latest_failures(&self) -> Vec<FailedAttempt> {
-        let (mut all, now) = (LatestFailures::default(), now_ms());
-        let of_workers = self.tallies.values().map(|it| &it.failures);
-        let lists = of_workers.chain(self.recorded.iter().map(|it| &it.failures));
+        let of_workers = self.figures.values().map(|worker| &worker.failures);
+        let lists = of_workers.chain(self.recorded.iter().map(|history| &history.failures));
+
+        let now = now_ms();
+        let mut all = LatestFailures::default();
         for failure in lists.flat_map(|list| list.list(now).into_iter().rev()) {
             all.add(failure, now);
         }
@@ -107,17 +116,18 @@ impl SeenWorkers {
 
     /// Returns a total for the whole job. The total comes from the history if there is a history, and is otherwise the
     /// sum over all workers that were ever seen.
-    fn total(&self, of_worker: fn(&Tally) -> u64, of_history: fn(&Recorded) -> Count) -> Count {
+    fn total(&self, of_worker: fn(&Figures) -> u64, of_history: fn(&Recorded) -> Count) -> Count {
         let sum = self
-            .tallies
+            .figures
             .values()
             .map(of_worker)
             .fold(0, u64::saturating_add);
-        let all_reply = self.anonymous == 0 && self.tallies.len() == self.replying.len();
+        let all_reply = self.anonymous == 0 && self.figures.len() == self.replying.len();
+
         match self.recorded.as_ref().map(of_history) {
             Some(Count::AtLeast(recorded)) => Count::AtLeast(recorded.max(sum)),
             Some(recorded) => recorded,
-            None if all_reply && !self.tallies.is_empty() => Count::Exactly(sum),
+            None if all_reply && !self.figures.is_empty() => Count::Exactly(sum),
             None => Count::AtLeast(sum),
         }
     }

@@ -18,10 +18,11 @@ impl TypicalSpeed {
     /// Returns the median speed of the workers in `snapshot`. Returns `None` if no task is waiting, because slots may
     /// then be idle and speeds cannot be compared.
     pub fn of(snapshot: &Snapshot) -> Option<Self> {
-        let workers = snapshot
-            .workers
-            .iter()
-            .filter(|_| snapshot.waiting().minimum() > 0);
+        if snapshot.waiting().minimum() == 0 {
+            return None;
+        }
+
+        let workers = snapshot.workers.iter();
         let speeds =
             workers.filter_map(|worker| Some(worker.recent_done as f64 / slot_ms(worker)?));
         let mut speeds: Vec<f64> = speeds.collect();
@@ -33,7 +34,8 @@ impl TypicalSpeed {
     pub fn share_if_slow(self, worker: &WorkerStatus) -> Option<f64> {
         let expected = self.0 * slot_ms(worker)?;
         let share = worker.recent_done as f64 / expected;
-        (expected >= MIN_EXPECTED_TASKS && share <= SLOW_SHARE).then_some(share)
+        let is_slow = expected >= MIN_EXPECTED_TASKS && share <= SLOW_SHARE;
+        if is_slow { Some(share) } else { None }
     }
 }
 
@@ -42,5 +44,9 @@ impl TypicalSpeed {
 fn slot_ms(worker: &WorkerStatus) -> Option<f64> {
     let is_working = worker.state == WorkerState::Active && worker.running > 0;
     let time = worker.recent_ms as f64 * worker.slots as f64;
-    (is_working && time > 0.0).then_some(time)
+    if is_working && time > 0.0 {
+        Some(time)
+    } else {
+        None
+    }
 }

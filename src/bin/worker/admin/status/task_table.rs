@@ -4,7 +4,7 @@ use super::columns::{self, Column, compact};
 use super::layout::Layout;
 use super::view::View;
 use super::worker_table::address;
-use crate::requests::RunningTask;
+use crate::requests::{RunningTask, WorkerStatus};
 use console::measure_text_width;
 use serde_json::Value;
 use std::time::Duration;
@@ -17,6 +17,7 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     if tasks.is_empty() || max_rows == 0 {
         return Vec::new();
     }
+
     // With `--watch`, there is room for only one log path. It is shown for the oldest task, which
     // is the most likely to be stuck.
     let is_live = matches!(layout, Layout::Live { .. });
@@ -25,41 +26,51 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     if running > (max_rows - live_logs) as u64 {
         tasks.truncate(max_rows - live_logs - 1);
     }
-    let table = |id_column, width| {
-        let columns = [
-            ("AGE", Column::Number),
-            ("TASK", Column::Name(40)),
-            ("WORKER", Column::Name(12)),
-            ("ID", id_column),
-        ];
-        let rows = tasks.iter().map(|(worker, task)| {
-            let age = compact(Duration::from_millis(task.age_ms));
-            [age, label(task), address(worker), task.id.clone()]
-        });
-        columns::render(columns, rows, width)
-    };
-    let mut rows = table(Column::Text(0), usize::MAX);
+
+    let mut rows = render(&tasks, Column::Text(0), usize::MAX);
     let width = layout.width();
     let has_ids = rows.iter().all(|row| measure_text_width(row) <= width);
     if !has_ids {
-        rows = table(Column::Hidden, width);
+        rows = render(&tasks, Column::Hidden, width);
     }
+
     let mut rows = rows.into_iter();
     let mut lines: Vec<_> = [String::new()].into_iter().chain(rows.next()).collect();
     for (index, (row, (_, task))) in rows.zip(&tasks).enumerate() {
         lines.push(row);
-        let id = (!has_ids && !is_live && !task.id.is_empty()).then_some(("ID", &task.id));
-        let log = task.log.as_ref().filter(|_| !is_live || index < live_logs);
-        let details = id.into_iter().chain(log.map(|log| ("log", log)));
-        lines.extend(
-            details.map(|(name, text)| format!("     {name}: {}", escape(text.as_bytes()))),
-        );
+        if !has_ids && !is_live && !task.id.is_empty() {
+            lines.push(detail("ID", &task.id));
+        }
+        if !is_live || index < live_logs {
+            lines.extend(task.log.as_ref().map(|log| detail("log", log)));
+        }
     }
+
     let hidden = running - tasks.len() as u64;
     if hidden > 0 {
         lines.push(format!("… and {hidden} more"));
     }
     lines
+}
+
+/// Returns the heading and a row for each of `tasks`.
+fn render(tasks: &[(&WorkerStatus, &RunningTask)], id_column: Column, width: usize) -> Vec<String> {
+    let columns = [
+        ("AGE", Column::Number),
+        ("TASK", Column::Name(40)),
+        ("WORKER", Column::Name(12)),
+        ("ID", id_column),
+    ];
+    let rows = tasks.iter().map(|(worker, task)| {
+        let age = compact(Duration::from_millis(task.age_ms));
+        [age, label(task), address(worker), task.id.clone()]
+    });
+    columns::render(columns, rows, width)
+}
+
+/// Returns a line that goes below a task's row.
+fn detail(name: &str, text: &str) -> String {
+    format!("     {name}: {}", escape(text.as_bytes()))
 }
 
 fn label(task: &RunningTask) -> String {
@@ -77,6 +88,7 @@ pub fn task_label(body: &str) -> String {
     let Ok(Value::Object(fields)) = serde_json::from_str(body) else {
         return body.to_owned();
     };
+
     let values = fields.into_values().map(|value| match value {
         Value::String(text) => text,
         other => other.to_string(),

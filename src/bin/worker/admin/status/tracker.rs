@@ -7,7 +7,7 @@ use crate::admin::history::Follower;
 use crate::admin::stats_poller::StatsPoller;
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
-use crate::observe::{Observer, Poller, Snapshot};
+use crate::observe::{Observer, Poller, Senders, Snapshot};
 use std::time::Instant;
 use work_queue::base::Fault;
 use work_queue::output::Report;
@@ -41,16 +41,27 @@ impl<'a> Tracker<'a> {
         let snapshot = self.poller.poll(&|text| report.warn(text), |connection| {
             let mut snapshot = display_snapshot(&mut self.observer, &mut self.outages, connection)?;
             snapshot.stats = self.stats.fetch(self.config, report)?;
+
             let is_waiting_for_tasks =
                 snapshot.waiting().minimum() == 0 && self.follower.may_have_history(&snapshot);
             let (senders, recorded) = connection.overlap(
-                |_| is_waiting_for_tasks.then(|| self.observer.senders()),
+                |_| {
+                    if is_waiting_for_tasks {
+                        Some(self.observer.senders())
+                    } else {
+                        None
+                    }
+                },
                 |connection| self.follower.read(connection, &snapshot),
             );
-            snapshot.senders = senders.filter(|_| recorded.is_some()).unwrap_or_default();
+            snapshot.senders = match senders {
+                Some(senders) if recorded.is_some() => senders,
+                _ => Senders::default(),
+            };
             self.seen.set_recorded(recorded);
             Ok(snapshot)
         })?;
+
         self.seen.update(&snapshot, Instant::now());
         Ok(snapshot)
     }

@@ -25,7 +25,11 @@ impl View<'_> {
         let rate: f64 = measured
             .map(|worker| worker.recent_done as f64 * 1000.0 / worker.recent_ms as f64)
             .sum();
-        (rate > 0.0).then(|| rate.min(self.snapshot.max_throughput()))
+        if rate > 0.0 {
+            Some(rate.min(self.snapshot.max_throughput()))
+        } else {
+            None
+        }
     }
 
     /// Estimates the time that the remaining tasks take at the current throughput. Returns `None` if no task is
@@ -37,6 +41,7 @@ impl View<'_> {
         if matches!(self.snapshot.waiting().exact(), None | Some(0)) || is_halted {
             return None;
         }
+
         let seconds = self.snapshot.remaining() as f64 / self.throughput()?;
         Duration::try_from_secs_f64(seconds.ceil()).ok()
     }
@@ -50,6 +55,7 @@ impl View<'_> {
         if (done.minimum() == 0 && done.exact().is_none()) || may_grow {
             return None;
         }
+
         let done = u128::from(done.minimum());
         let remaining = self
             .snapshot
@@ -68,6 +74,7 @@ impl View<'_> {
         let tasks = self.tasks();
         let started = tasks.iter().filter(|(_, task)| task.attempt > 1).count();
         let recorded = self.seen.retrying().saturating_sub(started as u64);
+
         // The history's number is capped by the tasks that really remain, because it still counts purged tasks.
         let running = self.snapshot.running().minimum();
         let pending = self.snapshot.remaining().saturating_sub(running);

@@ -43,6 +43,7 @@ impl<'a> WorkerRow<'a> {
                 reason: format!("{:.0}% of the median speed", share * 100.0),
             };
         }
+
         let (health, state) = match worker.state {
             WorkerState::Active if worker.simulated => (Health::Normal, "simulating"),
             WorkerState::Active if worker.running == 0 && worker.prefetched == 0 => {
@@ -58,6 +59,7 @@ impl<'a> WorkerRow<'a> {
             WorkerState::BackingOff => (Health::Faulty, "backing off"),
             WorkerState::Disconnected => (Health::Faulty, "disconnected"),
         };
+
         Self {
             worker,
             name: address(worker),
@@ -85,6 +87,7 @@ impl<'a> WorkerRow<'a> {
             "" => self.state.to_owned(),
             reason => format!("{}: {reason}", self.state),
         };
+
         [
             self.name.clone(),
             worker.version.clone(),
@@ -109,8 +112,12 @@ pub fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
         state: "no reply",
         reason: format!("last seen {} ago", compact(last.at.elapsed())),
     });
+
     // Workers are not marked as `slow` in output to a pipe, because scripts expect the state `working`.
-    let typical = TypicalSpeed::of(view.snapshot).filter(|_| !matches!(layout, Layout::Unlimited));
+    let typical = match layout {
+        Layout::Unlimited => None,
+        Layout::Scrolling { .. } | Layout::Live { .. } => TypicalSpeed::of(view.snapshot),
+    };
     let replying = view.snapshot.workers.iter();
     unresponsive
         .chain(replying.map(|worker| WorkerRow::new(worker, typical)))
@@ -127,6 +134,7 @@ pub fn error_lines(rows: &[WorkerRow], width: usize) -> Vec<String> {
     faulty.retain(|row| !row.reason.is_empty());
     faulty.sort_by_key(|row| &row.reason);
     faulty.dedup_by_key(|row| &row.reason);
+
     let errors = faulty.iter().take(MAX_ERRORS).flat_map(|row| {
         let text = format!("! {}: {}", address(row.worker), row.reason);
         columns::wrap(&escape(text.as_bytes()), width)
@@ -147,6 +155,7 @@ pub fn worker_table(
     if rows.is_empty() || max_rows == 0 {
         return Vec::new();
     }
+
     let is_mixed = rows
         .iter()
         .any(|row| row.worker.version != rows[0].worker.version);
@@ -155,11 +164,13 @@ pub fn worker_table(
         Layout::Live { width, .. } => (Column::Hidden, width),
         Layout::Unlimited | Layout::Scrolling { .. } => (Column::Text(7), usize::MAX),
     };
+
     let mut hidden = Vec::new();
     if rows.len() > max_rows {
         rows.sort_by_key(|row| (row.health, std::cmp::Reverse(row.worker.failed)));
         hidden = rows.split_off(max_rows - 1);
     }
+
     let columns = [
         ("WORKER", Column::Name(18)),
         ("VERSION", version),
@@ -174,11 +185,13 @@ pub fn worker_table(
         rows.iter().map(WorkerRow::cells),
         width,
     ));
+
     for (line, row) in lines.iter_mut().skip(TABLE_OVERHEAD).zip(&rows) {
         if matches!(row.health, Health::Unresponsive | Health::Faulty) {
             *line = format!("{alert}{line}{alert:#}");
         }
     }
+
     if !hidden.is_empty() {
         lines.push(format!(
             "… and {} more: {}",
@@ -194,6 +207,7 @@ fn count_states(rows: &[WorkerRow]) -> String {
     for row in rows {
         *counts.entry((row.health, row.state)).or_default() += 1;
     }
+
     let counts = counts
         .iter()
         .map(|((_, state), count)| format!("{count} {state}"));

@@ -10,9 +10,10 @@ use work_queue::queues::QueueName;
 
 /// Returns the fields of the summary's JSON event. An unknown value is `null`.
 pub fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fields {
-    let ms = |microseconds: Option<u64>| microseconds.map(|it| it as f64 / 1000.0);
+    let ms = |microseconds: Option<u64>| microseconds.map(|micros| micros as f64 / 1000.0);
     let at = |milliseconds| format_rfc3339_millis(time(milliseconds)).to_string();
     let exact = |number| balance.counted(number).exact();
+
     let hosts = statistics.hosts.iter().map(|(name, host)| {
         json!({
             "host": name,
@@ -25,8 +26,10 @@ pub fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> 
     let slowest = statistics.slowest.iter().map(|task| {
         json!({ "id": task.id, "body": task.body, "host": task.host, "duration_ms": ms(Some(task.duration_us)) })
     });
-    let (totals, span) = (&balance.totals, statistics.span);
-    let whole_span = span.filter(|_| !balance.is_trimmed());
+
+    let totals = &balance.totals;
+    let span = statistics.span;
+    let whole_span = if balance.is_trimmed() { None } else { span };
     json!({
         "queue": queue.as_str(),
         "sent": balance.sent().exact(),

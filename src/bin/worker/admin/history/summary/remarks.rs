@@ -32,16 +32,24 @@ pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<
             "unaccounted for: done without a record, purged, expired (--ttl) or lost".to_owned(),
         );
     }
+
     let alerts = alerts.iter().map(|text| escape(text.as_bytes()));
     let mut lines: Vec<_> = alerts
         .map(|text| format!("{alert}! {text}{alert:#}"))
         .collect();
-    if let Some(span) = statistics.span.filter(|_| balance.is_trimmed()) {
+
+    let remaining_span = if balance.is_trimmed() {
+        statistics.span
+    } else {
+        None
+    };
+    if let Some(span) = remaining_span {
         let start = format_rfc3339_seconds(time(span.start_ms));
         lines.push(format!(
             "medians, charts and slowest tasks are those since {start}"
         ));
     }
+
     let dead = balance.totals.dead;
     if let Some(count) = balance.dead_letters.filter(|count| *count != dead) {
         let reason = if count < dead {
@@ -60,6 +68,7 @@ pub fn several_runs(queue: &QueueName, runs: &[Run]) -> Vec<String> {
     let [_, .., last] = runs else {
         return Vec::new();
     };
+
     let option = match last.batches[..] {
         [batch] => format!("--batch {batch:012x}"),
         _ => format!(
@@ -67,6 +76,7 @@ pub fn several_runs(queue: &QueueName, runs: &[Run]) -> Vec<String> {
             format_rfc3339_millis(time(last.span.start_ms))
         ),
     };
+
     let count = runs.len();
     vec![
         format!("this adds up {count} runs; --since or --batch selects one. For the last:"),
