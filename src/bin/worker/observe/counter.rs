@@ -8,7 +8,7 @@ use super::readers::readers;
 use super::snapshot::Snapshot;
 use crate::requests::WorkerStatus;
 use std::collections::BTreeSet;
-use std::mem::{replace, take};
+use std::mem::take;
 use std::time::Duration;
 use work_queue::amqp::{Connection, Declared};
 use work_queue::base::{Fault, Kind};
@@ -55,6 +55,7 @@ impl Counter {
     pub fn remember_queues(&mut self, worker: &WorkerStatus) {
         self.lists.expect(&Auxiliary::Roster.name(&self.work));
         self.delays.hint(worker);
+
         let queue = &worker.dead_letter_queue;
         if queue.parse::<QueueName>().is_ok()
             && self.dead_letter_queues.len() < MAX_DEAD_LETTER_QUEUES
@@ -76,10 +77,12 @@ impl Counter {
     /// If that list turns out to name a new delay queue, the tasks are counted again.
     pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let scope = plan.scope;
-        let knows_index =
-            replace(&mut self.has_counted, true) && self.delays.index.content.indexed().is_some();
+        let knows_index = self.has_counted && self.delays.index.content.indexed().is_some();
+        self.has_counted = true;
         let counts_early = knows_index && connection.hide_latency();
-        let (work, mut lists) = (self.work.clone(), take(&mut self.lists));
+
+        let work = self.work.clone();
+        let mut lists = take(&mut self.lists);
         let mut index = self.delays.index.clone();
         let mut workers = Snapshot::default();
         let ((counted, ()), early) = connection.overlap(
@@ -89,11 +92,20 @@ impl Counter {
                     |connection| index.update(connection, scope),
                 )
             },
-            |connection| counts_early.then(|| self.count_tasks(connection, plan)),
+            |connection| {
+                if counts_early {
+                    Some(self.count_tasks(connection, plan))
+                } else {
+                    None
+                }
+            },
         );
+
         let is_covered = index.adds_nothing_to(&self.delays.index.content);
-        (self.delays.index, self.lists) = (index, lists);
+        self.delays.index = index;
+        self.lists = lists;
         counted?;
+
         let tasks = match early {
             Some(tasks) if is_covered => tasks?,
             _ => self.count_tasks(connection, plan)?,
@@ -113,7 +125,9 @@ impl Counter {
             delays: self.delays.count(connection, scope)?,
             ..Snapshot::default()
         };
-        let (work, dead) = (&self.work, &self.dead_letter_queues);
+
+        let work = &self.work;
+        let dead = &self.dead_letter_queues;
         let (counts, counted) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
@@ -124,11 +138,13 @@ impl Counter {
             },
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
         );
+
         match counts {
             Ok(work) => snapshot.work = work,
             Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
             Err(fault) => return Err(fault),
         }
+
         if snapshot.remaining() > 0 {
             self.delays.on_tasks();
         }
@@ -151,6 +167,7 @@ fn count_workers(
         Err(_) if connection.is_alive() => Ok(None),
         Err(fault) => Err(fault),
     };
+
     let roster = Auxiliary::Roster.name(work);
     if scope == Scope::Known && presence.is_due(&roster, scope) {
         snapshot.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
@@ -160,6 +177,7 @@ fn count_workers(
             scope = Scope::Listed;
         }
     }
+
     let marks = [Auxiliary::Paused, Auxiliary::Unlisted].map(|mark| mark.name(work));
     let counts = presence.count_all(connection, marks.iter().map(String::as_str), scope);
     let totals = [&mut snapshot.paused, &mut snapshot.unlisted];
@@ -189,6 +207,7 @@ fn count_dead(
             Err(fault) => snapshot.dead_fault = Some(fault),
         }
     }
+
     snapshot.dead = if snapshot.dead_fault.is_none() && !snapshot.has_dead_reader {
         Count::Exactly(total)
     } else {

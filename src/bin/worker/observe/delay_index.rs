@@ -70,14 +70,18 @@ impl DelayIndex {
         if !self.presence.is_due(&name, scope) {
             return Ok(());
         }
+
         let Some(counts) = self.presence.count(connection, &name, Scope::Listed)? else {
-            (self.content, self.entries) = (DelayQueues::default(), None);
+            self.content = DelayQueues::default();
+            self.entries = None;
             return Ok(());
         };
+
         let is_unchanged = self.entries == Some(counts.ready) && counts.consumers == 0;
         if is_unchanged && scope < Scope::Guessed {
             return Ok(());
         }
+
         let entries = Index::Delays.read_existing(connection, &self.work)?;
         let texts = entries.iter().flatten();
         self.content = DelayQueues {
@@ -88,14 +92,17 @@ impl DelayIndex {
                 .clone()
                 .filter_map(|entry| entry.strip_prefix(MARKER_PREFIX)?.parse().ok())
                 .collect(),
-            cut_short: texts.filter_map(|it| CutShort::from_entry(it)).collect(),
+            cut_short: texts
+                .filter_map(|entry| CutShort::from_entry(entry))
+                .collect(),
             ..DelayQueues::default()
         };
+
         // Remember the message count, so that the next read can be skipped if the count is unchanged. Do not while
         // another client is reading the queue or a `HOLD_NOTICE` is in it: that notice expires, which could cancel out
         // an added entry in the count.
         let is_stable = counts.consumers == 0 && !self.content.has_hold_notice;
-        self.entries = is_stable.then_some(counts.ready);
+        self.entries = if is_stable { Some(counts.ready) } else { None };
         Ok(())
     }
 }

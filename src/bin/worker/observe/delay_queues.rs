@@ -49,7 +49,10 @@ impl DelayQueues {
     /// Returns the delays, in milliseconds, in the broker's list of delay queues, or `None` if that list could not be
     /// read. A missing list counts as empty.
     pub fn indexed(&self) -> Option<&BTreeSet<u64>> {
-        self.index_fault.is_none().then_some(&self.listed)
+        match self.index_fault {
+            Some(_) => None,
+            None => Some(&self.listed),
+        }
     }
 
     pub fn hold_time(&self) -> Duration {

@@ -56,12 +56,12 @@ impl DelayFinder {
         if worker.holds_tasks() {
             self.on_tasks();
         }
+
         let room = MAX_HINTS.saturating_sub(self.hints.len());
         self.hints.extend(worker.delays_ms.iter().take(room));
-        if worker.failed > 0
-            && worker.settling == 0
-            && !std::mem::replace(&mut self.has_seen_failure, true)
-        {
+
+        if worker.failed > 0 && worker.settling == 0 && !self.has_seen_failure {
+            self.has_seen_failure = true;
             self.index.expect();
         }
     }
@@ -113,6 +113,7 @@ impl DelayFinder {
         let mut queues = self.index.content.clone();
         queues.broker_hold_time = Some(hold_time(connection));
         self.known.extend(&queues.listed);
+
         let mut candidates = self.known.clone();
         if scope >= Scope::Listed {
             candidates.extend(&self.hints);
@@ -122,11 +123,13 @@ impl DelayFinder {
             candidates.extend(GUESSED_DELAYS.map(milliseconds));
             candidates.extend(self.known.iter().copied().flat_map(successors));
         }
+
         let is_sweeping =
             is_guessing && self.may_sweep && !self.has_swept && queues.has_lost_index();
         if is_sweeping {
             candidates.extend(round_delays());
         }
+
         let mut tried = BTreeSet::from([0]);
         while !candidates.is_subset(&tried) {
             let batch = &candidates - &tried;
@@ -136,6 +139,7 @@ impl DelayFinder {
                 candidates.extend(self.known.iter().copied().flat_map(successors));
             }
         }
+
         if is_guessing {
             self.guessed_at = Some(Instant::now());
         }
@@ -151,6 +155,7 @@ impl DelayFinder {
     ) -> Result<(), Fault> {
         let name = |ms: &u64| Destination::Delay(Duration::from_millis(*ms)).queue(&self.work);
         let counts = inspect_all(connection, delays.iter().map(name));
+
         for (ms, counted) in delays.iter().zip(counts) {
             match counted {
                 Ok(Some(counts)) => {

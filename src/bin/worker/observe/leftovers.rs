@@ -26,6 +26,7 @@ impl Leftovers {
         let Some(counts) = inspect_work_queue(connection, work)? else {
             return Ok(None);
         };
+
         let dead = inspect_briefly(connection, work.dead_letters().as_str())?;
         Ok(Some(Self {
             tasks: delays.tasks() + u64::from(counts.ready),

@@ -87,27 +87,36 @@ impl Observer {
             feeds,
             ..
         } = self;
+
         let mut read_and_ask = || {
             // Read the history stream over the connection for worker requests, so as not to risk the main connection:
             // RabbitMQ 4.3 closes a connection that reads a stream too soon after a restart.
-            let for_history = reads_senders.then(|| client.connection().map(|it| it.share()));
-            let read = || for_history.map(|it| recent_senders(&mut it?, work, *feeds));
+            let for_history = if reads_senders {
+                Some(client.connection().map(|connection| connection.share()))
+            } else {
+                None
+            };
+            let read =
+                || for_history.map(|connection| recent_senders(&mut connection?, work, *feeds));
             let mut ask = || match plan.workers {
                 Workers::Surveyed(timeout) => Some(client.broadcast(&Request::Status, timeout)),
                 Workers::Omitted => None,
             };
+
             if overlaps {
                 concurrently(read, ask)
             } else {
                 (read(), ask())
             }
         };
+
         let mut count = || counter.count(connection, plan);
         let ((senders, survey), mut counted) = if overlaps {
             concurrently(read_and_ask, count)
         } else {
             (read_and_ask(), count())
         };
+
         let named_queues = self.counter.named_queues();
         for worker in survey.iter().flatten().flat_map(Survey::workers) {
             self.counter.remember_queues(worker);
@@ -119,12 +128,14 @@ impl Observer {
         {
             counted = self.counter.count(connection, plan);
         }
+
         let mut snapshot = counted.inspect_err(|_| self.counter.delays.index.forget())?;
         match survey {
             Some(Err(fault)) if fault.kind == Kind::Interrupted => return Err(fault),
             Some(survey) => snapshot.add_survey(survey, &self.work),
             None => {}
         }
+
         snapshot.senders = senders.map_or_else(Senders::default, |read| self.judge_senders(read));
         snapshot.lost_sender = self.lost_sender.take();
         Ok(snapshot)
@@ -152,6 +163,7 @@ impl Observer {
                 let earlier = self
                     .active_senders
                     .replace((Instant::now(), active.clone()));
+
                 // A sender is reported as lost if it was active at the previous read and is now neither active nor
                 // finished. Skip this if the previous read is old, because only recent messages are read, and the
                 // message with which a sender finished normally may no longer be among them.

@@ -31,9 +31,13 @@ impl PauseReader {
         let any_paused = workers
             .iter()
             .any(|worker| worker.state == WorkerState::Paused);
-        self.0.take_if(|cached| {
+        let is_stale = |cached: &CachedPause| {
             cached.any_paused != any_paused || cached.read_at.elapsed() >= MAX_AGE
-        });
+        };
+        if self.0.as_ref().is_some_and(is_stale) {
+            self.0 = None;
+        }
+
         let cached = self.0.get_or_insert_with(|| CachedPause {
             state: read_pause(connection, work),
             read_at: Instant::now(),
@@ -49,12 +53,14 @@ fn read_pause(connection: &mut Connection, work: &QueueName) -> PauseState {
     let stream = Auxiliary::Stream.name(work);
     let work = work.clone();
     let read = move |connection: &mut Connection| stream::pause_state(connection, &work);
+
     let pause = match inspect_briefly(connection, &stream) {
         Ok(None) => Some(Ok(None)),
         Ok(Some(_)) if connection.has_stalls() => connection.request_briefly(&stream, read),
         Ok(Some(_)) => Some(read(connection)),
         Err(_) => None,
     };
+
     match pause {
         Some(Ok(Some(pause))) => PauseState::Paused(pause),
         Some(Ok(None)) => PauseState::NotPaused,

@@ -46,6 +46,7 @@ impl<'a> Poller<'a> {
             connection.hide_latency();
             route.within_channel_limit(|| observe(connection))
         };
+
         if let Some(connection) = self.connection.current() {
             match observe(connection) {
                 Some(Err(_)) if is_interrupted(&self.connector.options.when_interrupted) => {
@@ -60,6 +61,7 @@ impl<'a> Poller<'a> {
             }
             self.connection.discard();
         }
+
         let first_step = |mut connection| {
             let at_limit = || Fault::new(Kind::Lost, "the broker has refused a channel");
             let observation = observe(&mut connection).ok_or_else(at_limit)??;

@@ -53,10 +53,16 @@ impl Presence {
     ) -> Vec<Result<Option<Declared>, Fault>> {
         let counts = connection.batch(queues, |connection, queue| {
             let is_asked = scope > Scope::Known || self.present.contains(queue);
-            is_asked.then(|| (queue, inspect_briefly(connection, queue)))
+            if is_asked {
+                Some((queue, inspect_briefly(connection, queue)))
+            } else {
+                None
+            }
         });
-        let record =
-            |asked: Option<_>| asked.map_or(Ok(None), |(queue, it)| self.record(queue, it));
+
+        let record = |asked: Option<_>| {
+            asked.map_or(Ok(None), |(queue, counted)| self.record(queue, counted))
+        };
         counts.into_iter().map(record).collect()
     }
 
@@ -69,6 +75,7 @@ impl Presence {
             Ok(found) => found.is_none(),
             Err(fault) => fault.kind == Kind::Refused,
         };
+
         if is_absent {
             self.present.remove(queue);
             let fresh = (Instant::now(), Backoff::new(MIN_BACKOFF, MAX_BACKOFF));

@@ -14,6 +14,7 @@ pub fn readers(connection: &Connection, queue: &str, counts: Declared) -> u32 {
     if counts.consumers == 0 {
         return 0;
     }
+
     let consumers_of = |list: Auxiliary| {
         let found = inspect_briefly(connection, &list.name(queue));
         found.ok().flatten().unwrap_or_default().consumers

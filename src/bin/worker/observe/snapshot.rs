@@ -141,6 +141,7 @@ impl Snapshot {
             }
             Err(fault) => self.survey_fault = Some(fault),
         }
+
         // Add to `silent` the workers that are registered as paused but did not reply. A worker of an earlier release
         // that pauses because of its host's load would otherwise be missed: it shows only as a consumer of
         // `QUEUE.paused`.
@@ -149,6 +150,7 @@ impl Snapshot {
         if self.survey_fault.is_some() {
             self.silent += u64::from(self.work.consumers);
         }
+
         // A quorum queue that has no leader node reports zero tasks and zero consumers instead of an error. A worker
         // that says it is consuming exposes those zeros as false.
         self.may_lack_leader = self.work_fault.is_none()
@@ -240,16 +242,22 @@ impl Snapshot {
         let has_lost_index =
             delayed.exact().is_none() && self.delays.fault().is_some_and(Fault::is_unavailable);
         let has_lost_dead = self.dead_fault.as_ref().is_some_and(Fault::is_unavailable);
-        let of_queues = (has_lost_index || has_lost_dead).then_some(LostNode {
-            consumers: 0,
-            is_certain: true,
-        });
+        let of_queues = if has_lost_index || has_lost_dead {
+            Some(LostNode {
+                consumers: 0,
+                is_certain: true,
+            })
+        } else {
+            None
+        };
+
         let lost_consumers = self.lost_node.map_or(0, |node| node.consumers);
         let connected = u64::from(self.work.consumers).saturating_sub(lost_consumers);
         let surveyed = self
             .total(|worker| worker.consumers)
             .saturating_add(self.silent);
         let delay_fault = self.delays.count_fault.as_ref();
+
         Observation {
             workers: &self.workers,
             misses_workers: self.misses_workers(),
@@ -305,6 +313,7 @@ impl Snapshot {
                 "broker alarm ({alarm}): nothing can be sent, and workers cannot reply"
             ));
         }
+
         if let PauseState::Paused(Pause { at, host }) = &self.pause {
             let at = UNIX_EPOCH.checked_add(Duration::from_secs(*at));
             let at = at
@@ -314,6 +323,7 @@ impl Snapshot {
             let resume = queue.hint("worker", "resume");
             obstacles.push(format!("paused from {host}{since}, until `{resume}`"));
         }
+
         if let Some(outage) = self.rate_outage() {
             obstacles.push(format!(
                 "--rate is blocked; if the cluster node of queue `{}` is down, start it, or run the \
@@ -321,6 +331,7 @@ impl Snapshot {
                 Auxiliary::Rate.name(queue)
             ));
         }
+
         obstacles.extend(self.senders.describe());
         if self.workers.is_empty() && self.is_complete() && self.remaining() > 0 {
             obstacles.push("no worker is connected".to_owned());
@@ -339,8 +350,15 @@ impl Snapshot {
     /// If all workers are pausing after repeated failures, returns a message that says so. It includes the last error
     /// and, if known, the time from which failures use up the tasks' retries again.
     pub fn describe_backoff(&self) -> Option<String> {
-        let waiting = self.workers.iter().filter(|_| self.is_backing_off());
-        let worker = waiting.max_by_key(|worker| (worker.outage_left_ms, &worker.id))?;
+        if !self.is_backing_off() {
+            return None;
+        }
+
+        let worker = self
+            .workers
+            .iter()
+            .max_by_key(|worker| (worker.outage_left_ms, &worker.id))?;
+
         let left = worker.outage_left_ms.map(Duration::from_millis);
         let outlook = match left.and_then(|left| SystemTime::now().checked_add(left)) {
             Some(at) => format!(
@@ -364,13 +382,16 @@ impl Snapshot {
 
     /// Returns a sentence about the consumers that were asked and did not reply, if there are any.
     pub fn describe_silent_consumers(&self) -> Option<String> {
+        if self.silent == 0 || self.survey_fault.is_some() {
+            return None;
+        }
+
         let consumers = counted(self.silent, "consumer");
         let causes = match self.alarm {
             Some(_) => "",
             None => ": frozen, an earlier release, foreign or restricted",
         };
-        (self.silent > 0 && self.survey_fault.is_none())
-            .then(|| format!("no reply from {consumers}{causes}"))
+        Some(format!("no reply from {consumers}{causes}"))
     }
 
     /// Returns a sentence for each part of the job that could not be observed, except for consumers that did not reply.
@@ -381,11 +402,14 @@ impl Snapshot {
             spots.push(format!("cannot query the workers ({consumers}): {fault}"));
         }
         spots.extend(self.lost_node.map(|node| node.to_string()));
+
         if let (Some(fault), None) = (self.delays.fault(), self.in_delay_queues().exact()) {
             spots.push(format!("cannot find all delayed tasks: {fault}"));
         }
-        let hold = self.hides_held_delays().then(|| self.delays.hold_time());
-        spots.extend(hold.map(describe_hold));
+        if self.hides_held_delays() {
+            spots.push(describe_hold(self.delays.hold_time()));
+        }
+
         let dead_fault = self
             .dead_fault
             .iter()
@@ -396,7 +420,9 @@ impl Snapshot {
 
     /// Returns a warning if another client is reading the dead letters, which makes their number a lower bound.
     pub fn hidden_dead_letters(&self) -> Option<String> {
-        self.has_dead_reader
-            .then(|| "another client is reading the dead letters, and may hide some".to_owned())
+        if !self.has_dead_reader {
+            return None;
+        }
+        Some("another client is reading the dead letters, and may hide some".to_owned())
     }
 }

@@ -104,6 +104,7 @@ impl Accounts {
             return ControlFlow::Continue(());
         };
         self.oldest_ms.get_or_insert(header.time_ms);
+
         let mut writer = self.writers.remove(&header.writer).unwrap_or(WriterState {
             header: header.clone(),
             first_ms: header.time_ms,
@@ -118,10 +119,11 @@ impl Accounts {
             .header
             .batch
             .as_ref()
-            .is_some_and(|it| it.published == 0)
+            .is_some_and(|batch| batch.published == 0)
         {
             writer.first_ms = header.time_ms;
         }
+
         writer.lost += header.first.saturating_sub(writer.next);
         writer.next = writer.next.max(header.first);
         let repeated = usize::try_from(writer.next - header.first).unwrap_or(usize::MAX);
@@ -131,15 +133,18 @@ impl Accounts {
                 self.unreadable += 1;
                 return ControlFlow::Continue(());
             };
+
             writer.done += u64::from(attempt.outcome == Outcome::Done);
             if attempt.has_failed() {
                 writer.failed += 1;
                 self.failures
                     .add(failure(&header, &attempt), attempt.end_ms());
             }
+
             self.add_attempt(&attempt);
             on_attempt(&header, &attempt)
         });
+
         // Keep the most advanced header, because a duplicate of an earlier message may arrive late.
         if progress(&header) >= progress(&writer.header) {
             writer.header = header;
@@ -156,12 +161,16 @@ impl Accounts {
             was_retried: attempt.outcome == Outcome::Failed,
             is_in_scope: self.scope.has_attempt(attempt),
         };
+
         if new.is_in_scope {
             let earliest = self.earliest_attempt_ms.get_or_insert(attempt.start_ms);
             *earliest = attempt.start_ms.min(*earliest);
         }
+
         match self.tasks.entry(number) {
-            Entry::Vacant(entry) => drop(entry.insert(new)),
+            Entry::Vacant(entry) => {
+                entry.insert(new);
+            }
             Entry::Occupied(mut entry) => {
                 let old = *entry.get();
                 let is_repeat = old.is_final() && new.is_final() && old.replays == new.replays;
@@ -177,8 +186,8 @@ impl Accounts {
 }
 
 fn failure(header: &Header, attempt: &Attempt<'_>) -> FailedAttempt {
-    let [status, stderr] =
-        [&attempt.error, &attempt.stderr].map(|it| it.as_deref().unwrap_or_default());
+    let status = attempt.error.as_deref().unwrap_or_default();
+    let stderr = attempt.stderr.as_deref().unwrap_or_default();
     FailedAttempt {
         id: attempt.id.to_string(),
         body: attempt.body.to_string(),

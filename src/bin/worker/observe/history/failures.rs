@@ -12,9 +12,14 @@ impl LatestFailures {
     pub fn add(&mut self, failure: FailedAttempt, at_ms: u64) {
         let at_ms = at_ms.saturating_sub(failure.age_ms);
         let is_same = |other: &FailedAttempt| other.id == failure.id && other.body == failure.body;
-        if self.0.iter().any(|(at, it)| *at > at_ms && is_same(it)) {
+        if self
+            .0
+            .iter()
+            .any(|(at, other)| *at > at_ms && is_same(other))
+        {
             return;
         }
+
         self.0.retain(|(_, other)| !is_same(other));
         let position = self.0.partition_point(|(at, _)| *at > at_ms);
         self.0.insert(position, (at_ms, failure));
@@ -56,7 +61,7 @@ mod tests {
         }
         let listed = latest.list(100).into_iter();
         let listed: Vec<_> = listed
-            .map(|it| format!("{} {}", it.id, it.age_ms))
+            .map(|failure| format!("{} {}", failure.id, failure.age_ms))
             .collect();
         assert_eq!(listed, ["1 10", "3 30", "6 40", "5 50", "4 60"]);
     }

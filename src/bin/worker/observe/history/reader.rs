@@ -70,11 +70,15 @@ impl Reader {
             self.rewind();
             return Ok(false);
         }
+
         if self.accounts.tasks() > MAX_TASKS {
             self.rewind();
         }
+
         let mut first = match self.lists.take() {
-            Some(lists) => find_latest(connection, &self.stream, |it| is_replaced(it, &lists))?,
+            Some(lists) => find_latest(connection, &self.stream, |message| {
+                is_replaced(message, &lists)
+            })?,
             None => None,
         };
         while !self.resume(connection, first.take(), &mut on_attempt)? {
@@ -113,6 +117,7 @@ impl Reader {
                     None if offset > 0 => self.accounts.mark_trimmed(),
                     _ => {}
                 }
+
                 let first_line = first_line.to_vec();
                 self.position = Some(Position { offset, first_line });
                 self.accounts.add(message, &mut *on_attempt)

@@ -36,21 +36,30 @@ pub fn recent_senders(
     if inspect_briefly(connection, &stream)?.is_none() {
         return Ok(RecentSenders::default());
     }
-    let (mut active, mut finished) = (BTreeMap::new(), Vec::new());
+
+    let mut active = BTreeMap::new();
+    let mut finished = Vec::new();
     read_recent(connection, &stream, SENDER_TIMEOUT, |message| {
         let first_line = message.split(|byte| *byte == b'\n').next();
         let header = first_line.and_then(Header::decode);
         let Some(header) = header.filter(|header| header.batch.is_some()) else {
             return;
         };
+
         if header.last {
             let name = active.remove(&header.writer).map(|(name, _)| name);
-            finished.extend(name.filter(|_| finished.len() < MAX_SENDERS));
+            if finished.len() < MAX_SENDERS {
+                finished.extend(name);
+            }
         } else if active.len() < MAX_SENDERS {
             let name = format!("{}:{}", header.host, header.pid);
-            active.insert(header.writer, (name, header.batch.and_then(|it| it.pipe)));
+            active.insert(
+                header.writer,
+                (name, header.batch.and_then(|batch| batch.pipe)),
+            );
         }
     })?;
+
     let mut awaited = Vec::new();
     for (name, pipe) in active.into_values() {
         if pipe.as_deref().is_some_and(is_fed) {

@@ -46,6 +46,7 @@ impl Accounts {
         let start_ms = self.scope_start_ms();
         let is_trimmed = self.may_be_trimmed(start_ms);
         let mut gaps = self.worker_gaps(workers, start_ms);
+
         let mut unconfirmed = 0_u64;
         for (sender, batch) in self.senders() {
             let header = &sender.header;
@@ -61,6 +62,7 @@ impl Accounts {
             } else if self.scope.has_time(header.time_ms) {
                 gaps.push(Gap::SenderBeganEarlier(name(&header.host, header.pid)));
             }
+
             if batch.cut_short && self.scope.has_time(header.time_ms) {
                 let sender = name(&header.host, header.pid);
                 gaps.push(Gap::CutShort(CutShort::new(
@@ -71,19 +73,28 @@ impl Accounts {
             }
             totals.sent = totals.sent.saturating_add(sent);
         }
+
         let without_sender: u64 = seen.into_values().sum();
         totals.sent = totals.sent.saturating_add(without_sender);
-        let counted_gaps = [
-            // Report tasks that no sender has recorded, unless the broker has trimmed old records, because the sender's
-            // records may have been among those.
-            (without_sender > 0 && !is_trimmed).then_some(Gap::NoSender(without_sender)),
-            (unconfirmed > 0).then_some(Gap::Unconfirmed(unconfirmed)),
-            (self.ambiguous > 0).then_some(Gap::Ambiguous(self.ambiguous)),
-            (self.unreadable > 0).then_some(Gap::Unreadable(self.unreadable)),
-            is_trimmed.then_some(Gap::Trimmed),
-        ];
-        gaps.extend(counted_gaps.into_iter().flatten());
+
+        // Report tasks that no sender has recorded, unless the broker has trimmed old records, because the sender's
+        // records may have been among those.
+        if is_trimmed {
+            gaps.push(Gap::Trimmed);
+        } else if without_sender > 0 {
+            gaps.push(Gap::NoSender(without_sender));
+        }
+        if unconfirmed > 0 {
+            gaps.push(Gap::Unconfirmed(unconfirmed));
+        }
+        if self.ambiguous > 0 {
+            gaps.push(Gap::Ambiguous(self.ambiguous));
+        }
+        if self.unreadable > 0 {
+            gaps.push(Gap::Unreadable(self.unreadable));
+        }
         gaps.sort();
+
         totals.knows_all_sent = totals.sent > 0
             && !is_trimmed
             && self.unreadable == 0
@@ -100,12 +111,14 @@ impl Accounts {
             .filter(|(sender, _)| self.covers_batch_of(sender))
             .filter_map(|(_, batch)| number(batch))
             .collect();
+
         let mut totals = Totals::default();
         let mut seen: HashMap<u64, u64> = HashMap::new();
         for (number, task) in &self.tasks {
             if !task.is_in_scope && !covered.contains(&batch_of(*number)) {
                 continue;
             }
+
             *seen.entry(batch_of(*number)).or_default() += 1;
             totals.retried += u64::from(task.was_retried);
             match task.outcome {
@@ -161,6 +174,7 @@ impl Accounts {
             if header.time_ms < start_ms {
                 continue;
             }
+
             let is_open = !header.last && header.batch.is_none();
             if is_open && !workers.iter().any(|worker| worker.id == *id) {
                 gaps.push(Gap::WorkerGone(name(&header.host, header.pid)));
@@ -169,6 +183,7 @@ impl Accounts {
                 gaps.push(Gap::Lost(name(&header.host, header.pid), *lost));
             }
         }
+
         for worker in workers {
             let name = name(&worker.host, worker.pid);
             match self.late_records(worker) {

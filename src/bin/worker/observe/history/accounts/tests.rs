@@ -67,7 +67,10 @@ fn a_task_counts_once_in_whatever_order_its_records_arrive() {
     let first = [(1, Done, 0), (2, Dead, 0), (3, Dead, 0), (4, Failed, 0)];
     let second = [(1, Done, 0), (2, Done, 1), (3, Failed, 1), (4, Dead, 0)];
     let of = |name, all: [(u32, Outcome, u64); 4]| {
-        worker(name, &all.map(|it| attempt(it.0, it.1, it.2)))
+        worker(
+            name,
+            &all.map(|(task, outcome, replays)| attempt(task, outcome, replays)),
+        )
     };
     let mut messages = [sender(5, 5), of("a", first), of("b", second)].concat();
     for _ in 0..2 {
