@@ -61,6 +61,7 @@ pub fn await_verdict<C: Caller>(
     };
     driver.observer.prepare_for_verdict();
     driver.observer.feeds = C::FEEDS;
+
     let mut wakes_at = Instant::now();
     loop {
         core.set_worker_busy(caller.sleep_until(wakes_at)?);
@@ -106,6 +107,7 @@ pub fn display_snapshot(
 ) -> Result<Snapshot, Fault> {
     let started = Instant::now();
     let mut snapshot = observer.snapshot(connection)?;
+
     outages.on_replies(&(started..Instant::now()), &snapshot.workers);
     snapshot.may_hold_delays =
         snapshot.delays.has_hold_notice || outages.held_until(&snapshot.delays, started).is_some();
@@ -165,6 +167,7 @@ impl Driver<'_> {
             let mut snapshot = observer.observe(connection, plan)?;
             if plan.workers != Workers::Omitted {
                 snapshot.stats = caller.stats()?;
+
                 // Look up whether the queue is paused only if a pause could be what keeps the remaining tasks from
                 // running.
                 let mut workers = snapshot.workers.iter();
@@ -185,6 +188,7 @@ impl Driver<'_> {
         let Some(timeout) = timeout else {
             return client.notify(request).map(|()| Answer::Busy(Vec::new()));
         };
+
         let survey = client.ask_any(request, timeout)?;
         // Remember which delay queues each worker uses, because the worker may exit before the next status request
         // while its retries are still in those queues.
@@ -200,12 +204,14 @@ impl Driver<'_> {
         if !self.polls_stream {
             return Ok(false);
         }
+
         let queue = self.work.clone();
         let subject = Auxiliary::StreamExchange.name(&queue);
         let poll =
             move |connection: &mut Connection| stream::exists(&connection.channel()?, &queue);
         let connection = self.observer.client().connection()?;
         let exists = connection.request_briefly(&subject, poll);
+
         self.polls_stream = match &exists {
             Some(Ok(exists)) => !exists,
             Some(Err(fault)) => fault.is_transient(),

@@ -49,7 +49,11 @@ impl ConnectionLog {
 
     /// Returns when the current connection was opened, or `None` while disconnected.
     pub fn connected_at(&self) -> Option<Instant> {
-        self.is_connected.then_some(self.since)
+        if self.is_connected {
+            Some(self.since)
+        } else {
+            None
+        }
     }
 
     /// Whether the broker was unreachable since the last connection, or so recently that it may still hold back delayed
@@ -85,7 +89,10 @@ impl ConnectionLog {
                 marker: earlier.map_or(self.marker, |earlier| earlier.marker),
             });
         }
-        (self.since, self.is_connected, self.has_connected) = (now, true, true);
+
+        self.since = now;
+        self.is_connected = true;
+        self.has_connected = true;
         was_outage
     }
 

@@ -11,6 +11,7 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
     let control = Auxiliary::ControlExchange.name(queue);
     let requests = Auxiliary::Requests(0).name(queue);
     let index = Auxiliary::DelayIndex.name(queue);
+
     let channel = connection.channel()?;
     for (writable, readable) in [
         (control.as_str(), &control),
@@ -19,12 +20,14 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
     ] {
         channel.probe_nowait(writable, readable).map_err(explain)?;
     }
+
     // Require the queue to exist. Otherwise the worker would create it, and a mistyped name would look like a finished
     // job.
     let Err(fault) = channel.inspect(queue.as_str()) else {
         connection.spare = Some(channel);
         return Ok(());
     };
+
     if fault
         .reply()
         .is_some_and(|reply| is_missing(reply, queue.as_str()))

@@ -50,7 +50,7 @@ use pace::{
 };
 use settling::{Depth, JobState, Settling};
 use std::collections::VecDeque;
-use std::mem::{replace, take};
+use std::mem::take;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use visibility::Visibility;
@@ -161,11 +161,13 @@ impl Completion {
         if disruption.was_lost {
             self.outages.on_lost(during.start);
             self.settling.on_connection_lost();
-            (self.marker, self.has_marked) = (None, false);
+            self.marker = None;
+            self.has_marked = false;
         }
         if disruption.was_unreachable || answer.as_ref().is_err_and(Fault::is_outage) {
             self.outages.on_unreachable();
         }
+
         let applied = match answer {
             Ok(Answer::Busy(workers)) => {
                 self.outages.on_replies(&during, &workers);
@@ -219,13 +221,18 @@ impl Completion {
             return self.count();
         };
         self.latest.announcement = Some(self.round_started);
+
         let workers = self.workers;
         let timeout = BUSY_REPLY_TIMEOUT + BUSY_REPLY_TIME_PER_WORKER * workers.into();
         let question = Question::Announce {
             watcher,
             workers,
             marker: self.marker,
-            timeout: (stage == Stage::AskBusy).then_some(timeout),
+            timeout: if stage == Stage::AskBusy {
+                Some(timeout)
+            } else {
+                None
+            },
         };
         self.ask(stage, question);
     }
@@ -237,6 +244,7 @@ impl Completion {
         } else {
             depth
         };
+
         let scope = match depth {
             Depth::Survey => Scope::Known,
             Depth::Search => Scope::Guessed,
@@ -272,17 +280,9 @@ impl Completion {
         if let Some(workers) = seen.roster {
             self.workers = workers.try_into().unwrap_or(u16::MAX);
         }
-        let marker = seen.delays.markers.first().copied();
-        if replace(&mut self.marker, marker) != marker && marker.is_some() {
-            self.latest.announcement = None;
-            self.spreads_marker = true;
-        }
-        let lacks_marker = self.marker.is_none() && seen.delays.index_fault.is_none();
-        if seen.delays.has_index && lacks_marker && !replace(&mut self.has_marked, true) {
-            self.steps.push_back(Step::Mark);
-            self.spreads_marker = true;
-        }
+        self.track_marker(&seen);
         self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
+
         match self.stage {
             Stage::Look(depth) => return self.judge(during, depth, seen),
             Stage::Recount(until)
@@ -294,6 +294,7 @@ impl Completion {
             Stage::Recount(_) => self.settling.record_tasks(),
             Stage::Count | Stage::Announce | Stage::AskBusy => {}
         }
+
         match self.role {
             Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
                 self.look(Depth::Survey);
@@ -303,6 +304,23 @@ impl Completion {
             _ => self.look(Depth::Survey),
         }
         Ok(())
+    }
+
+    /// Remembers the marker that `seen` shows, or has one written. A new marker must reach the workers soon.
+    fn track_marker(&mut self, seen: &Snapshot) {
+        let marker = seen.delays.markers.first().copied();
+        if marker.is_some() && marker != self.marker {
+            self.latest.announcement = None;
+            self.spreads_marker = true;
+        }
+        self.marker = marker;
+
+        let lacks_marker = marker.is_none() && seen.delays.index_fault.is_none();
+        if seen.delays.has_index && lacks_marker && !self.has_marked {
+            self.has_marked = true;
+            self.steps.push_back(Step::Mark);
+            self.spreads_marker = true;
+        }
     }
 
     /// Ends a round of checks that has found unfinished tasks without having to ask all workers for their status.
@@ -322,6 +340,7 @@ impl Completion {
         self.latest.survey = Some(now);
         self.outages.on_replies(during, &seen.workers);
         self.visibility.on_snapshot(&self.role, &seen, now)?;
+
         let held_until = self.outages.held_until(&seen.delays, during.start);
         let observation = Observation {
             held_until,
@@ -329,11 +348,13 @@ impl Completion {
             ..seen.observation()
         };
         let state = self.settling.handle(during, depth, &observation);
+
         // Just after a reconnect, do not yet report that a restarted broker may be holding back delayed tasks. Other
         // workers may still be reconnecting, and their replies may show that no task is held back.
         seen.may_hold_delays = held_until.is_some() && !self.settling.is_recovering(now);
         self.steps
             .extend(self.warnings.update(&self.queue, &seen, &self.role));
+
         match state {
             JobState::Unfinished => self.end_round(None),
             JobState::NeedsSearch => self.look(Depth::Search),
@@ -383,6 +404,7 @@ impl Completion {
                     && !fault.is_limit() => {}
             Role::Watcher { .. } => self.visibility.on_fault(fault, now)?,
         }
+
         if self.stage == Stage::Announce {
             self.count();
         } else {
@@ -403,6 +425,7 @@ impl Completion {
             Role::Watcher { .. } if self.workers > SMALL_FLEET => WATCH_INTERVAL,
             _ => poll_interval(self.round_started - self.started),
         };
+
         let until = match settling {
             Some((now, until)) if until <= now + WATCH_INTERVAL => until,
             _ => self.round_started + interval,

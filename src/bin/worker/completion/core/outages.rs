@@ -112,15 +112,21 @@ impl Outages {
                 self.own.on_index(delays.iter().copied().collect());
             }
         }
+
         self.own.on_marker(snapshot.delays.markers.first().copied());
         if let Some(report) = self.own.report(now) {
             self.record(OWN, Witness::of(&report, Vec::new(), &(now..now)));
         }
+
         let found = snapshot.delays.found.iter();
         let empty = found.filter(|(_, counts)| counts.ready == 0);
         // Do not keep the first count on a connection. It may have begun before an outage and waited for the reconnect,
         // so its start time would be misleading.
-        let connected_at = self.own.connected_at().filter(|_| !is_first);
+        let connected_at = if is_first {
+            None
+        } else {
+            self.own.connected_at()
+        };
         if let Some((connected_at, workers)) = connected_at.zip(snapshot.roster) {
             self.latest_count = Some(Count {
                 at: during.start,
@@ -149,11 +155,13 @@ impl Outages {
     pub fn held_until(&mut self, queues: &DelayQueues, now: Instant) -> Option<Instant> {
         self.witnesses
             .retain(|_, witness| now < witness.seen_at + queues.hold_time());
+
         let ended = self
             .restarts(queues, now)
             .map(|restart| restart.ended)
             .max()?;
         self.refute_by_survivors(ended);
+
         let began = self
             .restarts(queues, now)
             .map(|restart| restart.began)
@@ -162,14 +170,21 @@ impl Outages {
             .restarts(queues, now)
             .map(|restart| restart.ended)
             .max()?;
+
         let is_cleared = |delay: &Duration| {
             self.is_newer(*delay, queues, ended) || self.was_empty(*delay, &(began..ended))
         };
-        (!queues.found.keys().all(is_cleared)).then_some(ended + queues.hold_time())
+        if queues.found.keys().all(is_cleared) {
+            return None;
+        }
+        Some(ended + queues.hold_time())
     }
 
     fn record(&mut self, id: &str, mut witness: Witness) {
-        let earlier = self.witnesses.get(id).and_then(|it| it.interruption);
+        let earlier = self
+            .witnesses
+            .get(id)
+            .and_then(|earlier| earlier.interruption);
         if let (Some(earlier), Some(latest)) = (earlier, &mut witness.interruption) {
             if latest.number.is_some() && earlier.number == latest.number {
                 // The earlier and the latest report describe the same interruption. A report that was delayed by a
@@ -186,15 +201,20 @@ impl Outages {
     /// Returns the outages during which the broker may have restarted, and which are so recent that it may still be
     /// holding back delayed tasks.
     fn restarts(&self, queues: &DelayQueues, now: Instant) -> impl Iterator<Item = Interruption> {
-        let all = self.witnesses.values().filter_map(|it| it.interruption);
+        let all = self
+            .witnesses
+            .values()
+            .filter_map(|witness| witness.interruption);
         let has_survived = |marker| queues.markers.contains(&marker);
-        all.filter(move |it| it.may_be_restart && !it.marker.is_some_and(has_survived))
-            .filter(move |it| now < it.ended + queues.hold_time())
+        all.filter(move |outage| outage.may_be_restart && !outage.marker.is_some_and(has_survived))
+            .filter(move |outage| now < outage.ended + queues.hold_time())
     }
 
     /// Returns the reports of the processes whose connection was alive at `time` or later.
     fn seen_after(&self, time: Instant) -> impl Iterator<Item = &Witness> {
-        self.witnesses.values().filter(move |it| it.seen_at >= time)
+        self.witnesses
+            .values()
+            .filter(move |witness| witness.seen_at >= time)
     }
 
     /// Clears `may_be_restart` for each outage during which some process kept its connection, since a broker restart
@@ -203,13 +223,14 @@ impl Outages {
     fn refute_by_survivors(&mut self, ended: Instant) {
         let Some(oldest) = self
             .seen_after(ended)
-            .filter_map(|it| it.connected_at)
+            .filter_map(|witness| witness.connected_at)
             .min()
         else {
             return;
         };
+
         let witnesses = self.witnesses.values_mut();
-        for interruption in witnesses.filter_map(|it| it.interruption.as_mut()) {
+        for interruption in witnesses.filter_map(|witness| witness.interruption.as_mut()) {
             interruption.may_be_restart &= interruption.began <= oldest;
         }
     }
@@ -219,7 +240,9 @@ impl Outages {
     /// newer if it is in that list now, but was not when some process read the list after the outage.
     fn is_newer(&self, delay: Duration, queues: &DelayQueues, ended: Instant) -> bool {
         let ms = milliseconds(delay);
-        let mut earlier = self.seen_after(ended).flat_map(|it| &it.indexed_delays);
+        let mut earlier = self
+            .seen_after(ended)
+            .flat_map(|witness| &witness.indexed_delays);
         queues.indexed().is_some_and(|now| now.contains(&ms))
             && earlier.any(|delays| !delays.contains(&ms))
     }
@@ -236,16 +259,19 @@ impl Outages {
         if count.at + delay > outage.end {
             return true;
         }
+
         let is_just_after =
             |time: Instant| time < count.at + MAX_COUNT_AGE && count.at < time + MAX_COUNT_AGE;
         let was_there = |worker: &Witness| {
             count.at < worker.seen_at + MAX_COUNT_AGE && worker.seen_at < outage.end
         };
-        let (mut back, mut is_for_retries) = (0, false);
+
+        let mut back = 0;
+        let mut is_for_retries = false;
         for (id, worker) in &self.witnesses {
             match worker
                 .interruption
-                .filter(|it| id != OWN && it.ended > count.at)
+                .filter(|interruption| id != OWN && interruption.ended > count.at)
             {
                 Some(interruption)
                     if interruption
@@ -283,13 +309,13 @@ impl Witness {
             connected_at: Some(before(during.end, report.age_ms)),
             indexed_delays: report.indexed_delays.clone(),
             retry_delays,
-            interruption: report.interruption.map(|it| Interruption {
-                number: Some(it.number),
-                began: before(during.start, it.began_ms_ago),
-                ended: before(during.end, it.ended_ms_ago),
-                may_be_restart: it.was_outage,
-                retry_due: it.retry_due_ms_ago.map(|ms| before(during.end, ms)),
-                marker: it.marker,
+            interruption: report.interruption.map(|loss| Interruption {
+                number: Some(loss.number),
+                began: before(during.start, loss.began_ms_ago),
+                ended: before(during.end, loss.ended_ms_ago),
+                may_be_restart: loss.was_outage,
+                retry_due: loss.retry_due_ms_ago.map(|ms| before(during.end, ms)),
+                marker: loss.marker,
             }),
         }
     }
@@ -299,20 +325,26 @@ impl Witness {
     /// is assumed.
     fn without_report(worker: &WorkerStatus, during: &Range<Instant>) -> Self {
         let since_end = milliseconds(EARLIER_HOLD_TIME).saturating_sub(worker.delays_held_ms);
-        Self {
-            seen_at: during.start,
-            started_at: None,
-            connected_at: None,
-            indexed_delays: None,
-            retry_delays: Vec::new(),
-            interruption: (worker.delays_held_ms > 0).then(|| Interruption {
+        let interruption = if worker.delays_held_ms > 0 {
+            Some(Interruption {
                 number: None,
                 began: before(during.start, worker.uptime_ms),
                 ended: before(during.end, since_end),
                 may_be_restart: true,
                 retry_due: Some(during.end),
                 marker: None,
-            }),
+            })
+        } else {
+            None
+        };
+
+        Self {
+            seen_at: during.start,
+            started_at: None,
+            connected_at: None,
+            indexed_delays: None,
+            retry_delays: Vec::new(),
+            interruption,
         }
     }
 }

@@ -202,21 +202,35 @@ impl Settling {
         let now = during.end;
         self.reconnected_at = self.reconnected_at.max(seen.reconnected_at);
         let waits_for_unknown = self.on_unknown == OnUnknown::KeepWaiting;
+
+        // With the management API, there is no need to wait for delayed tasks that a restarted broker holds back,
+        // because the API counts them.
+        let held_until = if waits_for_unknown && seen.unacknowledged.is_none() {
+            seen.held_until
+        } else {
+            None
+        };
         let hidden_until = [
             self.hidden_until(seen.lost_node, now),
-            // With the management API, there is no need to wait for delayed tasks that a restarted broker holds back,
-            // because the API counts them.
-            seen.held_until
-                .filter(|_| waits_for_unknown && seen.unacknowledged.is_none()),
+            held_until,
             self.senders_hidden_until(seen, now),
             self.reconnected_at.map(|at| at + RECOVERY_TIME),
         ];
+
         if (waits_for_unknown && seen.has_blind_spot()) || seen.may_have_tasks() {
-            (self.idle, self.misses_senders_since) = (None, None);
+            self.idle = None;
+            self.misses_senders_since = None;
             return JobState::Unfinished;
         }
+
         let counters = Counters::of(seen);
-        self.idle.take_if(|idle| !counters.follow(&idle.counters));
+        if self
+            .idle
+            .as_ref()
+            .is_some_and(|idle| !counters.follow(&idle.counters))
+        {
+            self.idle = None;
+        }
         let idle = match &mut self.idle {
             Some(idle) => {
                 // Restart the wait if a worker has exited, because it may have requeued a task that is now on its way
@@ -231,7 +245,8 @@ impl Settling {
                 {
                     idle.settled_at = idle.settled_at.max(now + settle_time(seen));
                 }
-                (idle.counters, idle.had_no_consumers) = (counters, seen.has_no_consumers);
+                idle.counters = counters;
+                idle.had_no_consumers = seen.has_no_consumers;
                 idle
             }
             None if depth == Depth::Search => self.idle.insert(Idle {
@@ -242,6 +257,7 @@ impl Settling {
             }),
             None => return JobState::NeedsSearch,
         };
+
         let hidden_until = hidden_until.into_iter().flatten();
         idle.until = hidden_until.fold(idle.settled_at, Instant::max);
         if depth == Depth::Search && during.start >= idle.until {
@@ -256,15 +272,19 @@ impl Settling {
     /// wait as for a sender that has stopped reporting.
     fn senders_hidden_until(&mut self, seen: &Observation, now: Instant) -> Option<Instant> {
         self.has_senders = seen.has_senders;
-        let since = self.misses_senders_since.unwrap_or(now);
-        self.misses_senders_since = seen.misses_senders.then_some(since);
-        Some(self.misses_senders_since? + SENDER_TIMEOUT)
+        if !seen.misses_senders {
+            self.misses_senders_since = None;
+            return None;
+        }
+
+        let since = *self.misses_senders_since.get_or_insert(now);
+        Some(since + SENDER_TIMEOUT)
     }
 
     /// Returns the time until which the lost cluster `node` may hide tasks, or `None` if no node is lost or hidden
     /// tasks are ignored.
     fn hidden_until(&mut self, node: Option<LostNode>, now: Instant) -> Option<Instant> {
-        let Some(node) = node.filter(|_| self.on_unknown == OnUnknown::KeepWaiting) else {
+        let (Some(node), OnUnknown::KeepWaiting) = (node, self.on_unknown) else {
             self.lost_since.clear();
             return None;
         };
@@ -273,6 +293,7 @@ impl Settling {
             // node dead, which may not have happened yet.
             return Some(now + DEAD_NODE_TIME);
         }
+
         let at_least_as_many = self.lost_since.split_off(&node.consumers);
         let since = at_least_as_many.into_values().min().unwrap_or(now);
         self.lost_since.insert(node.consumers, since);

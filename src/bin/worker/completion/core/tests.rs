@@ -79,7 +79,8 @@ impl Script {
     }
 
     fn snapshot(&self, plan: Plan) -> Snapshot {
-        let (ready, consumers) = (0, 1);
+        let ready = 0;
+        let consumers = 1;
         let mut snapshot = Snapshot {
             work: Declared { ready, consumers },
             roster: Some(1),
@@ -107,10 +108,10 @@ fn with_sender(snapshot: &mut Snapshot) {
 
 #[test]
 fn missing_queues_are_searched_again_only_when_nothing_else_is_left() {
-    let mut script = Script::wait(|it| it.work.ready = 1);
+    let mut script = Script::wait(|seen| seen.work.ready = 1);
     assert_eq!(script.round(), ["search"]);
     assert_eq!(script.round(), ["count"]);
-    script.change = |it| it.workers[0].running = 1;
+    script.change = |seen| seen.workers[0].running = 1;
     assert_eq!(script.round(), ["count", "survey"]);
     script.change = |_| {};
     assert_eq!(script.round(), ["survey", "search"]);
@@ -134,7 +135,8 @@ fn a_sender_is_named_and_awaited_unless_that_is_to_be_ignored() {
 
 #[test]
 fn an_unreadable_history_delays_the_verdict_only_so_long() {
-    let mut script = Script::wait(|it| it.senders = Senders::Unknown(Fault::new(Kind::Lost, "no")));
+    let mut script =
+        Script::wait(|seen| seen.senders = Senders::Unknown(Fault::new(Kind::Lost, "no")));
     let started = script.now;
     assert_eq!(script.round(), ["search"]);
     let warning = "cannot see whether new_task is still sending: no";
@@ -158,13 +160,13 @@ fn a_watcher_asks_no_worker_while_its_own_is_busy() {
 
 #[test]
 fn a_large_fleet_is_not_surveyed_while_a_worker_says_that_it_is_busy() {
-    let mut script = Script::watcher(|it| it.roster = Some(300));
+    let mut script = Script::watcher(|seen| seen.roster = Some(300));
     assert_eq!(script.round(), ["announce", "count", "ask busy"]);
 }
 
 #[test]
 fn a_large_fleet_is_surveyed_only_twice_after_its_last_task() {
-    let mut script = Script::watcher(|it| it.roster = Some(300));
+    let mut script = Script::watcher(|seen| seen.roster = Some(300));
     script.core.expects_end = false;
     script.round();
     script.busy.clear();
@@ -174,7 +176,7 @@ fn a_large_fleet_is_surveyed_only_twice_after_its_last_task() {
 
 #[test]
 fn a_watcher_without_its_own_reply_gives_up_and_blames_no_limit() {
-    let mut script = Script::watcher(|it| (it.workers, it.silent) = (Vec::new(), 1));
+    let mut script = Script::watcher(|seen| (seen.workers, seen.silent) = (Vec::new(), 1));
     let last = |_| {
         script
             .round()
@@ -187,17 +189,17 @@ fn a_watcher_without_its_own_reply_gives_up_and_blames_no_limit() {
 
 #[test]
 fn an_index_without_a_marker_gets_one() {
-    let mut script = Script::wait(|it| (it.work.ready, it.delays.has_index) = (1, true));
+    let mut script = Script::wait(|seen| (seen.work.ready, seen.delays.has_index) = (1, true));
     assert_eq!(script.round(), ["search", "mark"]);
     assert_eq!(script.round(), ["count"]);
 }
 
 #[test]
 fn a_watcher_announces_its_marker_without_a_pause() {
-    let mut script = Script::watcher(|it| (it.work.ready, it.delays.has_index) = (1, true));
+    let mut script = Script::watcher(|seen| (seen.work.ready, seen.delays.has_index) = (1, true));
     let started = script.now;
     assert_eq!(script.round(), ["announce", "count", "mark"]);
-    script.change = |it| (it.work.ready, it.delays.markers) = (1, [7].into());
+    script.change = |seen| (seen.work.ready, seen.delays.markers) = (1, [7].into());
     assert_eq!(script.round(), ["count"]);
     assert_eq!(script.now, started);
     assert_eq!(script.round(), ["announce", "count"]);

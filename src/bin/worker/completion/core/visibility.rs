@@ -40,6 +40,7 @@ impl Visibility {
                     self.blind = None;
                     return Ok(());
                 }
+
                 let cause = seen.survey_fault.as_ref().map_or_else(
                     || "this worker asks all workers for their status, but its own reply does not arrive; \
                          see its earlier warnings".to_owned(),
@@ -69,6 +70,7 @@ impl Visibility {
         if now < *since + BLIND_TIMEOUT || *rounds < MIN_BLIND_ROUNDS {
             return Ok(());
         }
+
         let text = format!("--until-done cannot see whether the job is finished: {cause}");
         Err(Fault::new(Kind::NotAccepted, text))
     }

@@ -38,24 +38,11 @@ impl Warnings {
             Role::Watcher { .. } => "",
         };
         let (mut warnings, mut about_silent) = warnings_for(queue, now, role.on_unknown(), hint);
-        // The history stream can be unreadable once while it is being created, so warn only the second time in a row.
-        let misses_senders = matches!(now.senders, Senders::Unknown(_));
-        if !replace(&mut self.missed_senders, misses_senders) && misses_senders {
-            let text = now.senders.describe();
-            warnings.retain(|warning| Some(warning) != text.as_ref());
-        }
-        // The queue can falsely seem to have no leader node when workers exit while they are being asked for their
-        // status, so warn only the second time in a row.
-        if replace(&mut self.lacked_leader, now.may_lack_leader) && now.may_lack_leader {
-            warnings.extend(
-                now.work_fault
-                    .iter()
-                    .map(|fault| format!("{fault}; waiting")),
-            );
-        }
+        self.apply_second_time_rules(now, &mut warnings);
         if warnings.is_empty() && about_silent.is_empty() {
             self.printed.clear();
         }
+
         let (silent, workers) = replace(&mut self.previous, (now.silent, now.workers.len()));
         let has_left =
             now.silent < silent && now.lost_node.is_none() && now.workers.len() <= workers;
@@ -70,13 +57,17 @@ impl Warnings {
                      it may not have sent all its tasks"
             )
         }));
+
         // The warning that all workers are backing off has a different text in each snapshot, so `printed` cannot
         // filter the repeats. Add it only when the backoff begins.
-        if !replace(&mut self.was_backing_off, now.is_backing_off()) {
+        if !self.was_backing_off {
             warnings.extend(now.describe_backoff());
         }
+        self.was_backing_off = now.is_backing_off();
+
         warnings.retain(|warning| self.printed.insert(warning.clone()));
         about_silent.retain(|warning| self.printed.insert(warning.clone()));
+
         let waits_for_hidden = role.on_unknown() == OnUnknown::KeepWaiting;
         let step = |text: String| {
             let is_long = text.starts_with(HOLD_REASON) || text.ends_with(AWAITS_NODE);
@@ -88,6 +79,28 @@ impl Warnings {
         };
         let about_silent = about_silent.into_iter().map(Step::WarnOfSilentConsumer);
         warnings.into_iter().map(step).chain(about_silent).collect()
+    }
+
+    /// Leaves in `warnings` the conditions that are often false alarms only if the previous snapshot had them too.
+    fn apply_second_time_rules(&mut self, now: &Snapshot, warnings: &mut Vec<String>) {
+        // The history stream can be unreadable once while it is being created.
+        let misses_senders = matches!(now.senders, Senders::Unknown(_));
+        if misses_senders && !self.missed_senders {
+            let text = now.senders.describe();
+            warnings.retain(|warning| Some(warning) != text.as_ref());
+        }
+        self.missed_senders = misses_senders;
+
+        // The queue can falsely seem to have no leader node when workers exit while they are being asked for their
+        // status.
+        if now.may_lack_leader && self.lacked_leader {
+            warnings.extend(
+                now.work_fault
+                    .iter()
+                    .map(|fault| format!("{fault}; waiting")),
+            );
+        }
+        self.lacked_leader = now.may_lack_leader;
     }
 }
 
@@ -109,11 +122,18 @@ fn warnings_for(
         OnUnknown::KeepWaiting if snapshot.hides_held_delays() => &held,
         OnUnknown::KeepWaiting => AWAITS_NODE,
     };
+
     let mut warnings = snapshot.obstacles(queue);
-    let senders = snapshot.senders.describe().filter(|_| seen.has_senders);
-    if let Some(text) = warnings.iter_mut().find(|it| senders.as_ref() == Some(it)) {
-        text.push_str(ENDLESS_SENDER_HINT);
+    if seen.has_senders {
+        let senders = snapshot.senders.describe();
+        if let Some(text) = warnings
+            .iter_mut()
+            .find(|warning| senders.as_ref() == Some(warning))
+        {
+            text.push_str(ENDLESS_SENDER_HINT);
+        }
     }
+
     let may_hide_tasks = seen.lost_node.is_some() || snapshot.hides_held_delays();
     let mut about_silent = Vec::new();
     if seen.has_blind_spot() || seen.has_unknown_count || may_hide_tasks {

@@ -46,8 +46,8 @@ fn returned(id: &str, change: impl FnOnce(&mut ConnectionReport)) -> WorkerStatu
 }
 
 fn connected_for(seconds: u64) -> WorkerStatus {
-    returned("peer", |it| {
-        (it.age_ms, it.interruption) = (seconds * 1000, None);
+    returned("peer", |report| {
+        (report.age_ms, report.interruption) = (seconds * 1000, None);
     })
 }
 
@@ -102,7 +102,8 @@ fn the_evidence_outlasts_the_workers_that_gave_it() {
 
 #[test]
 fn a_queue_that_was_indexed_after_the_outage_holds_nothing() {
-    let listing = |delays: &[u64]| returned("a", |it| it.indexed_delays = Some(delays.to_vec()));
+    let listing =
+        |delays: &[u64]| returned("a", |report| report.indexed_delays = Some(delays.to_vec()));
     assert_eq!(late_observer(&[listing(&[]), returned("b", |_| {})]), None);
     assert!(late_observer(&[listing(&[1000])]).is_some());
 }
@@ -116,8 +117,8 @@ fn an_empty_retry_queue_holds_nothing_if_all_workers_are_back_without_retries() 
     assert!(waits_after(90, &counts(1, 0, 2), &workers), "an old count");
     assert!(waits_after(99, &counts(1, 0, 3), &workers), "a lost worker");
     for (due_ms_ago, waits) in [(19_000, true), (22_000, false)] {
-        let retrying = returned("b", |it| {
-            it.interruption.as_mut().unwrap().retry_due_ms_ago = Some(due_ms_ago);
+        let retrying = returned("b", |report| {
+            report.interruption.as_mut().unwrap().retry_due_ms_ago = Some(due_ms_ago);
         });
         let workers = [workers[0].clone(), retrying];
         assert_eq!(waits_after(99, &counts(1, 0, 1), &workers), waits);
@@ -172,8 +173,8 @@ fn the_outage_of_an_earlier_release_is_refuted_only_by_an_older_connection() {
 
 #[test]
 fn only_a_marker_from_before_the_outage_refutes_it() {
-    let victim = [returned("a", |it| {
-        it.interruption.as_mut().unwrap().marker = Some(7);
+    let victim = [returned("a", |report| {
+        report.interruption.as_mut().unwrap().marker = Some(7);
     })];
     for (marker, is_held) in [(7, false), (8, true)] {
         let mut delays = counts(1, 0, 1).delays;

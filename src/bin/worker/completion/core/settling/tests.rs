@@ -188,7 +188,8 @@ fn the_deliveries_of_a_lost_node_are_awaited_from_when_it_was_first_seen() {
 
 #[test]
 fn the_wait_for_a_frozen_node_starts_when_the_cluster_gives_it_up() {
-    let (frozen, given_up) = (lost_node(3, false), lost_node(1, true));
+    let frozen = lost_node(3, false);
+    let given_up = lost_node(1, true);
     let mut script = Script::after(&frozen);
     assert_eq!(script.see(200_000, &frozen), JobState::Unfinished);
     assert_eq!(script.see(210_000, &given_up), script.settling(285_100));
@@ -205,7 +206,8 @@ fn a_further_silent_consumer_restarts_the_wait_for_a_lost_node() {
 
 #[test]
 fn a_late_reply_does_not_restart_the_wait_for_a_lost_node() {
-    let (one, two) = (lost_node(1, true), lost_node(2, true));
+    let one = lost_node(1, true);
+    let two = lost_node(2, true);
     let mut script = Script::after(&one);
     assert_eq!(script.see(30_000, &two), script.settling(105_100));
     assert_eq!(script.see(31_000, &one), script.settling(75_100));
