@@ -24,12 +24,14 @@ pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
     if let Some(kept) = stderr.strip_prefix(KEPT_ERROR) {
         return kept.split(|byte| *byte == b'\n').next().map(Cow::from);
     }
+
     let mut lines: Vec<&[u8]> = stderr
         .rsplit(|byte| b"\n\r".contains(byte))
         .filter(|line| String::from_utf8_lossy(line).contains(char::is_alphanumeric))
         .take(MAX_LINES)
         .collect();
     lines.reverse();
+
     let mut best = *lines.last()?;
     let mut lines = &lines[..];
     while let [before @ .., line] = lines {
@@ -71,6 +73,7 @@ pub fn shorten(stderr: &[u8], limit: usize, mark: &str) -> Vec<u8> {
     else {
         return end;
     };
+
     let head = [KEPT_ERROR, &error[..error.len().min(limit / 2)], b"\n"].concat();
     let end = last_bytes(stderr, limit.saturating_sub(head.len()), mark);
     [head, end].concat()
@@ -80,7 +83,9 @@ pub fn shorten(stderr: &[u8], limit: usize, mark: &str) -> Vec<u8> {
 pub fn visible_lines(stderr: &str) -> impl DoubleEndedIterator<Item = &str> {
     stderr.lines().map(|line| {
         let mut states = line.rsplit('\r');
-        states.find(|it| !it.trim().is_empty()).unwrap_or_default()
+        states
+            .find(|state| !state.trim().is_empty())
+            .unwrap_or_default()
     })
 }
 

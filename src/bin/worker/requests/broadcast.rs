@@ -135,6 +135,7 @@ impl<'a> Broadcast<'a> {
                 Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
                 result => return result,
             }
+
             self.headcount.set_routing(Routing::Nowhere);
             if self.missing() == 0 || self.has_timed_out() {
                 return Ok(BroadcastOutcome::Finished);
@@ -150,6 +151,7 @@ impl<'a> Broadcast<'a> {
         let channel = OnceCell::new();
         let mut options = ConsumeOptions::new(Prefetch::Unlimited);
         options.ack_mode = AckMode::Automatic;
+
         let (counted, consumer) = connection.overlap(
             |connection| self.headcount.update(connection, self.queue),
             |connection| {
@@ -160,6 +162,7 @@ impl<'a> Broadcast<'a> {
             },
         );
         let consumer = counted.and(consumer)?;
+
         let outcome = self.ask(connection, &consumer);
         consumer.abandon();
         outcome
@@ -174,6 +177,7 @@ impl<'a> Broadcast<'a> {
         let channel = consumer.channel();
         let mut confirms = channel.confirms(connection)?;
         confirms.receive_replies_from(consumer);
+
         loop {
             self.publish(channel)?;
             let confirm_timeout = self.confirm_timeout(connection);
@@ -186,6 +190,7 @@ impl<'a> Broadcast<'a> {
                 }
                 return Ok(ending);
             }
+
             self.recount(connection)?;
             if self.is_complete() || self.has_timed_out() {
                 if self.headcount.routing() == Routing::Unconfirmed {
@@ -218,6 +223,7 @@ impl<'a> Broadcast<'a> {
         if self.round.number == MAX_ROUNDS {
             return Ok(());
         }
+
         let missing_before = self.missing();
         self.headcount.update(connection, self.queue)?;
         if self.missing() < missing_before {
@@ -247,6 +253,7 @@ impl<'a> Broadcast<'a> {
         if self.headcount.routing() != Routing::Nacked {
             self.headcount.set_routing(Routing::Unconfirmed);
         }
+
         let mut deadline = Instant::now() + confirm_timeout;
         while !self.is_complete() {
             match confirms.wait(&never::<()>(), self.interrupt, deadline) {
@@ -265,7 +272,8 @@ impl<'a> Broadcast<'a> {
                     }
                 }
                 ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
-                    if !std::mem::replace(&mut self.was_confirmed, true) {
+                    if !self.was_confirmed {
+                        self.was_confirmed = true;
                         // Restart the reply timeout at the first confirm, because the broker may
                         // have routed the request late.
                         self.last_reply = Instant::now();
@@ -306,6 +314,7 @@ impl<'a> Broadcast<'a> {
         if self.replies.contains_key(&reply.status.id) {
             return ControlFlow::Continue(());
         }
+
         self.last_reply = Instant::now();
         self.replies.insert(reply.status.id.clone(), reply);
         match self.timing.replies {

@@ -155,8 +155,15 @@ impl Client {
             is_hurried: self.is_hurried,
         };
         let mut broadcast = Broadcast::new(&queue, request, timing, headcount, &interrupt);
-        self.alarm
-            .take_if(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
+
+        if self
+            .alarm
+            .as_ref()
+            .is_some_and(|(_, seen)| seen.elapsed() > ALARM_RECHECK)
+        {
+            self.alarm = None;
+        }
+
         // If the queue's name is too long to derive a valid exchange name, no worker can be listening.
         if self.alarm.is_none() && check_name(&Auxiliary::ControlExchange.name(&queue)).is_ok() {
             let connection = self.connection()?;
@@ -172,10 +179,12 @@ impl Client {
         } else {
             broadcast.headcount.update(self.connection()?, &queue)?;
         }
+
         let lost_node = broadcast.lost_node();
         let silent = broadcast.missing() - lost_node.map_or(0, |node| node.consumers);
         let is_uncounted = !broadcast.headcount.has_counted_consumers();
         let saw_movement = broadcast.saw_movement();
+
         let mut replies: Vec<Reply> = broadcast.replies.into_values().collect();
         replies.sort_by_cached_key(|reply| (reply.status.host.clone(), reply.status.pid));
         let alarm = self.alarm.as_ref().map(|(reason, _)| reason.clone());

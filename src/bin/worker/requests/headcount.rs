@@ -87,15 +87,19 @@ impl Headcount {
     /// Asks the broker for the current numbers of consumers and workers of `queue`.
     pub fn update(&mut self, connection: &Connection, queue: &QueueName) -> Result<(), Fault> {
         let mut names = vec![queue.as_str().to_owned(), Auxiliary::Roster.name(queue)];
-        names.extend((!self.skips_unlisted).then(|| Auxiliary::Unlisted.name(queue)));
+        if !self.skips_unlisted {
+            names.push(Auxiliary::Unlisted.name(queue));
+        }
         let mut counts = inspect_all(connection, names).into_iter();
         let mut next = || counts.next().unwrap_or(Ok(None));
+
         let work = match next() {
             Err(fault) if fault.is_unavailable() => None,
             counted => Some(counted?.unwrap_or_default()),
         };
         self.consumers = work.map(|work| work.consumers.into());
         self.saw_ready_tasks |= work.is_some_and(|work| work.ready > 0);
+
         // Errors from the two auxiliary queues that count workers are not fatal: the user may lack permission for them.
         let roster = next().map(consumers);
         self.has_lost_node = roster.as_ref().is_err_and(Fault::is_unavailable);
@@ -170,7 +174,10 @@ impl Headcount {
         let consumers = self.unexplained(replied);
         let is_certain = self.routing != Routing::Unconfirmed;
         let is_down = self.has_lost_node || self.routing == Routing::Nacked;
-        (!is_certain || (is_down && consumers > 0)).then_some(LostNode {
+        if is_certain && !(is_down && consumers > 0) {
+            return None;
+        }
+        Some(LostNode {
             consumers,
             is_certain,
         })

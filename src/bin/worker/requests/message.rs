@@ -97,10 +97,12 @@ impl Target {
     /// which also matches without its user and port.
     pub fn matches(&self, host: &str, alias: &str, pid: u32) -> bool {
         let address = alias.rsplit(['@', '/']).next().unwrap_or_default();
-        let without_port = address
-            .rsplit_once(':')
-            .filter(|_| alias.starts_with("ssh://"));
-        let names = [host, alias, without_port.map_or(address, |(name, _)| name)];
+        let without_port = match address.rsplit_once(':') {
+            Some((name, _)) if alias.starts_with("ssh://") => name,
+            _ => address,
+        };
+
+        let names = [host, alias, without_port];
         names
             .iter()
             .any(|name| self.host.eq_ignore_ascii_case(name))
@@ -120,6 +122,7 @@ impl FromStr for Target {
         if host.is_empty() || host.len() > MAX_TEXT_BYTES {
             return Err(EXPECTED);
         }
+
         let host = host.to_owned();
         Ok(Self { host, pid })
     }
@@ -176,6 +179,7 @@ impl Reply {
         ] {
             truncate(text);
         }
+
         for number in [
             &mut status.uptime_ms,
             &mut status.slots,
@@ -192,6 +196,7 @@ impl Reply {
         ] {
             *number = MAX_NUMBER.min(*number);
         }
+
         status.tasks.truncate(MAX_LISTED_TASKS);
         status.tasks.shrink_to_fit();
         for task in &mut status.tasks {
@@ -200,6 +205,7 @@ impl Reply {
             task.log.iter_mut().for_each(truncate);
             task.age_ms = task.age_ms.min(MAX_NUMBER);
         }
+
         status.failures.truncate(FailedAttempt::MAX_LISTED);
         status.failures.shrink_to_fit();
         for failure in &mut status.failures {
@@ -212,6 +218,7 @@ impl Reply {
             } = failure;
             [id, body, host, error].into_iter().for_each(truncate);
         }
+
         self.terminated.truncate(MAX_LISTED_TASKS);
         self.terminated.shrink_to_fit();
         for task in &mut self.terminated {

@@ -8,13 +8,16 @@ pub fn error(lines: &[&[u8]]) -> Option<Vec<u8>> {
         return None;
     };
     let start = lines.iter().rposition(|line| line.starts_with(b"Error"))?;
-    let (error, rest) = (lines[start].trim_ascii(), &lines[start + 1..]);
+    let error = lines[start].trim_ascii();
+    let rest = &lines[start + 1..];
+
     if error.ends_with(b"cannot open the connection") {
         // For this error, return R's last warning instead, because only the warning names the file and the reason.
         if let Some(warning) = rest.last().filter(|line| is_indented(line)) {
             return Some(warning.trim_ascii().to_vec());
         }
     }
+
     // If R's error line ends with a colon, the message is on a later line, so append it. With the rlang package, that
     // is the last line that starts with `! `, which states the cause. With plain R, it is the next line.
     let marked = rest.iter().rev().find_map(|line| line.strip_prefix(b"! "));

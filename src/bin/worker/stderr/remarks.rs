@@ -78,8 +78,12 @@ pub fn start_of_last(lines: &[&[u8]]) -> Option<usize> {
         .iter()
         .filter(|[_, last]| matches(last, line))
         .find_map(|[first, _]| before.iter().rposition(|line| matches(first, line)));
-    let is_remark = || LINES.iter().any(|pattern| matches(pattern, line));
-    passage.or_else(|| is_remark().then_some(before.len()))
+    if passage.is_some() {
+        return passage;
+    }
+
+    let is_remark = LINES.iter().any(|pattern| matches(pattern, line));
+    if is_remark { Some(before.len()) } else { None }
 }
 
 fn matches(pattern: &str, line: &[u8]) -> bool {
@@ -87,6 +91,7 @@ fn matches(pattern: &str, line: &[u8]) -> bool {
     let Some((start, rest)) = pattern.split_once("{}") else {
         return line == pattern.as_bytes();
     };
+
     let (middle, end) = rest.rsplit_once("{}").unwrap_or(("", rest));
     let inner = line
         .strip_prefix(start.as_bytes())
