@@ -69,6 +69,6 @@ const TIPS: [(&str, &str); 13] = [
 /// Returns advice on what to write instead of `option`, which includes its leading dashes.
 pub fn tip(option: &str) -> Option<&'static str> {
     let mut tips = TIPS.into_iter();
-    let (_, tip) = tips.find(|(options, _)| options.split(' ').any(|it| it == option))?;
+    let (_, tip) = tips.find(|(options, _)| options.split(' ').any(|name| name == option))?;
     Some(tip)
 }

@@ -105,7 +105,8 @@ pub struct JobsArgs {
 
 impl RunArgs {
     pub fn keep_options(&mut self, options: Vec<GivenOption>, job: Option<QueueName>) {
-        (self.given, self.selected_job) = (spellings::normalized(options), job);
+        self.given = spellings::normalized(options);
+        self.selected_job = job;
     }
 
     /// Whether `--resume` is given without a name.
@@ -125,6 +126,7 @@ impl JobsArgs {
 fn borrowed_options() -> Vec<Arg> {
     let of_sender = NewTaskArgs::augment_args(Command::new("new_task"));
     let of_worker = WorkerArgs::augment_args(Command::new("worker"));
+
     let is_for_list = |arg: &&Arg| Scope::List.has(arg.get_long().unwrap_or_default());
     let for_list = of_sender.get_arguments().filter(is_for_list);
     let for_tasks = of_worker.get_arguments().filter(|arg| {
@@ -134,6 +136,7 @@ fn borrowed_options() -> Vec<Arg> {
             .filter(|long| !is_for_list(arg) && *long != "dry-run");
         long.is_some_and(|long| advice::tip(&format!("--{long}")).is_none())
     });
+
     let job = Arg::new("job").long("job").value_name("NAME");
     let borrowed = for_list.chain(for_tasks).cloned().map(adapted);
     borrowed

@@ -31,17 +31,20 @@ impl Work {
             self.number_values(lists);
             command = self.command_args()?;
         }
+
         if self.command.is_empty() || needs_shell(&command, self.has_hosts()) {
             self.number_values(lists);
             self.options.push(Name::InternalShell.flag());
             command = self.command_args()?;
         }
+
         if self.has_perl(&command) {
             return Err(PERL_TIP.to_owned());
         }
         if let Some(hint) = self.unfilled_placeholder(&command) {
             return Err(hint);
         }
+
         if let Some(placeholder) = command.missing_placeholder() {
             self.command.push(placeholder.into());
             let line = self.command_args()?.line().unwrap_or_default();
@@ -57,8 +60,9 @@ impl Work {
     pub fn replace_command(&mut self, words: &[OsString]) -> Result<(), String> {
         let lists = Name::InternalLists.value(&self.options);
         let lists = lists.and_then(|count| count.to_str()?.parse().ok());
+
         self.options
-            .retain(|it| !is_one_of(it, &[Name::InternalShell, Name::InternalLists]));
+            .retain(|option| !is_one_of(option, &[Name::InternalShell, Name::InternalLists]));
         self.command = words.to_vec();
         self.interpret(lists.unwrap_or(1))
     }
@@ -108,22 +112,22 @@ impl Work {
     /// Enables the placeholders `{1}`, `{2}` and so on for the values of `lists` input lists, and `{%}` for the slot.
     /// Does nothing if they are enabled already, or with `--fields`, `--lines` or `--json-lines`.
     fn number_values(&mut self, lists: usize) {
-        if ![
+        let excluding = [
             Name::InternalLists,
             Name::Fields,
             Name::Lines,
             Name::JsonLines,
-        ]
-        .into_iter()
-        .any(|it| self.has(it))
-        {
-            // Drop `-I {}`, because `-I` would turn off all other placeholders. Users add this option out of habit from
-            // xargs, and in GNU parallel it has no effect.
-            self.options
-                .retain(|it| !Name::Replace.matches(it) || it.value() != "{}");
-            self.options
-                .push(Name::InternalLists.with_value(lists.max(1).to_string()));
+        ];
+        if excluding.into_iter().any(|name| self.has(name)) {
+            return;
         }
+
+        // Drop `-I {}`, because `-I` would turn off all other placeholders. Users add this option out of habit from
+        // xargs, and in GNU parallel it has no effect.
+        self.options
+            .retain(|option| !Name::Replace.matches(option) || option.value() != "{}");
+        self.options
+            .push(Name::InternalLists.with_value(lists.max(1).to_string()));
     }
 
     /// Whether the command has one of GNU parallel's Perl expressions: `{= … =}`, or `{1= … =}` for one of several
@@ -131,9 +135,10 @@ impl Work {
     fn has_perl(&self, command: &CommandArgs) -> bool {
         let text = self.command.join(" ".as_ref());
         let text = text.to_string_lossy();
+
         let is_position = |c: char| c.is_ascii_digit() && self.has(Name::InternalLists);
         let mut after_braces = text.split('{').skip(1);
-        let opens = after_braces.any(|it| it.trim_start_matches(is_position).starts_with('='));
+        let opens = after_braces.any(|rest| rest.trim_start_matches(is_position).starts_with('='));
         opens && text.contains("=}") && command.has_placeholder(&"{}".into())
     }
 
@@ -144,16 +149,24 @@ impl Work {
         let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
         let lacks_slot = !self.has(Name::InternalLists) && self.command.iter().any(has_slot);
         let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
-        command.hints().into_iter().find(|_| is_doubtful)
+        if !is_doubtful {
+            return None;
+        }
+
+        command.hints().into_iter().next()
     }
 
     pub fn command_args(&self) -> Result<CommandArgs, String> {
         let mut options = within(&self.options, &[Scope::Format]);
-        options.extend(self.has(Name::BodyAsCode).then(|| Name::BodyAsCode.flag()));
+        if self.has(Name::BodyAsCode) {
+            options.push(Name::BodyAsCode.flag());
+        }
+
         // If no command was given, parse one empty word in its place. The placeholder for the input is appended later.
-        let empty = [OsString::new()];
-        let words = Some(&self.command[..]).filter(|it| !it.is_empty());
-        parse_options(&options, words.unwrap_or(&empty))
+        if self.command.is_empty() {
+            return parse_options(&options, &[OsString::new()]);
+        }
+        parse_options(&options, &self.command)
     }
 }
 
@@ -161,14 +174,17 @@ fn needs_shell(command: &CommandArgs, has_hosts: bool) -> bool {
     let Some(program) = command.words().first() else {
         return false;
     };
+
     let name = program.to_string_lossy();
     let is_line =
         !Path::new(program).exists() && (is_line(&name) || command.has_placeholder(program));
+
     // With `-S`, `time` does not count as a shell builtin, because a host may have a program of that name.
     let is_builtin = BUILTINS
         .split(' ')
-        .any(|it| it == name && !(has_hosts && it == "time"));
+        .any(|builtin| builtin == name && !(has_hosts && builtin == "time"));
     let is_of_shell = is_builtin || exported_function(&name).is_some();
+
     is_line || has_operator(command) || (is_of_shell && find_program(program).is_err())
 }
 
@@ -181,6 +197,7 @@ fn is_line(text: &str) -> bool {
     let is_assignment = text
         .split_once('=')
         .is_some_and(|(name, _)| !name.contains('/'));
+
     (first != text && !may_be_path)
         || is_assignment
         || text.contains(['|', '>', '<', ';', '&', '$'])
@@ -193,11 +210,17 @@ fn has_operator(command: &CommandArgs) -> bool {
     let Some((_, words)) = command.words().split_last() else {
         return false;
     };
+
     let pairs = words.windows(2);
     let pairs = pairs.skip_while(|pair| !command.has_placeholder(&pair[0]));
     // A word that follows an option is that option's value, as in `cut {} -d '|' -f 1`.
     let mut candidates = pairs.filter(|pair| !pair[0].as_encoded_bytes().starts_with(b"-"));
-    candidates.any(|pair| [">", ">>", "2>", "|", "&&"].iter().any(|it| pair[1] == *it))
+    let is_operator = |word: &OsString| {
+        [">", ">>", "2>", "|", "&&"]
+            .iter()
+            .any(|operator| word == *operator)
+    };
+    candidates.any(|pair| is_operator(&pair[1]))
 }
 
 /// Returns the exported functions that `line` names, directly or through other functions. Each name maps to the
@@ -205,16 +228,19 @@ fn has_operator(command: &CommandArgs) -> bool {
 pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
     let mut functions = BTreeMap::new();
     let mut texts = vec![line];
+
     while let Some(text) = texts.pop() {
         let text = text.to_string_lossy();
         for name in text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c)) {
-            if let Some(function) =
-                exported_function(name).filter(|_| !functions.contains_key(name))
-            {
-                texts.push(function.1.clone());
-                functions.insert(name.to_owned(), function);
+            if functions.contains_key(name) {
+                continue;
+            }
+            if let Some((variable, body)) = exported_function(name) {
+                texts.push(body.clone());
+                functions.insert(name.to_owned(), (variable, body));
             }
         }
     }
+
     functions
 }

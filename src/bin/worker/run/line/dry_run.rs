@@ -20,13 +20,17 @@ pub fn print_commands(
 ) -> anyhow::Result<ExitCode> {
     let command = &plan.worker.command;
     let display = command.display()?;
-    let is_terminal = io::stdout().is_terminal();
-    let mut outputs = command.output().map(|it| (Owners::new(it.clone()), it));
+    let mut outputs = command
+        .output()
+        .map(|template| (Owners::new(template.clone()), template));
     let sees_outputs = outputs.is_some() && enter_workdir(plan);
+    let is_terminal = io::stdout().is_terminal();
+
     for record in records {
         let mut record = record?;
         let number = record.number;
         let unfit = |why| Fault::new(Kind::Other, format!("input {number}: {why}"));
+
         if let Some((owners, template)) = &mut outputs {
             owners.claim(&mut record);
             let target = Target::new(template, &record.body).map_err(unfit)?;
@@ -37,12 +41,14 @@ pub fn print_commands(
                 continue;
             }
         }
+
         let input = Input {
             body: &record.body,
             number: Some(number),
             slot: 0,
         };
         let text = display.line(input).map_err(unfit)?;
+
         for line in text.split(|byte| *byte == b'\n') {
             // Control characters are escaped on a terminal. Elsewhere they stay, because a shell may run this output.
             let written = if is_terminal {
@@ -53,6 +59,7 @@ pub fn print_commands(
             written.map_err(|error| stdout_fault(&error))?;
         }
     }
+
     Ok(ExitCode::DONE)
 }
 

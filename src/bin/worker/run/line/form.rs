@@ -22,27 +22,27 @@ pub fn disambiguate(
     let Some(word) = word.filter(|word| at.is_some() && !word.starts_with('-')) else {
         return Ok(arguments);
     };
+
     // Change nothing if the word `--resume` is part of the user's command, rather than an option of `worker run`.
     let Some(options) = parse(before).ok().filter(RunArgs::resumes_unnamed_job) else {
         return Ok(arguments);
     };
+
     let is_name = word.parse().is_ok_and(|name| is_job(&name));
-    let has_placeholder = |word: &OsString| {
-        let text = word.to_string_lossy();
-        text.split_once('{')
-            .is_some_and(|(_, rest)| rest.contains('}'))
-    };
-    let looks_like_command = word.contains([' ', '/']) || after.iter().any(has_placeholder);
     let is_command = Request::new(&options).name.is_some()
         || after.iter().any(|word| is_separator(word))
-        || (!is_name && looks_like_command);
+        || (!is_name && looks_like_command(&word, after));
     if is_command {
         arguments.insert(before.len(), "--".into());
         return Ok(arguments);
     }
+
     let request = parse(&arguments).map(|args| Request::new(&args));
-    let has_list = request.as_ref().is_ok_and(|it| it.form == Form::Long);
-    let has_command = request.map_or_else(|is_error| is_error, |it| it.has_command());
+    let has_list = request
+        .as_ref()
+        .is_ok_and(|request| request.form == Form::Long);
+    let has_command = request.map_or_else(|is_error| is_error, |request| request.has_command());
+
     let shown = escape(word.as_bytes());
     if !is_name && (has_command || has_list) {
         return Err(format!("there is no job `{shown}`; {}", as_command(&word)));
@@ -54,7 +54,18 @@ pub fn disambiguate(
              for the program"
         ));
     }
+
     Ok(arguments)
+}
+
+/// Whether `words`, of which `first` is the first, have a space, a slash or a placeholder where a command would.
+fn looks_like_command(first: &str, words: &[OsString]) -> bool {
+    let has_placeholder = |word: &OsString| {
+        let text = word.to_string_lossy();
+        text.split_once('{')
+            .is_some_and(|(_, rest)| rest.contains('}'))
+    };
+    first.contains([' ', '/']) || words.iter().any(has_placeholder)
 }
 
 /// Returns the advice for a `word` after `--resume` that is no job's name.

@@ -26,6 +26,7 @@ pub fn describe(run: Command) -> Command {
         "{style}Examples:{style:#}\n{EXAMPLES}\n\n{style}Placeholders:{style:#}\n{PLACEHOLDERS}"
     );
     let run = run.help_template(TEMPLATE).before_help(opening);
+
     let mut run = run.mut_args(|arg| {
         let is_option = !arg.is_positional();
         arg.hide(is_option).help_heading(None)
@@ -39,6 +40,7 @@ pub fn describe(run: Command) -> Command {
             run = run.mut_arg(id, |arg| entry.apply(arg).display_order(position));
         }
     }
+
     run
 }
 
@@ -53,6 +55,7 @@ impl Entry {
     fn apply(&self, arg: Arg) -> Arg {
         let arg = arg.hide(false).hide_short_help(!self.is_common);
         let arg = arg.help_heading(self.heading);
+
         match self.paragraphs.first() {
             Some(summary) => arg
                 .help(*summary)
@@ -65,7 +68,9 @@ impl Entry {
 }
 
 fn entries() -> Vec<Entry> {
-    let (mut entries, mut heading) = (Vec::<Entry>::new(), "");
+    let mut entries = Vec::<Entry>::new();
+    let mut heading = "";
+
     for line in OPTIONS.lines() {
         match (line.split_once(' '), entries.last_mut()) {
             (Some((mark @ ("*" | "-"), name)), _) => entries.push(Entry {
@@ -78,6 +83,7 @@ fn entries() -> Vec<Entry> {
             _ => heading = line.trim_end_matches(':'),
         }
     }
+
     entries
 }
 

@@ -13,8 +13,9 @@ const CONFIRM_TIMEOUT: &str = "1year";
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
 pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), String> {
-    let mut parts = request.words.split(|it| is_separator(it));
+    let mut parts = request.words.split(|word| is_separator(word));
     let command = parts.next().unwrap_or_default();
+
     let link = |is_paired| match (request.list.is_linked, is_paired) {
         (true, _) => Link::Longest,
         (false, true) => Link::Shortest,
@@ -22,12 +23,9 @@ pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), Stri
     };
     let files = request.list.files.iter().cloned().map(ValueSource::File);
     let mut lists: Vec<_> = files.map(|source| (source, link(false))).collect();
-    for (separator, words) in request
-        .words
-        .iter()
-        .filter(|it| is_separator(it))
-        .zip(parts)
-    {
+
+    let separators = request.words.iter().filter(|word| is_separator(word));
+    for (separator, words) in separators.zip(parts) {
         let separator = separator.to_string_lossy();
         let link = link(separator.ends_with('+'));
         if !separator.starts_with("::::") {
@@ -39,6 +37,7 @@ pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), Stri
             lists.extend(files.map(|source| (source, link)));
         }
     }
+
     let lists = lists.into_iter();
     let lists = lists.map(|(source, link)| CombinedList { source, link });
     Ok((command, lists.collect()))
@@ -55,7 +54,8 @@ pub fn sender(
         .into_iter()
         .find(|name| name.is_in(given));
     let is_empty =
-        |it: &CombinedList| matches!(&it.source, ValueSource::Words(it) if it.is_empty());
+        |list: &CombinedList| matches!(&list.source, ValueSource::Words(words) if words.is_empty());
+
     match (lists, file) {
         ([], Some(_)) => {}
         (_, Some(file)) => {
@@ -71,8 +71,10 @@ pub fn sender(
         },
         _ => options.push(Name::File.with_value("-")),
     }
+
     options.push(GivenOption::flag("history"));
     options.push(GivenOption::with_value("confirm-timeout", CONFIRM_TIMEOUT));
+
     let mut args: NewTaskArgs = parse_options(&options, &[])?;
     if lists.len() > 1 {
         args.combined = lists.to_vec();
@@ -86,7 +88,10 @@ fn add_words(words: &[OsString], options: &mut Vec<GivenOption>) {
     let are_lines = Name::Group.is_in(options) && !Name::Null.is_in(options);
     options.retain(|option| !is_one_of(option, &[Name::Null, Name::KeepEmpty]));
     options.push(Name::KeepEmpty.flag());
-    options.extend((!are_lines).then(|| Name::Null.flag()));
+    if !are_lines {
+        options.push(Name::Null.flag());
+    }
+
     for word in words {
         let mut option = GivenOption::with_value("each", word);
         // `new_task` drops one carriage return from the end of a line, so add a second one to keep the word intact.

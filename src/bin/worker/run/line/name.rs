@@ -109,7 +109,7 @@ mod tests {
         let run = RunArgs::augment_args(Command::new("run"));
         for name in Name::iter() {
             let mut options = run.get_arguments();
-            let exists = options.any(|it| it.get_long() == Some(name.as_str()));
+            let exists = options.any(|option| option.get_long() == Some(name.as_str()));
             assert!(exists, "{name:?}");
         }
     }

@@ -60,7 +60,8 @@ impl RunOptions {
             batches,
             tag: match &self.tagstring {
                 Some(template) => Some(Tag::Template(template.clone())),
-                None => self.tag.then_some(Tag::Input),
+                None if self.tag => Some(Tag::Input),
+                None => None,
             },
             live: match (self.line_buffer, has_terminal) {
                 (true, _) => Live::Always,

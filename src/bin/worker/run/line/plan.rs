@@ -37,16 +37,21 @@ impl RunArgs {
     /// Returns a usage error that clap cannot detect, if there is one.
     pub fn mistake(&self) -> Option<String> {
         let mut names = self.given.iter().map(|option| format!("--{}", option.name));
-        let refused = names.find_map(|name| Some(format!("{name}: {}", advice::tip(&name)?)));
+        if let Some(refusal) =
+            names.find_map(|name| Some(format!("{name}: {}", advice::tip(&name)?)))
+        {
+            return Some(refusal);
+        }
+
         let has_two_names = !self.resumes_unnamed_job() && Name::Queue.is_in(&self.given);
         let request = Request::new(self);
-        refused.or_else(|| match request.form {
+        match request.form {
             Form::Short => Plan::check_resume(&request).err(),
             Form::Long if has_two_names => Some("the job is named twice; leave out -q".to_owned()),
             // The command will come from the named job's record, so the command line cannot be checked yet.
             Form::Long if !request.has_command() && request.name.is_some() => None,
             Form::Long | Form::New => Plan::new(&request).err(),
-        })
+        }
     }
 }
 
@@ -55,29 +60,10 @@ impl Plan {
     pub fn new(request: &Request) -> Result<Self, String> {
         let (command, lists) = inputs::split(request)?;
         check_options(request, command, lists.len())?;
-        let has = |name: Name| name.is_in(&request.given);
-        let mut work = Work {
-            command: command.to_vec(),
-            options: within(&request.given, &Scope::RECORDED),
-        };
-        let format = within(&request.given, &[Scope::Format]);
-        if has(Name::Csv)
-            && format
-                .iter()
-                .all(|it| is_one_of(it, &[Name::Stdin, Name::Output]))
-        {
-            work.options.push(Name::Fields.flag());
-        }
-        if has(Name::Null) && has(Name::Lines) {
-            work.options.push(Name::Null.flag());
-        }
-        if !work.has_hosts() {
-            // Local commands inherit the whole environment, so `--env` is not needed.
-            Name::Env.remove_from(&mut work.options);
-            work.settle_workdir()?;
-        }
-        work.interpret(lists.len())?;
+
+        let work = work_of(request, command, lists.len())?;
         let worker = work.worker(&[])?;
+
         let program = work.first_word();
         if worker.remote.is_next_host(&program.to_string_lossy()) {
             return Err(HOST_LIST_TIP.to_owned());
@@ -88,6 +74,7 @@ impl Plan {
         if names_program && worker.command.has_placeholder(&program) {
             return Err(spellings::QUOTE_TIP.to_owned());
         }
+
         let warnings = [
             names_program.then(|| spellings::QUOTE_TIP.to_owned()),
             warnings::about_lists(&lists),
@@ -96,6 +83,7 @@ impl Plan {
             warnings::about_placeholders(&worker.command),
             warnings::about_arguments(&worker.command).filter(|_| !work.runs_in_shell()),
         ];
+
         Ok(Self {
             work,
             list: inputs::sender(&request.given, &lists)?,
@@ -120,20 +108,52 @@ impl Plan {
     }
 }
 
+/// Returns the command and the options that the job records. `lists` is the number of input lists. Fails with a usage
+/// error.
+fn work_of(request: &Request, command: &[OsString], lists: usize) -> Result<Work, String> {
+    let has = |name: Name| name.is_in(&request.given);
+    let mut work = Work {
+        command: command.to_vec(),
+        options: within(&request.given, &Scope::RECORDED),
+    };
+
+    let format = within(&request.given, &[Scope::Format]);
+    let has_standard_placeholders = format
+        .iter()
+        .all(|option| is_one_of(option, &[Name::Stdin, Name::Output]));
+    if has(Name::Csv) && has_standard_placeholders {
+        work.options.push(Name::Fields.flag());
+    }
+    if has(Name::Null) && has(Name::Lines) {
+        work.options.push(Name::Null.flag());
+    }
+
+    if !work.has_hosts() {
+        // Local commands inherit the whole environment, so `--env` is not needed.
+        Name::Env.remove_from(&mut work.options);
+        work.settle_workdir()?;
+    }
+
+    work.interpret(lists)?;
+    Ok(work)
+}
+
 /// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
 fn check_options(request: &Request, command: &[OsString], lists: usize) -> Result<(), String> {
     let given = |name: Name| name.value(&request.given);
     let tip = |option| advice::tip(option).unwrap_or_default();
+
     let body_option = BODY_OPTIONS.into_iter().find(|name| given(*name).is_some());
     if command.is_empty() && (request.list.is_missing || body_option.is_some()) {
         return Err(NO_COMMAND.to_owned());
     }
-    if let Some(option) = body_option.filter(|_| lists > 1) {
+    if let (Some(option), 2..) = (body_option, lists) {
         return Err(format!(
             "--{} cannot be used with several lists",
             option.as_str()
         ));
     }
+
     match given(Name::Group) {
         Some(_) if given(Name::Output).is_some() => {
             return Err(
@@ -151,6 +171,7 @@ fn check_options(request: &Request, command: &[OsString], lists: usize) -> Resul
         }
         _ => {}
     }
+
     if request.output.keeps_order && request.output.is_json {
         return Err("--keep-order applies to text output, not to JSON events".to_owned());
     }

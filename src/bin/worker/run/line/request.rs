@@ -61,15 +61,18 @@ pub struct OutputRequest {
 impl Request {
     pub fn new(args: &RunArgs) -> Self {
         let text = |name: Name| name.value(&args.given)?.to_str();
+
         let resumed = args.resume.clone().flatten();
         let name = resumed.clone().or(args.selected_job.clone());
         let name = name.or_else(|| text(Name::Queue)?.parse().ok());
+
         let has_list = args.words.iter().any(|word| is_separator(word))
             || [Name::File, Name::Csv, Name::ArgFile]
                 .iter()
                 .any(|name| name.is_in(&args.given));
         // After `--resume NAME`, a device on stdin, such as the /dev/null of `nohup`, does not count as a list.
         let lacks_stdin = io::stdin().is_terminal() || (resumed.is_some() && is_stdin_device());
+
         Self {
             form: match args.resume {
                 None => Form::New,
@@ -91,7 +94,7 @@ impl Request {
                 joblog: args.joblog.clone(),
             },
             is_dry_run: args.dry_run,
-            queue_type: text(Name::QueueType).and_then(|it| QueueType::from_str(it, true).ok()),
+            queue_type: text(Name::QueueType).and_then(|name| QueueType::from_str(name, true).ok()),
             given: args.given.clone(),
         }
     }
@@ -114,9 +117,9 @@ impl Request {
 pub fn is_separator(word: &OsStr) -> bool {
     [":::", ":::+", "::::", "::::+"]
         .iter()
-        .any(|it| word == *it)
+        .any(|separator| word == *separator)
 }
 
 fn is_stdin_device() -> bool {
-    fstat(io::stdin()).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_char_device())
+    fstat(io::stdin()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_char_device())
 }

@@ -77,7 +77,7 @@ impl Scope {
     pub fn has(self, name: &str) -> bool {
         let own = SCOPES.iter().filter(|(scope, _)| *scope == self);
         own.flat_map(|(_, names)| names.split(' '))
-            .any(|it| it == name)
+            .any(|member| member == name)
     }
 }
 

@@ -40,18 +40,20 @@ pub fn extended(arg: Arg) -> Arg {
 
 /// Rewrites the option values that only [`extended`] accepts, and removes the options that change nothing.
 pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
-    let has = |name: Name| name.is_in(&options);
-    let (has_stdin, has_colsep) = (has(Name::Stdin), has(Name::Colsep));
+    let has_stdin = Name::Stdin.is_in(&options);
+    let has_colsep = Name::Colsep.is_in(&options);
     options.retain(|option| {
         let is_single = Name::Group.matches(option) && option.value() == "1" && !has_stdin;
         let is_default = Name::Replace.matches(option) && option.value() == "{}" && has_colsep;
         !is_single && !is_default
     });
+
     for option in &mut options {
         if Name::Concurrency.matches(option) && option.value() == "0" {
             *option = Name::Concurrency.with_value(MANY_SLOTS);
         }
     }
+
     options
 }
 
@@ -74,8 +76,8 @@ pub fn lacks_url(options: &[GivenOption]) -> bool {
 pub fn tip(option: &str, arguments: &[OsString]) -> Option<&'static str> {
     let mut pairs = arguments.windows(2).take_while(|pair| pair[0] != option);
     let taken = pairs.find_map(|pair| match pair[0].to_str()? {
-        "-q" => is_program(&pair[1]).then_some(QUOTE_TIP),
-        "-u" => is_no_url(&pair[1]).then_some(UNGROUP_TIP),
+        "-q" if is_program(&pair[1]) => Some(QUOTE_TIP),
+        "-u" if is_no_url(&pair[1]) => Some(UNGROUP_TIP),
         _ => None,
     });
     advice::tip(option).or(taken)

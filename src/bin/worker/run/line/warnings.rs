@@ -37,10 +37,10 @@ pub fn about_lists(lists: &[CombinedList]) -> Option<String> {
         }
         ValueSource::File(_) => false,
     };
-    lists
-        .iter()
-        .any(has_lines)
-        .then(|| SEVERAL_LINES.to_owned())
+    if lists.iter().any(has_lines) {
+        return Some(SEVERAL_LINES.to_owned());
+    }
+    None
 }
 
 /// Returns the warning that `-r` does not skip an empty word after `:::`, if `lists` has such a word.
@@ -49,8 +49,10 @@ pub fn about_empty_words(lists: &[CombinedList]) -> Option<String> {
         ValueSource::Words(words) => words.iter().any(|word| word.is_empty()),
         ValueSource::File(_) => false,
     };
-    let text = "an empty word after `:::` is an input, even with -r";
-    lists.iter().any(has_empty).then(|| text.to_owned())
+    if lists.iter().any(has_empty) {
+        return Some("an empty word after `:::` is an input, even with -r".to_owned());
+    }
+    None
 }
 
 /// Returns a warning if the command or the tag has text that only GNU parallel expands.
@@ -61,28 +63,41 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
         .map(|(_, body)| body);
     let text = bodies.chain([line]).collect::<Vec<_>>().join(" ".as_ref());
     let text = text.to_string_lossy();
-    let is_slot_variable = |name| {
-        Name::ProcessSlotVar
-            .value(&work.options)
-            .is_some_and(|it| it == name)
-    };
+
+    about_variables(work, &text)
+        .or_else(|| about_home(work, command, &text))
+        .or_else(|| about_tag(work))
+}
+
+/// Returns a warning if `text`, the command and its functions, reads a variable that only GNU parallel sets.
+fn about_variables(work: &Work, text: &str) -> Option<String> {
+    let slot_variable = Name::ProcessSlotVar.value(&work.options);
+
     for (name, own) in [
         ("PARALLEL_SEQ", "{#}"),
         ("PARALLEL_JOBSLOT", "{%} or $WORKER_SLOT"),
     ] {
-        if text.contains(name) && !text.contains(&format!("{name}=")) && !is_slot_variable(name) {
+        let is_set = text.contains(&format!("{name}="))
+            || slot_variable.is_some_and(|variable| variable == name);
+        if text.contains(name) && !is_set {
             return Some(format!("${name} is not set; write {own}"));
         }
     }
+    None
+}
+
+/// Returns a warning if `text`, the command and its functions, has a `~` before a placeholder.
+fn about_home(work: &Work, command: &CommandArgs, text: &str) -> Option<String> {
     // Collect the command's unquoted text, because a shell would not expand a quoted `~` either. If the command runs
     // without a shell, keep each argument only up to its first space, because the rest must have been quoted.
     let words = if work.runs_in_shell() {
-        without_quoted_text(&text)
+        without_quoted_text(text)
     } else {
         let words = work.command.iter().map(|word| word.to_string_lossy());
         let starts = words.filter_map(|word| Some(word.split(' ').next()?.to_owned()));
         starts.collect::<Vec<_>>().join(" ")
     };
+
     let mut homes = words
         .split([' ', '='])
         .filter_map(|word| word.strip_prefix('~'));
@@ -90,29 +105,42 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
         return Some("`~` before a placeholder is not expanded; for a user's home, write $(getent passwd {} \
             | cut -d: -f6)".to_owned());
     }
+    None
+}
+
+fn about_tag(work: &Work) -> Option<String> {
     let tag = Name::Tagstring.value(&work.options)?.to_string_lossy();
-    tag.contains("=}")
-        .then(|| "`{= =}` in a tag is printed as it is".to_owned())
+    if tag.contains("=}") {
+        return Some("`{= =}` in a tag is printed as it is".to_owned());
+    }
+    None
 }
 
 /// Returns the shell command `line` without the content of its quoted strings.
 fn without_quoted_text(line: &str) -> String {
-    let (mut rest, mut open_quote) = (String::new(), None);
+    let mut rest = String::new();
+    let mut open_quote = None;
+
     let mut characters = line.chars();
     while let Some(character) = characters.next() {
         match (open_quote, character) {
             (None | Some('"'), '\\') => {
                 characters.next();
-                rest.extend(open_quote.is_none().then_some(character));
+                if open_quote.is_none() {
+                    rest.push(character);
+                }
             }
             (None, _) => {
-                open_quote = Some(character).filter(|it| "'\"".contains(*it));
+                if matches!(character, '\'' | '"') {
+                    open_quote = Some(character);
+                }
                 rest.push(character);
             }
             (Some(quote), _) if character == quote => open_quote = None,
             (Some(_), _) => {}
         }
     }
+
     rest
 }
 
@@ -120,14 +148,17 @@ fn without_quoted_text(line: &str) -> String {
 pub fn about_placeholders(command: &CommandArgs) -> Option<String> {
     let text = command.words().join(" ".as_ref());
     let text = text.to_string_lossy();
+
     if command.has_whole_row() && text.contains("{}") {
         return Some(WHOLE_ROW.to_owned());
     }
     if text.contains("{%}") && command.has_placeholder(&"%".into()) {
         return Some(NO_SLOT.to_owned());
     }
+
     let mut others = ["{.}", "{/}", "{//}", "{/.}", "{#}"].into_iter();
-    let literal = others.find(|it| text.contains(it) && !command.has_placeholder(&it.into()))?;
+    let literal =
+        others.find(|other| text.contains(other) && !command.has_placeholder(&other.into()))?;
     Some(format!(
         "`{literal}` is passed as it is, because of -I or --lines"
     ))
@@ -143,12 +174,13 @@ pub fn about_arguments(command: &CommandArgs) -> Option<String> {
             "running the program `{name}`, not the exported function; for the function, write '{name} {{}}'"
         ));
     }
+
     let direct = Direct {
         command,
         program: Path::new(program).file_name()?.to_string_lossy().into(),
         arguments: arguments
             .iter()
-            .map(|it| it.to_string_lossy().into())
+            .map(|argument| argument.to_string_lossy().into())
             .collect(),
     };
     direct.script_without_input().or_else(|| {
@@ -162,18 +194,22 @@ impl Direct<'_> {
     fn script_without_input(&self) -> Option<String> {
         let at = (0..self.arguments.len()).find(|at| self.is_script(*at))?;
         let (script, rest) = self.arguments[at..].split_first()?;
+
         let mut parameters = script
             .split('$')
             .skip(1)
-            .map(|it| it.trim_start_matches(['{', '!']));
+            .map(|name| name.trim_start_matches(['{', '!']));
         let is_argument = |c: char| c.is_ascii_digit() || "@*".contains(c);
-        let reads = parameters.any(|it| it.starts_with(is_argument) || it.starts_with("TASK_"));
+        let reads =
+            parameters.any(|name| name.starts_with(is_argument) || name.starts_with("TASK_"));
+
         let is_given = rest.iter().any(|word| self.has_placeholder(word));
-        (is_given && !reads && !self.has_placeholder(script)).then(|| {
+        if !is_given || reads || self.has_placeholder(script) {
+            return None;
+        }
+        Some(
             "the script after -c never sees its input; leave out the shell and its -c, and write {} \
-             where the input belongs"
-                .to_owned()
-        })
+             where the input belongs".to_owned())
     }
 
     fn about_argument(&self, at: usize) -> Option<String> {
@@ -189,6 +225,7 @@ impl Direct<'_> {
         } else {
             return None;
         };
+
         Some(format!(
             "`{}` is {what}; {QUOTE_ALL}",
             escape(word.as_bytes())
@@ -199,23 +236,26 @@ impl Direct<'_> {
     fn is_script(&self, at: usize) -> bool {
         let before = &self.arguments[..at];
         let is_option =
-            |it: &String| it.starts_with('-') && !it.starts_with("--") && it.contains('c');
+            |word: &String| word.starts_with('-') && !word.starts_with("--") && word.contains('c');
         let mut programs = before.iter().chain([&self.program]);
-        before.last().is_some_and(is_option) && programs.any(|it| is_shell(it.as_bytes()))
+        before.last().is_some_and(is_option) && programs.any(|program| is_shell(program.as_bytes()))
     }
 
     fn is_operator(&self, at: usize) -> bool {
-        let (word, before) = (&self.arguments[at], &self.arguments[..at]);
+        let word = &self.arguments[at];
+        let before = &self.arguments[..at];
         if before
             .last()
-            .is_some_and(|it| SEPARATOR_OPTIONS.contains(&&**it))
+            .is_some_and(|option| SEPARATOR_OPTIONS.contains(&option.as_str()))
         {
             return false;
         }
+
         let is_filled = self.has_placeholder(word);
         // The first argument that is no option may be a pattern, as in `grep -c '>' {}`.
-        let is_pattern = !is_filled && before.iter().all(|it| it.starts_with('-'));
+        let is_pattern = !is_filled && before.iter().all(|earlier| earlier.starts_with('-'));
         let redirects = word.trim_start_matches(['1', '2', '&']).starts_with('>');
+
         match &**word {
             ";" | "<" | "&" | "&&" | "||" | "2>&1" => true,
             _ if word.starts_with('<') => is_filled && !word.contains('>'),
@@ -239,12 +279,13 @@ impl Direct<'_> {
         let Some((first, _)) = word.trim().split_once(' ') else {
             return false;
         };
+
         let is_option = first.starts_with('-') && !first.contains('=');
         // `echo`, `printf` and `ssh` get no warning about an argument with spaces, because they join their arguments
         // anyway. For `has_input`, only a placeholder that has no space in it counts: the space in `{first name}`
         // belongs to a field's name.
         let is_text = ["echo", "printf", "ssh"].contains(&&*self.program);
-        let has_input = word.split(' ').any(|it| self.has_placeholder(it));
+        let has_input = word.split(' ').any(|part| self.has_placeholder(part));
         !is_text && (is_option || has_input)
     }
 

@@ -30,6 +30,7 @@ impl Work {
         let Some(typed) = Name::Workdir.value(&self.options) else {
             return Ok(());
         };
+
         let name = typed.to_string_lossy();
         if name.contains('{') && name.contains('}') {
             return Err(
@@ -37,8 +38,10 @@ impl Work {
                  make'".to_owned(),
             );
         }
+
         let directory = path::absolute(typed);
         let directory = directory.map_err(|error| format!("cannot use --workdir: {error}"))?;
+
         Name::Workdir.remove_from(&mut self.options);
         if directory.canonicalize().ok() != Path::new(".").canonicalize().ok() {
             self.options.push(Name::Sshlogin.with_value(":"));
@@ -52,6 +55,7 @@ impl Work {
     pub fn override_with(&mut self, given: &[GivenOption]) {
         let given = within(given, &Scope::RECORDED);
         self.options.retain(|old| !is_among(old, &given));
+
         let hosts = within(&given, &[Scope::Hosts]);
         if matches!(&hosts[..], [only] if only.value() == ":") {
             Name::Workdir.remove_from(&mut self.options);
@@ -59,6 +63,7 @@ impl Work {
         if !hosts.is_empty() {
             self.options.retain(|old| !Scope::Hosts.has(&old.name));
         }
+
         self.options.extend(given);
     }
 
@@ -70,6 +75,7 @@ impl Work {
     pub fn worker(&self, further: &[GivenOption]) -> Result<WorkerArgs, String> {
         let own = within(&self.options, &Scope::OF_WORKERS);
         let mut options = [&own, further, &self.shell_options()].concat();
+
         // With `--halt`, the user wants to learn of a failure early, so retries are off by default.
         if self.run_options()?.may_halt() && !self.has(Name::Retries) {
             options.push(Name::Retries.with_value("0"));
@@ -78,6 +84,7 @@ impl Work {
         if !Name::Concurrency.is_in(&options) {
             options.push(Name::Concurrency.with_value("100%"));
         }
+
         let mut args: WorkerArgs = parse_options(&options, &self.command)?;
         args.keep_options(|| options);
         args.mistake().map_or(Ok(args), Err)
