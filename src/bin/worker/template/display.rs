@@ -19,9 +19,15 @@ impl CommandDisplay {
 
     /// Returns the command for `input`, or the reason why a placeholder cannot be filled.
     pub fn line(&self, input: Input<'_>) -> Result<Vec<u8>, String> {
-        let program = self.program.iter();
-        let program = program.map(|name| quoted(name.as_encoded_bytes()).into_bytes());
-        let arguments = Some(self.arguments.display(input)?).filter(|it| !it.is_empty());
-        Ok(program.chain(arguments).collect::<Vec<_>>().join(&b' '))
+        let mut parts = Vec::new();
+        if let Some(program) = &self.program {
+            parts.push(quoted(program.as_encoded_bytes()).into_bytes());
+        }
+
+        let arguments = self.arguments.display(input)?;
+        if !arguments.is_empty() {
+            parts.push(arguments);
+        }
+        Ok(parts.join(&b' '))
     }
 }

@@ -59,6 +59,7 @@ impl Arguments {
             Form::Words(words) => fill(words, &values, |_, value| value)?,
             Form::Line(line) => line.arguments(&values)?,
         };
+
         let c_string = |argument| CString::new(argument).map_err(|_| HAS_NUL.to_owned());
         arguments.into_iter().map(c_string).collect()
     }
@@ -70,6 +71,7 @@ impl Arguments {
             Segment::Text(_) => quoted(&value).into_bytes(),
             _ => quoted_value(&value).into_bytes(),
         };
+
         match &self.form {
             Form::Words(words) => {
                 let mut words = fill(words, &values, quote)?;
@@ -88,6 +90,7 @@ impl Arguments {
         let Form::Words(words) = &self.form else {
             return Ok(line(&self.display(input)?));
         };
+
         let escape = |segment: &Segment, value: Vec<u8>| match segment {
             Segment::Text(_) => value,
             _ => line(&value).into_bytes(),
@@ -101,15 +104,17 @@ impl Arguments {
     pub fn have_value_as_option(&self, input: Input<'_>) -> bool {
         let leading: Vec<&Segment> = match &self.form {
             Form::Words(words) => {
-                let is_end = |word: &[Segment]| matches!(word, [Segment::Text(it)] if it == b"--");
+                let is_end =
+                    |word: &[Segment]| matches!(word, [Segment::Text(text)] if text == b"--");
                 let words = words.iter().take_while(|word| !is_end(word));
                 words.filter_map(|word| word.first()).collect()
             }
             Form::Line(line) => line.possible_options().collect(),
         };
+
         Values::new(input, &self.syntax).is_ok_and(|values| {
             let placeholders = leading.into_iter().filter(|segment| segment.is_body());
-            let mut all = placeholders.flat_map(|it| values.of(it).unwrap_or_default());
+            let mut all = placeholders.flat_map(|segment| values.of(segment).unwrap_or_default());
             all.any(|value| matches!(value[..], [b'-', _, ..]))
         })
     }
@@ -129,6 +134,7 @@ impl Arguments {
         if !self.has_segment(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..))) {
             return None;
         }
+
         match body {
             [rest @ .., end @ (b'\n' | b'\0')] if rest.contains(end) => Some(SEVERAL_LINES),
             [.., b'\n'] => Some(FINAL_NEWLINE),
@@ -164,5 +170,6 @@ fn fill(
         }
         arguments.push(argument);
     }
+
     Ok(arguments)
 }

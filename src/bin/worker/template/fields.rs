@@ -24,6 +24,7 @@ pub struct Fields<'a>(&'a [u8]);
 impl<'a> Fields<'a> {
     pub fn parse(body: &'a [u8]) -> Result<Self, String> {
         let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+
         let mut parser = Deserializer::from_slice(body);
         let parsed = parser.deserialize_map(EachMember(|_: &str, _| {}));
         parsed.and_then(|()| parser.end()).map_err(|error| {
@@ -35,6 +36,7 @@ impl<'a> Fields<'a> {
                 format!("{text}: {error}")
             }
         })?;
+
         Ok(Self(body))
     }
 
@@ -90,6 +92,7 @@ impl<'a> Fields<'a> {
             None => split_modifier(placeholder),
         };
         let json = self.find("", name)?.get();
+
         let text: String = match json {
             // Refuse `null` instead of treating it as empty, which would turn `{directory}/` into the root directory.
             "null" => return Err(format!("the field `{name}` is null")),
@@ -97,6 +100,7 @@ impl<'a> Fields<'a> {
                 .map_err(|error| format!("the field `{name}` is not valid text: {error}"))?,
             _ => json.to_owned(),
         };
+
         Ok(modifier(text.as_bytes()).to_vec())
     }
 
@@ -106,12 +110,14 @@ impl<'a> Fields<'a> {
         if let Some(value) = self.member(path)? {
             return Ok(value);
         }
+
         for (dot, _) in path.rmatch_indices('.') {
             if let Some(nested) = self.member(&path[..dot])?.and_then(Self::nested) {
                 let (parent, rest) = path.split_at(dot + 1);
                 return nested.find(&format!("{prefix}{parent}"), rest);
             }
         }
+
         let present = self.list_names(prefix);
         Err(format!(
             "the task has no field `{prefix}{path}`; fields present: {present}"
@@ -130,6 +136,7 @@ impl<'a> Fields<'a> {
                 similar.insert(key.to_owned(), value);
             }
         });
+
         match similar.get(name) {
             Some(value) => Ok(Some(value)),
             None if similar.len() <= 1 => Ok(similar.into_values().next()),
@@ -150,6 +157,7 @@ impl<'a> Fields<'a> {
                 first.pop_last();
             }
         });
+
         list(prefix, first.iter(), count)
     }
 }
@@ -192,6 +200,7 @@ fn list<'k>(prefix: &str, keys: impl Iterator<Item = &'k String>, count: usize) 
         .map(show)
         .collect::<Vec<_>>()
         .join(", ");
+
     match count {
         0 => "none".to_owned(),
         1..=MAX_LISTED => names,

@@ -24,41 +24,53 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
             .map(|(_, text)| text)
     };
     let mut hints = Vec::new();
+
     let lacks_slot = !matches!(syntax, Syntax::Custom(_) | Syntax::Lists { .. });
     if lacks_slot && candidates().any(|text| text == "%") {
         hints.push(SLOT_HINT.to_owned());
     }
+
     let column = candidates().find(|text| column_number(split_modifier(text).0).is_some());
-    if let Some(column) = column.filter(|_| *syntax == Syntax::Standard) {
+    if let (Syntax::Standard, Some(column)) = (syntax, column) {
         hints.push(format!(
             "`{{{column}}}` is passed as it is; add --colsep STR to split the body into columns, or write \
              `{{}}` for the whole body"
         ));
     }
+
     if matches!(syntax, Syntax::Lists { custom: None, .. }) {
         let is_unfilled = |text: &&str| {
             column_number(split_modifier(text).0).is_some()
                 && !syntax.has_placeholder(format!("{{{text}}}").as_bytes())
         };
-        hints.extend(candidates().find(is_unfilled).map(|text| {
-            format!("`{{{text}}}` is passed as it is, because no list has that number; columns need --colsep STR")
-        }));
+        if let Some(text) = candidates().find(is_unfilled) {
+            hints.push(format!(
+                "`{{{text}}}` is passed as it is, because no list has that number; columns need --colsep STR"
+            ));
+        }
     }
+
     let is_negative = |text: &&str| {
         text.strip_prefix('-')
-            .and_then(|it| column_number(split_modifier(it).0))
+            .and_then(|position| column_number(split_modifier(position).0))
             .is_some()
     };
-    if let (Some(text), Syntax::Columns { .. } | Syntax::Lists { custom: None, .. }) =
-        (candidates().find(is_negative), syntax)
-    {
-        hints.push(format!(
-            "`{{{text}}}` is passed as it is, because negative positions are not supported"
-        ));
+    let has_positions = matches!(
+        syntax,
+        Syntax::Columns { .. } | Syntax::Lists { custom: None, .. }
+    );
+    if has_positions {
+        if let Some(text) = candidates().find(is_negative) {
+            hints.push(format!(
+                "`{{{text}}}` is passed as it is, because negative positions are not supported"
+            ));
+        }
     }
+
     if *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field) {
         hints.push(QUOTING_HINT.to_owned());
     }
+
     hints
 }
 
@@ -66,7 +78,10 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
 pub fn log_dir_hint(directory: &Path, syntax: &Syntax) -> Option<&'static str> {
     let name = directory.as_os_str().as_encoded_bytes();
     // Test with the syntax of `--fields` too, which takes anything in braces for a placeholder.
-    (Syntax::Fields.has_placeholder(name) || syntax.has_placeholder(name)).then_some(LOG_DIR_HINT)
+    if Syntax::Fields.has_placeholder(name) || syntax.has_placeholder(name) {
+        return Some(LOG_DIR_HINT);
+    }
+    None
 }
 
 /// Whether an argument ends in `{name`, as when the shell has split `{File name}`.

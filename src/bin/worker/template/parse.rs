@@ -115,10 +115,12 @@ impl Syntax {
                 at += length;
                 continue;
             }
+
             match segments.last_mut() {
                 Some(Segment::Text(text)) => text.push(rest[0]),
                 _ => segments.push(Segment::Text(vec![rest[0]])),
             }
+
             let is_escape = *self.without_output() == Self::Fields
                 && (rest.starts_with(b"{{") || rest.starts_with(b"}}"));
             at += if is_escape { 2 } else { 1 };
@@ -153,19 +155,25 @@ impl Syntax {
         if *self == Self::Literal {
             return None;
         }
+
         if let Some(template) = self.output() {
             let out = out_placeholder(rest).filter(|_| !before.ends_with(b"$"));
             return out.or_else(|| template.syntax.placeholder(before, rest));
         }
         if let Some(text) = self.custom() {
-            let is_here = rest.starts_with(text.as_bytes());
-            return is_here.then_some((Segment::Body(WHOLE), text.len()));
+            if !rest.starts_with(text.as_bytes()) {
+                return None;
+            }
+            return Some((Segment::Body(WHOLE), text.len()));
         }
+
         let content = braced(rest)?;
         let segment = self.interpret(content)?;
         // After a `$`, the braces are a shell parameter such as `${1}`, `${#}` or `${HOME}`, and not a placeholder.
-        let is_parameter = before.ends_with(b"$") && !matches!(segment, Segment::Body(_));
-        (!is_parameter).then_some((segment, content.len() + 2))
+        if before.ends_with(b"$") && !matches!(segment, Segment::Body(_)) {
+            return None;
+        }
+        Some((segment, content.len() + 2))
     }
 
     fn interpret(&self, content: &str) -> Option<Segment> {
@@ -179,8 +187,10 @@ impl Syntax {
                 count, separator, ..
             } => {
                 let number = column_number(name)?;
-                (number <= *count || separator.is_some())
-                    .then_some(Segment::Column(number, modifier))
+                if number > *count && separator.is_none() {
+                    return None;
+                }
+                Some(Segment::Column(number, modifier))
             }
             Self::Fields => Some(Segment::Field(content.to_owned())),
             _ => None,
@@ -191,8 +201,10 @@ impl Syntax {
 /// Returns the `{out}` at the start of `text`, with any path modifier, and its length in bytes.
 fn out_placeholder(text: &[u8]) -> Option<(Segment, usize)> {
     let content = braced(text)?;
-    let (name, modifier) = split_modifier(content);
-    (name == OUT).then_some((Segment::Out(modifier), content.len() + 2))
+    match split_modifier(content) {
+        (OUT, modifier) => Some((Segment::Out(modifier), content.len() + 2)),
+        _ => None,
+    }
 }
 
 /// Returns the content of the pair of braces at the start of `text`, unless it contains another brace.

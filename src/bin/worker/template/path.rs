@@ -39,6 +39,7 @@ fn directory(path: &[u8]) -> &[u8] {
         let is_root = name.is_empty() && !path.is_empty();
         return if is_root { b"/" } else { b"." };
     };
+
     match trim_trailing_slashes(&name[..slash]) {
         b"" => b"/",
         directory => directory,

@@ -31,9 +31,11 @@ pub fn script_mistake(words: &[OsString], syntax: &Syntax) -> Option<ScriptMista
     if is_one_of(name, &SHELLS) {
         return check_shell_arguments(arguments, syntax);
     }
+
     if !is_one_of(name, &WRAPPERS) {
         return None;
     }
+
     if has_task_in_split_string(arguments, syntax) {
         return Some(ScriptMistake::RunsTask);
     }
@@ -70,14 +72,15 @@ fn is_one_of(word: &OsString, names: &[&[u8]]) -> bool {
 /// Whether a placeholder is in the value of `env -S`, which is split into words and may hold a script.
 fn has_task_in_split_string(arguments: &[OsString], syntax: &Syntax) -> bool {
     let mut before: &[u8] = b"";
-    arguments.iter().map(|word| word.as_bytes()).any(|word| {
-        let is_value = matches!(
-            std::mem::replace(&mut before, word),
-            b"-S" | b"--split-string"
-        );
+    for word in arguments.iter().map(|word| word.as_bytes()) {
+        let is_value = matches!(before, b"-S" | b"--split-string");
         let is_option = word.starts_with(b"-S") || word.starts_with(b"--split-string");
-        (is_value || is_option) && syntax.has_placeholder(word)
-    })
+        if (is_value || is_option) && syntax.has_placeholder(word) {
+            return true;
+        }
+        before = word;
+    }
+    false
 }
 
 /// Checks a shell's `arguments` for a mistake in its script. The script is the first argument after `-c` that is not an
@@ -85,6 +88,7 @@ fn has_task_in_split_string(arguments: &[OsString], syntax: &Syntax) -> bool {
 fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<ScriptMistake> {
     let mut is_script_next = false;
     let mut words = arguments.iter().map(|word| word.as_bytes());
+
     while let Some(word) = words.next() {
         match word {
             [b'-', b'-', long @ ..] if long.starts_with(b"command") => {
@@ -121,6 +125,7 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
             }
         }
     }
+
     None
 }
 
@@ -134,5 +139,6 @@ fn is_off_by_one(script: &[u8], count: usize) -> bool {
             .any(|form| memmem::find(script, form.as_bytes()).is_some())
     };
     let uses_all = || count == 1 && (uses("@") || uses("*"));
+
     !uses("0") && (uses(&count.to_string()) || uses_all())
 }

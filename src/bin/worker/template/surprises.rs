@@ -1,7 +1,7 @@
 //! Warnings for an input that a command of `worker run` will treat differently from what users of GNU parallel expect.
 
 use super::line::{Evaluation, Line, Reader};
-use super::parse::{Segment, Syntax};
+use super::parse::Syntax;
 use super::values::{Input, Values};
 use std::ffi::OsString;
 use work_queue::base::quoted;
@@ -27,15 +27,21 @@ impl Surprises {
     /// Prepares to warn about inputs that the command `words` would misread. `is_line` says whether the words are a
     /// shell command line. Returns `None` if no input could cause a warning.
     pub fn new(words: &[OsString], is_line: bool, syntax: &Syntax) -> Option<Self> {
-        let word = |it: &OsString| match it.as_encoded_bytes() {
+        let as_typed = |word: &OsString| match word.as_encoded_bytes() {
             bytes if is_line => bytes.to_vec(),
             bytes => quoted(bytes).into_bytes(),
         };
-        let text = words.iter().map(word).collect::<Vec<_>>().join(&b' ');
+        let text = words.iter().map(as_typed).collect::<Vec<_>>().join(&b' ');
         let line = Line::compile(&text, syntax, Evaluation::Allowed).ok()?;
+
         let may_surprise = line.readers().next().is_some() || syntax.column_separator().is_some();
-        let syntax = syntax.clone();
-        may_surprise.then_some(Self { line, syntax })
+        if !may_surprise {
+            return None;
+        }
+        Some(Self {
+            line,
+            syntax: syntax.clone(),
+        })
     }
 
     pub fn warning(
@@ -45,29 +51,33 @@ impl Surprises {
     ) -> Option<&'static str> {
         let values = Values::new(input, &self.syntax).ok()?;
         let of = |segment| values.of(segment).unwrap_or_default();
+
         for (segment, reader) in self.line.readers() {
-            let has = |value: &[u8], bytes: &[u8]| value.iter().any(|it| bytes.contains(it));
+            let has = |value: &[u8], bytes: &[u8]| value.iter().any(|byte| bytes.contains(byte));
             let warning = of(segment).into_iter().find_map(|value| match reader {
-                Reader::Shell => has(&value, b" \t\n;&|<>()$`'\"\\*?[").then_some(OTHER_SHELL),
-                Reader::ShellInQuotes => has(&value, b"$`'\"\\").then_some(OTHER_SHELL),
-                Reader::Program => {
-                    (value.contains(&b' ') && !is_program(&value)).then_some(NO_PROGRAM)
-                }
+                Reader::Shell if has(&value, b" \t\n;&|<>()$`'\"\\*?[") => Some(OTHER_SHELL),
+                Reader::ShellInQuotes if has(&value, b"$`'\"\\") => Some(OTHER_SHELL),
+                Reader::Program if value.contains(&b' ') && !is_program(&value) => Some(NO_PROGRAM),
+                _ => None,
             });
             if warning.is_some() {
                 return warning;
             }
         }
+
         let separator = self.syntax.column_separator()?;
         let is_pattern =
             separator.len() > 1 && separator.contains(['[', '+', '*', '?', '|', '(', '{']);
         if is_pattern && memchr::memmem::find(input.body, separator.as_bytes()).is_none() {
             return Some(NO_PATTERN);
         }
-        let used = self.line.segments().iter().filter(|it| it.is_body());
+
+        let used = self
+            .line
+            .segments()
+            .iter()
+            .filter(|segment| segment.is_body());
         let is_padded = |value: Vec<u8>| value.trim_ascii().len() < value.len();
-        used.flat_map(|it: &Segment| of(it))
-            .any(is_padded)
-            .then_some(PADDED)
+        used.flat_map(of).any(is_padded).then_some(PADDED)
     }
 }

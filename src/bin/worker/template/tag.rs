@@ -20,6 +20,7 @@ impl TagTemplate {
             },
             other => other,
         };
+
         Self(match (tag, syntax) {
             // With several input lists, the task's body holds one quoted value from each list. Use the template `{}`,
             // which expands to the unquoted values, so that the tag shows no quotes.
@@ -44,7 +45,10 @@ impl TagTemplate {
     /// Returns the tag for `input`. Control characters are escaped in the input, but not in the template's own text.
     /// If the input cannot fill the template, the input itself is the tag.
     pub fn fill(&self, input: Input<'_>) -> String {
-        let filled = self.0.as_ref().and_then(|it| it.as_text(input).ok());
+        let filled = self
+            .0
+            .as_ref()
+            .and_then(|template| template.as_text(input).ok());
         filled.unwrap_or_else(|| line(input.body))
     }
 }

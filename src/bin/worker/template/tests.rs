@@ -8,7 +8,10 @@ fn filled(word: &str, body: &str, syntax: &Syntax) -> Result<String, String> {
         slot: 2,
     };
     let arguments = Arguments::parse(&[word.into()], syntax).expand(input, None)?;
-    let words: Vec<_> = arguments.iter().map(|it| it.to_str().unwrap()).collect();
+    let words: Vec<_> = arguments
+        .iter()
+        .map(|word| word.to_str().unwrap())
+        .collect();
     Ok(words.join("|"))
 }
 

@@ -55,6 +55,7 @@ impl Suspects {
         {
             return Self::default();
         }
+
         let fields_option = match syntax {
             Syntax::Standard => "--fields",
             _ => "--fields instead of --colsep",
@@ -67,6 +68,7 @@ impl Suspects {
             column_option: is_accepted(command, &columns).then_some("--colsep STR"),
             ..Self::default()
         };
+
         for (before, text) in arguments().flat_map(braced_texts) {
             if is_foreign(before, text) {
                 continue;
@@ -79,6 +81,7 @@ impl Suspects {
                 suspects.column.get_or_insert_with(|| text.to_owned());
             }
         }
+
         suspects
     }
 
@@ -91,6 +94,7 @@ impl Suspects {
             Some(name) => (name, self.fields_option),
             None => (self.column.as_ref()?, self.column_option),
         };
+
         Some(Unfilled {
             placeholder: format!("{{{text}}}"),
             option,

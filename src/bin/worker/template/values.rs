@@ -41,7 +41,9 @@ pub(super) struct Values<'a> {
 
 impl<'a> Values<'a> {
     pub fn new(input: Input<'a>, syntax: &'a Syntax) -> Result<Self, String> {
-        let (output, syntax) = (syntax.output(), syntax.without_output());
+        let output = syntax.output();
+        let syntax = syntax.without_output();
+
         let items = match *syntax {
             Syntax::Lists { count, .. } if count > 1 => {
                 let values = split_values(input.body, count);
@@ -51,6 +53,7 @@ impl<'a> Values<'a> {
             }
             _ => vec![input.body.into()],
         };
+
         Ok(Self {
             input,
             syntax,
@@ -73,7 +76,10 @@ impl<'a> Values<'a> {
                 if self.columns().nth(MAX_COLUMNS).is_some() {
                     return Err(format!("the task has more than {MAX_COLUMNS} columns"));
                 }
-                return Ok(self.columns().map(|it| modifier(it).to_vec()).collect());
+                return Ok(self
+                    .columns()
+                    .map(|column| modifier(column).to_vec())
+                    .collect());
             }
             Segment::Text(text) => text.clone(),
             Segment::Body(modifier) => modifier(self.input.body).to_vec(),
@@ -92,13 +98,18 @@ impl<'a> Values<'a> {
                 (staged, _) => modifier(staged.unwrap_or_default()).to_vec(),
             },
         };
+
         Ok(vec![value])
     }
 
     /// Returns the body's JSON fields, if `--fields` is given and the body is a valid JSON object.
     pub fn fields(&self) -> Option<&Fields<'a>> {
-        let parse = || self.fields.get_or_init(|| Fields::parse(self.input.body));
-        (*self.syntax == Syntax::Fields).then(parse)?.as_ref().ok()
+        if *self.syntax != Syntax::Fields {
+            return None;
+        }
+
+        let fields = self.fields.get_or_init(|| Fields::parse(self.input.body));
+        fields.as_ref().ok()
     }
 
     /// Fills the `--output` `template` with the task's values, and fails unless the result is a file name. If `{}`
@@ -108,15 +119,18 @@ impl<'a> Values<'a> {
         for segment in template.syntax.parse(&template.text) {
             name.extend(self.of(&segment)?.join(&b' '));
         }
+
         if name.len() >= MAX_PATH {
             return Err(format!("the name of its output has {} bytes", name.len()));
         }
+
         // Drop a final slash only if the template itself ends with one, which marks the output as a directory. If
         // `dir/{}` gets an empty value, the slash must stay, so that the check below refuses the name instead of taking
         // `dir`.
         if template.text.ends_with(b"/") {
             name.pop();
         }
+
         if name.contains(&0) || matches!(file_name(&name), b"" | b"." | b"..") {
             return Err(format!("its output `{}` is no file name", escape(&name)));
         }
@@ -135,6 +149,7 @@ impl Syntax {
     /// a path are skipped.
     pub fn any_path(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
         let test = |value: &[u8]| (1..MAX_PATH).contains(&value.len()) && test(value);
+
         let input = Input {
             body,
             number: None,
@@ -143,9 +158,15 @@ impl Syntax {
         let Ok(values) = Values::new(input, self) else {
             return false;
         };
+
         match values.fields() {
             Some(fields) => fields.any_text(&test),
-            None => test(body) || values.columns().any(|it| it != body && test(it)),
+            None => {
+                test(body)
+                    || values
+                        .columns()
+                        .any(|column| column != body && test(column))
+            }
         }
     }
 }
@@ -158,10 +179,13 @@ pub(super) fn columns<'a>(
     let mut rest = Some(text);
     std::iter::from_fn(move || {
         let text = rest.take()?;
-        let found = separator.and_then(|it| Some((memmem::find(text, it.as_bytes())?, it.len())));
+        let found = separator.and_then(|separator| {
+            Some((memmem::find(text, separator.as_bytes())?, separator.len()))
+        });
         let Some((end, length)) = found else {
             return Some(text);
         };
+
         rest = Some(&text[end + length..]);
         Some(&text[..end])
     })

@@ -71,17 +71,19 @@ impl Findings {
         let mut next = Self {
             are_inputs: self.are_inputs,
             has_input_on_stdin: self.has_input_on_stdin,
+            functions: self.functions,
+            maps: self.maps,
             ..Self::default()
         };
+
         for (name, _) in self.variables.iter().filter(|(_, value)| value.has_input()) {
             next.suspect(name);
         }
-        (next.functions, next.maps) = (self.functions, self.maps);
         next
     }
 
-    pub fn raise(&mut self, exposure: Option<Exposure>) {
-        self.exposure = self.exposure.max(exposure);
+    pub fn raise(&mut self, exposure: Exposure) {
+        self.exposure = self.exposure.max(Some(exposure));
     }
 
     /// Records that the shell variable `name` may contain a part of the task's input, from an unknown placeholder.
@@ -113,24 +115,31 @@ impl Word {
     pub fn require_numbers(&self, found: &mut Findings) {
         let names = self.text.split(|byte| !is_name(*byte));
         // Skip names that start with a digit. In arithmetic, `1` is a number and not the parameter `$1`.
-        let names = names.filter(|name| name.first().is_some_and(|it| !it.is_ascii_digit()));
+        let names = names.filter(|name| name.first().is_some_and(|byte| !byte.is_ascii_digit()));
         let variables = names.filter_map(|name| found.variables.get(name));
         let has_input = self.has_input() || variables.clone().any(Self::has_input);
+
         let has_base = self.text.windows(2).any(|pair| pair == [b'#', MARK]);
         let number = if has_base {
             Number::Digits
         } else {
             Number::Whole
         };
-        for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
+        for index in variables
+            .flat_map(|variable| &variable.holes)
+            .chain(&self.holes)
+        {
             found.holes[*index].number = Some(number);
         }
+
         let exposure = if self.text.contains(&b'[') {
             Exposure::Subscript
         } else {
             Exposure::Operand
         };
-        found.raise(has_input.then_some(exposure));
+        if has_input {
+            found.raise(exposure);
+        }
     }
 
     /// Returns the variable name with which the word ends, which may be empty.

@@ -73,6 +73,7 @@ impl Hole {
         } else {
             format!("{variable}?{UNSET}")
         };
+
         match self.quoting {
             Quoting::None | Quoting::Operand => format!(r#""${{{variable}}}""#),
             Quoting::Double | Quoting::Text | Quoting::Comment => format!("${{{variable}}}"),
@@ -88,6 +89,7 @@ impl Hole {
         if word.as_bytes() == value {
             return word;
         }
+
         let text = match self.quoting {
             Quoting::None | Quoting::Comment => word,
             Quoting::Double => format!("\"{word}\""),
@@ -96,6 +98,7 @@ impl Hole {
             Quoting::Operand => format!("\"$(printf %s {word})\""),
             Quoting::Text => format!("$(printf %s {word})"),
         };
+
         (0..self.backquotes).fold(text, |text, _| {
             text.replace('\\', r"\\").replace('`', r"\`")
         })

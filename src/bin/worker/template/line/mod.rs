@@ -65,8 +65,10 @@ impl Line {
                 program: None,
             });
         }
+
         let segments = syntax.parse(text);
-        let (mut marked, mut are_inputs) = (Vec::new(), Vec::new());
+        let mut marked = Vec::new();
+        let mut are_inputs = Vec::new();
         for segment in &segments {
             if let Segment::Text(text) = segment {
                 marked.extend(text);
@@ -75,17 +77,24 @@ impl Line {
                 are_inputs.push(segment.is_input());
             }
         }
+
         let mut found = scanner::scan(&marked, are_inputs)
             .map_err(|why| format!("cannot follow the quoting of COMMAND: {why}"))?;
         match (evaluation, found.evaluator) {
-            (Evaluation::Allowed, _) => found.holes.iter_mut().for_each(|it| it.number = None),
+            (Evaluation::Allowed, _) => {
+                found.exposure = None;
+                for hole in &mut found.holes {
+                    hole.number = None;
+                }
+            }
             (Evaluation::Refused, Some(evaluator)) => return Err(evaluator.refusal().to_owned()),
             (Evaluation::Refused, None) => {}
         }
+
         Ok(Self {
             segments,
             holes: Some(found.holes),
-            exposure: found.exposure.filter(|_| evaluation == Evaluation::Refused),
+            exposure: found.exposure,
             has_functions: !found.functions.is_empty(),
             program: found.program.map(|(_, name)| name),
         })
@@ -114,9 +123,8 @@ impl Line {
     pub fn skeleton(&self) -> Vec<u8> {
         let parts = self.parts().map(|part| match part {
             (Segment::Text(text), _) => text.clone(),
-            (_, hole) => hole.map_or_else(Vec::new, |it| {
-                it.reference(VARIABLE, self.has_functions).into_bytes()
-            }),
+            (_, Some(hole)) => hole.reference(VARIABLE, self.has_functions).into_bytes(),
+            (_, None) => Vec::new(),
         });
         parts.flatten().collect()
     }
@@ -128,7 +136,7 @@ impl Line {
     /// Returns the placeholders whose value a program could take for an option.
     pub(super) fn possible_options(&self) -> impl Iterator<Item = &Segment> {
         self.parts()
-            .filter(|(_, hole)| hole.is_some_and(|it| it.place == Place::PossibleOption))
+            .filter(|(_, hole)| hole.is_some_and(|hole| hole.place == Place::PossibleOption))
             .map(|(segment, _)| segment)
     }
 
@@ -150,6 +158,7 @@ impl Line {
         if passed.is_empty() {
             return Ok(vec![line]);
         }
+
         // Start the script by copying its arguments into variables, because `$1` would change within functions and
         // after `shift` or `set`. Add no newline after these assignments, so that the line numbers in the shell's
         // errors match the user's script.
@@ -186,6 +195,7 @@ impl Line {
             }
             line.extend(words.join(&b' '));
         }
+
         Ok(line)
     }
 
@@ -211,6 +221,7 @@ fn check_number(value: &[u8], number: Number) -> Result<(), String> {
     if !digits.is_empty() && digits.iter().all(is_digit) {
         return Ok(());
     }
+
     Err(format!(
         "the shell's arithmetic needs a whole number, not `{:.MAX_SHOWN$}`; allow it with --body-as-code",
         escape(value)
@@ -223,10 +234,16 @@ fn check_substitutions(value: &[u8], exposure: Exposure) -> Result<(), String> {
         Exposure::Operand => &value[value.windows(2).position(opens).unwrap_or(value.len())..],
         Exposure::Subscript => value,
     };
+
     let has_backquotes = memchr::memchr_iter(b'`', subscript).count() > 1;
-    if !has_backquotes && !subscript.windows(2).any(|it| it == b"$(" || it == b"${") {
+    if !has_backquotes
+        && !subscript
+            .windows(2)
+            .any(|pair| pair == b"$(" || pair == b"${")
+    {
         return Ok(());
     }
+
     Err(format!(
         "`{:.MAX_SHOWN$}` could run a command in the shell's arithmetic; allow it with --body-as-code",
         escape(value)

@@ -20,6 +20,7 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
         None if has_script => command.iter().filter(|word| !is_bare(word)).collect(),
         None => Vec::new(),
     };
+
     for word in read {
         let before = word
             .text
@@ -36,11 +37,9 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
             found.holes[*index].reader = Some(reader);
         }
     }
-    if let Some(index) = command
-        .first()
-        .filter(|it| is_bare(it))
-        .and_then(|it| it.leading)
-    {
+
+    let bare_program = command.first().filter(|program| is_bare(program));
+    if let Some(index) = bare_program.and_then(|program| program.leading) {
         found.holes[index].reader = Some(Reader::Program);
     }
 }
@@ -48,15 +47,20 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
 /// Returns the words that ssh joins into a line for the remote shell, or `None` if `command` does not run ssh.
 fn remote_command(command: &[Word]) -> Option<&[Word]> {
     let is_ssh = |word: &Word| word.text == b"ssh" || word.text.ends_with(b"/ssh");
-    let at = command.iter().position(is_ssh);
-    let at = at.filter(|at| *at == 0 || is_wrapper(&command[0].text))?;
+    let at = command.iter().position(is_ssh)?;
+    if at > 0 && !is_wrapper(&command[0].text) {
+        return None;
+    }
+
     let (_host, rest) = after_options(&command[at + 1..]).split_first()?;
     Some(after_options(rest))
 }
 
 fn after_options(mut words: &[Word]) -> &[Word] {
     while let Some([b'-', letters @ ..]) = words.first().map(|word| &word.text[..]) {
-        let valued = letters.iter().position(|it| SSH_OPTIONS.contains(it));
+        let valued = letters
+            .iter()
+            .position(|letter| SSH_OPTIONS.contains(letter));
         let takes_next = valued.is_some_and(|at| at + 1 == letters.len());
         words = words.get(1 + usize::from(takes_next)..).unwrap_or_default();
     }

@@ -56,6 +56,7 @@ pub(super) fn scan(text: &[u8], are_inputs: Vec<bool>) -> Scan<Findings> {
             found = found.next_pass();
         }
     }
+
     if found.holes.len() != found.are_inputs.len() {
         return Err("it contains a NUL byte");
     }
@@ -88,30 +89,36 @@ impl<'a> Scanner<'a> {
     }
 
     /// Calls `scan` for a construct that is nested within another construct. Fails if the nesting is too deep.
-    pub fn nested(&mut self, scan: impl FnOnce(&mut Self) -> Scan) -> Scan {
+    pub fn nested<T>(&mut self, scan: impl FnOnce(&mut Self) -> Scan<T>) -> Scan<T> {
         if self.found.depth == MAX_DEPTH {
             return Err("it has more than 32 levels of substitutions");
         }
+
         self.found.depth += 1;
-        scan(self)?;
+        let scanned = scan(self)?;
         self.found.depth -= 1;
-        Ok(())
+        Ok(scanned)
     }
 
     /// Scans a list of shell commands, up to the end of the text or the closing parenthesis, as `end` says.
     pub fn commands(&mut self, end: End) -> Scan {
-        let (mut open, mut documents) = (Vec::new(), Vec::new());
+        let mut open = Vec::new();
+        let mut documents = Vec::new();
+
         loop {
             let words = self.command(&mut open, &mut documents)?;
             usage::examine(&words, self.found);
+
             let is_pipe = self.rest.starts_with(b"|") && !self.rest.starts_with(b"||");
             let prints_input = usage::prints_input(&words);
             self.found.is_input_piped = is_pipe && prints_input;
             // If this command prints the task's input into a pipe, another command gets that input on stdin. Assume the
             // same within parentheses, because they may be a `<(…)` that a loop reads.
             self.found.has_input_on_stdin |= prints_input && (is_pipe || end == End::Parenthesis);
+
             let function = usage::defined_function(&words, self.rest);
             self.found.functions.extend(function.map(<[u8]>::to_vec));
+
             match self.next() {
                 None if end == End::OfText => return Ok(()),
                 None => return Err("a `$(` is not closed"),
@@ -185,6 +192,7 @@ impl<'a> Scanner<'a> {
         let is_document = !is_string && self.eat("<<");
         let strips_tabs = is_document && self.eat("-");
         let duplicates = self.take_while(|byte| b"<>&|".contains(&byte)) == b">&";
+
         self.skip_blanks();
         let start = self.rest;
         let target = self.word()?;
@@ -192,15 +200,20 @@ impl<'a> Scanner<'a> {
         if duplicates && target.has_input() {
             return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
         }
+
         let is_script = usage::reads_script(words);
         self.found.has_input_on_stdin |= is_string && target.has_input();
         if is_string && is_script && target.has_input() {
             self.found.evaluator.get_or_insert(Evaluator::Shell);
         }
-        if is_document && typed.iter().any(|byte| [MARK, b'$', b'`'].contains(byte)) {
+
+        if !is_document {
+            return Ok(None);
+        }
+        if typed.iter().any(|byte| [MARK, b'$', b'`'].contains(byte)) {
             return Err("the delimiter of a here-document must be plain text");
         }
-        Ok(is_document.then(|| HereDocument {
+        Ok(Some(HereDocument {
             delimiter: target.text,
             is_quoted: typed.iter().any(|byte| br#"'"\"#.contains(byte)),
             strips_tabs,
@@ -220,6 +233,7 @@ impl<'a> Scanner<'a> {
             }
             text = &start[..start.len() - self.rest.len()];
         }
+
         if document.is_quoted && text.contains(&MARK) {
             return Err(
                 "a here-document with a quoted delimiter cannot hold a placeholder; if the braces are meant \
@@ -230,6 +244,7 @@ impl<'a> Scanner<'a> {
         if !document.is_quoted {
             Scanner::new(text, self.found).expanded_text(&mut word, Quoting::Text)?;
         }
+
         self.found.has_input_on_stdin |= word.has_input();
         if document.is_script && word.has_input() {
             self.found.evaluator.get_or_insert(Evaluator::Shell);

@@ -74,8 +74,11 @@ fn run(shell: &str, line: &str, body: &[u8]) -> Result<Vec<u8>, String> {
 }
 
 fn shells_and_lines() -> Vec<(&'static str, &'static str)> {
-    let in_bash = PORTABLE.iter().chain(&ONLY_BASH).map(|it| ("bash", *it));
-    in_bash.chain(PORTABLE.map(|it| ("sh", it))).collect()
+    let in_bash = PORTABLE
+        .iter()
+        .chain(&ONLY_BASH)
+        .map(|case| ("bash", *case));
+    in_bash.chain(PORTABLE.map(|case| ("sh", case))).collect()
 }
 
 #[test]

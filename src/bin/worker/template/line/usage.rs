@@ -34,33 +34,23 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
         assign(word, found);
     }
     examine_test(command, found);
+
     let Some((program, arguments)) = command.split_first() else {
         return;
     };
-    let is_outer = found.program.as_ref().is_none_or(|it| found.depth < it.0);
+    let is_outer = found
+        .program
+        .as_ref()
+        .is_none_or(|(depth, _)| found.depth < *depth);
     if is_outer && !is_one_of(program, PREPARATIONS) && !program.text.contains(&MARK) {
         found.program = Some((found.depth, program.text.clone()));
     }
-    let has_option = |option| arguments.iter().any(|word| is_one_of(word, option));
-    let names_variable = |word: &Word| name_part(word).contains(&MARK);
+
     let evaluator = match &program.text[..] {
-        b"eval" | b"trap" => arguments
-            .iter()
-            .any(Word::has_input)
-            .then_some(Evaluator::Eval),
+        b"eval" | b"trap" if arguments.iter().any(Word::has_input) => Some(Evaluator::Eval),
+        b"eval" | b"trap" => None,
         b"for" | b"select" => {
-            if let Some((name, values)) = arguments.split_first() {
-                // `for` and `select` overwrite the loop variable, so forget the placeholders that it held before.
-                found
-                    .variables
-                    .entry(name.text.clone())
-                    .or_default()
-                    .holes
-                    .clear();
-                for value in values {
-                    remember(&name.text, value, found);
-                }
-            }
+            examine_loop(arguments, found);
             None
         }
         b"set" => {
@@ -78,52 +68,100 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             None
         }
         b"declare" | b"typeset" | b"local" | b"readonly" | b"export" | b"unset" => {
-            for word in arguments {
-                if has_option("-i -ri -ir") {
-                    word.require_numbers(found);
-                }
-                if arguments
-                    .iter()
-                    .any(|it| it.text.starts_with(b"-") && it.text.contains(&b'A'))
-                {
-                    found.maps.insert(name_part(word).to_vec());
-                }
-                assign(word, found);
-            }
-            arguments
-                .iter()
-                .any(names_variable)
-                .then_some(Evaluator::Name)
+            examine_declaration(arguments, found)
         }
         b"read" => examine_read(arguments, "-d -i -n -N -p -t -u", found),
         b"mapfile" | b"readarray" => examine_read(arguments, "-d -n -O -s -u", found),
-        b"printf" | b"test" | b"[" | b"[[" => {
-            let pairs = arguments.windows(2);
-            let mut names = pairs.filter(|it| it[0].text == b"-v").map(|it| &it[1]);
-            if program.text == b"printf" && arguments.iter().any(Word::has_input) {
-                names.clone().for_each(|name| found.suspect(&name.text));
-            }
-            names.any(Word::has_input).then_some(Evaluator::Name)
-        }
-        _ => {
-            let is_piped = found.is_input_piped && (reads_script(words) || builds_script(command));
-            let is_handed = hands_input_to_shell(command);
-            let is_script = is_handed || has_in_script(command, &[MARK]);
-            mark_readers(command, is_script, found);
-            if is_handed && command.iter().any(|word| word.text == b"flock") {
-                Some(Evaluator::Flock)
-            } else {
-                (is_piped || is_script).then_some(Evaluator::Shell)
-            }
-        }
+        b"printf" | b"test" | b"[" | b"[[" => examine_option_v(program, arguments, found),
+        _ => examine_program(words, command, found),
     };
     found.evaluator = found.evaluator.or(evaluator);
+
     follow_parameters(program, arguments, found);
-    let options = arguments.iter().take_while(|word| word.text != b"--");
-    let options = options.filter(|_| !is_one_of(program, "for case [ [["));
-    for index in options.filter_map(|word| word.leading) {
-        found.holes[index].place = Place::PossibleOption;
+    mark_places(program, arguments, found);
+}
+
+/// Records what the variable of a `for` or `select` loop may hold.
+fn examine_loop(arguments: &[Word], found: &mut Findings) {
+    let Some((name, values)) = arguments.split_first() else {
+        return;
+    };
+
+    // The loop overwrites its variable, so forget the placeholders that it held before.
+    let variable = found.variables.entry(name.text.clone()).or_default();
+    variable.holes.clear();
+
+    for value in values {
+        remember(&name.text, value, found);
     }
+}
+
+/// Examines the `arguments` of `declare`, `export` and the like.
+fn examine_declaration(arguments: &[Word], found: &mut Findings) -> Option<Evaluator> {
+    let declares_numbers = arguments.iter().any(|word| is_one_of(word, "-i -ri -ir"));
+    let declares_maps = arguments
+        .iter()
+        .any(|word| word.text.starts_with(b"-") && word.text.contains(&b'A'));
+
+    for word in arguments {
+        if declares_numbers {
+            word.require_numbers(found);
+        }
+        if declares_maps {
+            found.maps.insert(name_part(word).to_vec());
+        }
+        assign(word, found);
+    }
+
+    let names_variable = |word: &Word| name_part(word).contains(&MARK);
+    arguments
+        .iter()
+        .any(names_variable)
+        .then_some(Evaluator::Name)
+}
+
+/// Examines the variables that `-v` names in a `printf` or a test.
+fn examine_option_v(program: &Word, arguments: &[Word], found: &mut Findings) -> Option<Evaluator> {
+    let pairs = arguments.windows(2);
+    let mut names = pairs
+        .filter(|pair| pair[0].text == b"-v")
+        .map(|pair| &pair[1]);
+
+    if program.text == b"printf" && arguments.iter().any(Word::has_input) {
+        for name in names.clone() {
+            found.suspect(&name.text);
+        }
+    }
+
+    names.any(Word::has_input).then_some(Evaluator::Name)
+}
+
+/// Examines whether an ordinary program passes the task's input to another shell. `command` is `words` without the
+/// keywords and assignments before the program.
+fn examine_program(words: &[Word], command: &[Word], found: &mut Findings) -> Option<Evaluator> {
+    let is_piped = found.is_input_piped && (reads_script(words) || builds_script(command));
+    let is_handed = hands_input_to_shell(command);
+    let is_script = is_handed || has_in_script(command, &[MARK]);
+    mark_readers(command, is_script, found);
+
+    if is_handed && command.iter().any(|word| word.text == b"flock") {
+        Some(Evaluator::Flock)
+    } else if is_piped || is_script {
+        Some(Evaluator::Shell)
+    } else {
+        None
+    }
+}
+
+/// Records which placeholders begin the program's name, and which begin an argument that it may take for an option.
+fn mark_places(program: &Word, arguments: &[Word], found: &mut Findings) {
+    if !is_one_of(program, "for case [ [[") {
+        let options = arguments.iter().take_while(|word| word.text != b"--");
+        for index in options.filter_map(|word| word.leading) {
+            found.holes[index].place = Place::PossibleOption;
+        }
+    }
+
     if let Some(index) = program.leading {
         found.holes[index].place = Place::Program;
     }
@@ -147,11 +185,16 @@ pub(super) fn reads_script(words: &[Word]) -> bool {
 /// `shift`.
 fn follow_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
     if found.functions.contains(&program.text) {
-        for (at, _) in arguments.iter().enumerate().filter(|it| it.1.has_input()) {
+        for (at, _) in arguments
+            .iter()
+            .enumerate()
+            .filter(|(_, word)| word.has_input())
+        {
             found.suspect((at + 1).to_string().as_bytes());
             found.suspect(b"@");
         }
     }
+
     let has_input = found.variables.get(&b"@"[..]).is_some_and(Word::has_input);
     if program.text == b"shift" && has_input {
         for name in POSITIONAL {
@@ -165,15 +208,19 @@ fn follow_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
 /// placeholder is used as a variable's name, which could run the input as code.
 fn examine_read(arguments: &[Word], valued: &str, found: &mut Findings) -> Option<Evaluator> {
     let is_value = |at: usize| at > 0 && is_one_of(&arguments[at - 1], valued);
-    let names = arguments.iter().enumerate().filter(|it| !is_value(it.0));
+    let names = arguments
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| !is_value(*at));
     let mut names = names.map(|(_, word)| &word.text[..]);
+
     if found.has_input_on_stdin {
         let defaults: [&[u8]; 2] = [b"REPLY", b"MAPFILE"];
-        names
-            .clone()
-            .chain(defaults)
-            .for_each(|name| found.suspect(name));
+        for name in names.clone().chain(defaults) {
+            found.suspect(name);
+        }
     }
+
     names
         .any(|name| name.contains(&MARK))
         .then_some(Evaluator::Name)
@@ -195,10 +242,12 @@ fn builds_script(command: &[Word]) -> bool {
     if command.first().is_none_or(|word| word.text != b"xargs") {
         return false;
     }
+
     let replaced = command.windows(2).find_map(|pair| match &pair[0].text[..] {
         b"-I" => Some(&pair[1].text[..]),
         option => option.strip_prefix(b"-I"),
     });
+
     match (replaced, command) {
         (Some(text @ [_, ..]), _) => has_in_script(command, text),
         (_, [.., shell, option]) => is_shell(&shell.text) && option.text == b"-c",
@@ -237,9 +286,12 @@ fn name_part(word: &Word) -> &[u8] {
 /// Returns the variable's name if `word` has the form `name=…`, `name+=…` or `name[…]=…`.
 fn assigned_name(word: &Word) -> Option<&[u8]> {
     let part = name_part(word);
-    let (name, rest) = part.split_at(part.iter().take_while(|it| is_name(**it)).count());
+    let (name, rest) = part.split_at(part.iter().take_while(|byte| is_name(**byte)).count());
     let is_assignment = part.len() < word.text.len() && matches!(rest, [] | [b'+'] | [b'[', ..]);
-    (is_assignment && !name.is_empty()).then_some(name)
+    if !is_assignment || name.is_empty() {
+        return None;
+    }
+    Some(name)
 }
 
 /// If `word` assigns a shell variable, records what the variable may contain, because it may be evaluated later.
@@ -247,6 +299,7 @@ fn assign(word: &Word, found: &mut Findings) {
     let Some(name) = assigned_name(word) else {
         return;
     };
+
     // Handle an assignment such as `a[{}]=…`, whose subscript the shell evaluates as arithmetic unless the array is
     // associative. Split the text at the `=`, because `word.holes` (the word's placeholders) does not say on which side
     // a placeholder is.
@@ -258,11 +311,13 @@ fn assign(word: &Word, found: &mut Findings) {
         }
         return;
     }
+
     if has_index && value.contains(&MARK) {
-        found.raise(Some(Exposure::Subscript));
+        found.raise(Exposure::Subscript);
     } else if has_index {
         word.require_numbers(found);
     }
+
     remember(name, word, found);
 }
 
@@ -271,7 +326,9 @@ fn assign(word: &Word, found: &mut Findings) {
 fn remember(name: &[u8], word: &Word, found: &mut Findings) {
     let value = found.variables.entry(name.to_vec()).or_default();
     value.holes.extend(&word.holes);
-    value.text.extend(word.has_input().then_some(MARK));
+    if word.has_input() {
+        value.text.push(MARK);
+    }
 }
 
 /// Records that the operands of `-eq` and the like within `[[ … ]]` must be numbers. `found.is_in_test` remembers an
@@ -289,11 +346,13 @@ fn examine_test(command: &[Word], found: &mut Findings) {
 
 /// Whether `command` starts another shell, as with `sh -c`, whose script contains `text`.
 fn has_in_script(command: &[Word], text: &[u8]) -> bool {
-    let words = command.iter().map(|it| OsString::from_vec(it.text.clone()));
+    let words = command
+        .iter()
+        .map(|word| OsString::from_vec(word.text.clone()));
     let syntax = Syntax::Custom(String::from_utf8_lossy(text).into_owned());
     let takes_text = command
         .first()
-        .is_some_and(|it| is_one_of(it, TEXT_PROGRAMS));
+        .is_some_and(|program| is_one_of(program, TEXT_PROGRAMS));
     !takes_text && runs_task_anywhere(&words.collect::<Vec<_>>(), &syntax)
 }
 
@@ -305,6 +364,7 @@ fn hands_input_to_shell(command: &[Word]) -> bool {
     let before = words
         .by_ref()
         .take_while(|word| !is_one_of(word, "-c --command"));
+
     let is_operand = |word: &&Word| {
         let is_number = word.text.iter().all(u8::is_ascii_digit);
         !word.text.starts_with(b"-") && !is_number && !is_shell(&word.text)

@@ -20,6 +20,7 @@ impl<'a> Scanner<'a> {
     pub fn word(&mut self) -> Scan<Word> {
         let mut word = Word::default();
         let mut is_in_braces = false;
+
         loop {
             match self.rest {
                 [b'<' | b'>', b'(', rest @ ..] => {
@@ -76,9 +77,11 @@ impl<'a> Scanner<'a> {
             number: None,
             reader: None,
         });
+
         if word.text.is_empty() {
             word.leading = Some(index);
         }
+
         if self.found.are_inputs.get(index) == Some(&true) {
             word.holes.push(index);
             self.add_input(word);
@@ -122,6 +125,7 @@ impl<'a> Scanner<'a> {
             }
             self.part(word, quoting)?;
         }
+
         if is_string {
             return Err("a `\"` is not closed");
         }
@@ -151,6 +155,7 @@ impl<'a> Scanner<'a> {
             }
             self.variable(word, name);
         }
+
         self.end_substitution(word, uses);
         Ok(())
     }
@@ -189,12 +194,14 @@ impl<'a> Scanner<'a> {
         if self.rest.first() == Some(&MARK) {
             return Err(AS_PARAMETER);
         }
+
         if self.eat("[") {
             let subscript = self.expression(b']')?;
             if !self.found.maps.contains(name) {
                 subscript.require_numbers(self.found);
             }
         }
+
         // A scratch word for `${#name}` and `${name%…}`. These forms change the variable's value, so the placeholders
         // that the variable holds must not be recorded in `word`, which lists only values that arrive unchanged.
         let mut operand = Word::default();
@@ -202,6 +209,7 @@ impl<'a> Scanner<'a> {
             self.variable(if is_length { &mut operand } else { word }, name);
             return Ok(());
         }
+
         self.variable(&mut operand, name);
         match self.rest {
             [b':', b'-' | b'=' | b'+' | b'?', ..] => self.operand(word, quoting),
@@ -217,6 +225,7 @@ impl<'a> Scanner<'a> {
             let start = self.rest;
             let first = start.first().ok_or(UNCLOSED_BRACE)?;
             self.unquoted_part(word, Quoting::Operand)?;
+
             // Within `"${…}"`, whether single quotes act as quotes depends on the operator and on the shell. Refuse
             // them where that would make a difference.
             let typed = &start[..start.len() - self.rest.len()];
@@ -251,21 +260,22 @@ impl<'a> Scanner<'a> {
     fn expression(&mut self, end: u8) -> Scan<Word> {
         let mut expression = Word::default();
         let mut depth = 0_usize;
+
         loop {
-            match *self
+            let next = self
                 .rest
                 .first()
-                .ok_or("an arithmetic expression is not closed")?
-            {
+                .ok_or("an arithmetic expression is not closed")?;
+            match *next {
                 byte if byte == end && depth == 0 => break,
                 b'[' if self.found.maps.contains(expression.last_name()) => {
                     self.next();
-                    let key = &mut Word::default();
-                    self.nested(|inner| inner.expression(b']').map(|it| *key = it))?;
+                    let key = self.nested(|inner| inner.expression(b']'))?;
                     // Within arithmetic, bash expands the key of an associative array a second time, so input in the
                     // key could run a command.
-                    self.found
-                        .raise(key.has_input().then_some(Exposure::Subscript));
+                    if key.has_input() {
+                        self.found.raise(Exposure::Subscript);
+                    }
                     continue;
                 }
                 b'(' | b'[' => depth += 1,
@@ -274,6 +284,7 @@ impl<'a> Scanner<'a> {
             }
             self.unquoted_part(&mut expression, Quoting::Text)?;
         }
+
         self.next();
         Ok(expression)
     }
@@ -293,6 +304,7 @@ impl<'a> Scanner<'a> {
                 (byte, _) => text.push(byte),
             }
         }
+
         let uses = self.found.uses;
         self.found.backquotes += 1;
         Scanner::new(&text, self.found).commands(End::OfText)?;
