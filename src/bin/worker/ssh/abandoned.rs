@@ -43,9 +43,11 @@ impl Abandoned {
     ) {
         let suspended_at = session.end_renewals() + lease;
         let until = suspended_at.max(Instant::now()) + REQUEUE_TIME.saturating_sub(2 * TICK);
+
         if let Some((keeper, pid)) = keeper.zip(session.pid()) {
             keeper.hold(pid, until.saturating_duration_since(Instant::now()));
         }
+
         self.0.push(Held {
             worker,
             until,

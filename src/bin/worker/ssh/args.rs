@@ -64,6 +64,7 @@ impl RemoteArgs {
             .iter()
             .flat_map(|list| list.0.clone())
             .collect();
+
         for path in &self.sshloginfile {
             hosts.extend(read_hosts(path).map_err(|why| {
                 let text = format!("cannot use --sshloginfile {}: {why}", path.display());
@@ -77,11 +78,13 @@ impl RemoteArgs {
 fn read_hosts(path: &Path) -> Result<Vec<Host>, String> {
     let bytes = read_bounded(path, MAX_FILE_KIB).map_err(|error| error.to_string())?;
     let text = String::from_utf8_lossy(strip_bom(&bytes)?).replace("\r\n", "\n");
+
     let mut hosts = Vec::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
         let line = line.split('#').next().unwrap_or_default();
         hosts.extend(HostList::parse(line).map_err(|why| format!("line {number}: {why}"))?);
     }
+
     if hosts.is_empty() {
         return Err("it names no host".to_owned());
     }

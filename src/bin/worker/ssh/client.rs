@@ -23,6 +23,7 @@ impl SshConfig {
         command.args(["-G", "-T", "--", host]).process_group(0);
         let output = command.stdin(Stdio::null()).output();
         let text = output.map(|output| output.stdout).unwrap_or_default();
+
         let mut config = Self::default();
         for line in String::from_utf8_lossy(&text).lines() {
             match line.split_once(' ') {
@@ -30,7 +31,7 @@ impl SshConfig {
                     config.connect_timeout = seconds
                         .parse::<u32>()
                         .ok()
-                        .map(|it| Duration::from_secs(it.into()));
+                        .map(|seconds| Duration::from_secs(seconds.into()));
                 }
                 Some(("proxyjump" | "proxycommand", _)) => config.has_proxy = true,
                 _ => {}
@@ -49,19 +50,23 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
         "ConnectTimeout={} ServerAliveInterval=60 ServerAliveCountMax={minutes}",
         connect_timeout.as_secs().max(1)
     );
+
     // Override settings that the user may have configured for interactive logins. An open shared connection
     // (`ControlMaster`) is still used.
     let overrides =
         "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=INFO";
+
     let mut command = Command::new("ssh");
     for option in timeouts.split(' ').chain(overrides.split(' ')) {
         command.arg("-o").arg(option);
     }
+
     // The second `ssh` that connects to a jump host does not inherit `BatchMode`, and so might ask for a password. Make
     // such prompts fail by setting the askpass program to `false`.
     command
         .env("SSH_ASKPASS_REQUIRE", "force")
         .env("SSH_ASKPASS", "false");
+
     // The user's login shell may be any shell, but all of them understand `exec /bin/sh`.
     command.args(["-T", "--", host, "exec /bin/sh"]);
     command
@@ -71,8 +76,10 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
 pub(super) fn changed_key(lines: &[String]) -> Option<Failure> {
     let text =
         "its host key has changed; if you expect that, remove the old one with `ssh-keygen -R`";
-    let has_changed = lines.iter().any(|line| line.contains(CHANGED_KEY));
-    has_changed.then(|| Failure::permanent(text.to_owned()))
+    if lines.iter().any(|line| line.contains(CHANGED_KEY)) {
+        return Some(Failure::permanent(text.to_owned()));
+    }
+    None
 }
 
 /// Returns a failure if the stderr `lines` of ssh say that the login was refused. The failure is permanent, because
@@ -86,6 +93,7 @@ pub(super) fn refusal(lines: &[String], host: &str) -> Option<Failure> {
     let line = lines
         .iter()
         .find(|line| signs.iter().any(|sign| line.contains(sign)))?;
+
     let line = line.trim_end_matches('.');
     let text = format!(
         "{line}; `ssh {host}` must work without a prompt, by a key or an open ControlMaster"

@@ -28,11 +28,13 @@ impl Fleet {
 
     /// Tells a lost host's worker to give up its tasks, in case it can still reach the broker.
     pub fn dismiss(&self, host: &str, pid: u32) {
-        let (mut client, target) = (self.client(), format!("{host}:{pid}").parse());
-        if let Ok(target) = target {
-            let request = Request::Dismiss { target };
-            let _ = spawn("dismissal", move || drop(client.notify(&request)));
-        }
+        let Ok(target) = format!("{host}:{pid}").parse() else {
+            return;
+        };
+
+        let mut client = self.client();
+        let request = Request::Dismiss { target };
+        let _ = spawn("dismissal", move || drop(client.notify(&request)));
     }
 
     fn client(&self) -> Client {
@@ -41,14 +43,14 @@ impl Fleet {
 }
 
 fn free_workers(survey: &Survey) -> usize {
+    // A task was waiting in the queue, or a worker left while the workers were being asked. With tasks waiting, a slot
+    // that looks free is only between two tasks.
+    if survey.saw_movement {
+        return 0;
+    }
+
     let is_free = |worker: &&WorkerStatus| {
         worker.state == WorkerState::Active && worker.running + worker.prefetched < worker.slots
     };
-    // Count no worker as free if `saw_movement` is set, which means that a task was waiting in the queue or a worker
-    // left while the workers were being asked. With tasks waiting, a slot that looks free is only between two tasks.
-    survey
-        .workers()
-        .filter(is_free)
-        .filter(|_| !survey.saw_movement)
-        .count()
+    survey.workers().filter(is_free).count()
 }

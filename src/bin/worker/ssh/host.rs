@@ -29,7 +29,8 @@ impl Host {
     /// Returns advice if this host's name looks like a mistyped slot count or port, such as `8` or `node1:2222`. The
     /// advice is shown only if ssh cannot reach the host, because the name may be a valid ssh alias.
     pub(super) fn advice(&self) -> Option<&'static str> {
-        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+        let is_number =
+            |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         match self.name.split_once(':') {
             None if is_number(&self.name) => Some(SLOTS_ADVICE),
             Some((_, suffix)) if is_number(suffix) => {
@@ -72,6 +73,7 @@ impl HostList {
             is_in_range = (is_in_range || c == '[') && c != ']';
             c.is_whitespace() || c == '\u{feff}' || (c == ',' && !is_in_range)
         };
+
         let mut hosts = Vec::new();
         for entry in text.split(is_separator).filter(|entry| !entry.is_empty()) {
             let (slots, pattern) = match entry.split_once('/') {
@@ -79,6 +81,7 @@ impl HostList {
                 _ => (None, entry),
             };
             check_destination(entry, pattern)?;
+
             let slots = slots.map(positive::<NonZeroU16>).transpose();
             let slots = slots.map_err(|why| format!("the slots before `/` are invalid: {why}"))?;
             hosts.extend(expand(pattern)?.into_iter().map(|name| Host {
@@ -136,6 +139,7 @@ fn check_destination(entry: &str, name: &str) -> Result<(), String> {
 fn expand(pattern: &str) -> Result<Vec<String>, String> {
     let invalid =
         || format!("`{pattern}`: write a range as in node[01-03,07], of at most {MAX_HOSTS} hosts");
+
     let mut names = vec![String::new()];
     let mut rest = pattern;
     while let Some((before, after)) = rest.split_once('[') {
@@ -148,6 +152,7 @@ fn expand(pattern: &str) -> Result<Vec<String>, String> {
         if names.len() * parts.len() > MAX_HOSTS {
             return Err(invalid());
         }
+
         let extended = |name: &String| {
             parts
                 .iter()
@@ -157,6 +162,7 @@ fn expand(pattern: &str) -> Result<Vec<String>, String> {
         names = names.iter().flat_map(extended).collect();
         rest = after;
     }
+
     Ok(names.into_iter().map(|name| name + rest).collect())
 }
 
@@ -165,10 +171,12 @@ fn numbers(ranges: &str) -> Option<Vec<String>> {
     let mut numbers = Vec::new();
     for range in ranges.split(',') {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let (width, range) = (first.len(), first.parse::<u32>().ok()?..=last.parse().ok()?);
+        let width = first.len();
+        let range = first.parse::<u32>().ok()?..=last.parse().ok()?;
         if range.is_empty() || numbers.len() > MAX_HOSTS {
             return None;
         }
+
         numbers.extend(
             range
                 .take(MAX_HOSTS + 1)

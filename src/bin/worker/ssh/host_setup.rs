@@ -5,7 +5,7 @@ use super::gate::Gate;
 use super::host::Host;
 use super::install::Installer;
 use super::protocol::{Assignment, MAX_SUSPENSION, Predecessor};
-use super::supervisor::Settings;
+use super::supervisor::SupervisorSettings;
 use crate::login::try_login;
 use crate::sink::JobSettings;
 use anyhow::Result;
@@ -44,13 +44,13 @@ const BROKER_HEARTBEAT: Duration = Duration::from_secs(60);
 const MIN_LEASE: Duration = Duration::from_millis(1750);
 
 /// The command line of `worker -S`.
-pub struct Config<'a> {
+pub struct LaunchConfig<'a> {
     pub args: &'a RemoteArgs,
     /// All options, including those in `common`.
     pub options: &'a [GivenOption],
     pub command: &'a [OsString],
     pub common: &'a Common,
-    pub settings: Settings,
+    pub settings: SupervisorSettings,
 }
 
 /// What a worker must know about the host that `-S` runs it on. It travels as JSON in a hidden option.
@@ -114,7 +114,7 @@ pub(super) struct HostSetup {
 impl HostSetup {
     /// Builds the settings for the workers on `hosts` from the command line of `worker -S`. If `report` prints in
     /// colour, the workers are told to use colour too.
-    pub fn new(config: &Config, hosts: &[Host], report: &Report) -> Result<Self> {
+    pub fn new(config: &LaunchConfig, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;
         let [_, (_, cacert), (_, cert), _] = common.files();
         if cert.is_some() {
@@ -122,23 +122,30 @@ impl HostSetup {
                         start a worker on each host";
             return Err(Fault::new(Kind::Config, text).into());
         }
+
         let urls = common.url_with_password()?;
         let nodes = split_urls(&urls).into_iter();
         let nodes = nodes.map(|url| Ok((url.to_owned(), Endpoint::parse(url)?)));
         let (connect_timeout, heartbeat) = common.timeouts()?;
+
         let mut options = config.options.to_vec();
         options.retain(|option| LAUNCHER_OPTIONS.split(' ').all(|name| name != option.name));
         if !report.highlight_style().is_plain() {
             options.push(GivenOption::with_value("color", "always"));
         }
+
         let environment = environment(&config.args.env, report);
-        let cache = environment
-            .iter()
-            .find(|(name, _)| name == "XDG_CACHE_HOME");
-        let cache = cache.and_then(|(_, path)| path.to_str());
-        let needs_ssh = !hosts.iter().all(Host::is_local);
+        let installer = if hosts.iter().all(Host::is_local) {
+            None
+        } else {
+            let cache = environment
+                .iter()
+                .find(|(name, _)| name == "XDG_CACHE_HOME");
+            Some(Installer::new(cache.and_then(|(_, path)| path.to_str()))?)
+        };
+
         Ok(Self {
-            installer: needs_ssh.then(|| Installer::new(cache)).transpose()?,
+            installer,
             proxy_logins: Gate::new(PROXY_LOGINS),
             mark: format!("<{}>", Uuid::now_v7()),
             run: None,
@@ -177,8 +184,10 @@ impl HostSetup {
     /// Returns the connect timeout for ssh. An explicit `--connect-timeout` comes first, then the value `configured`
     /// for the host in the user's ssh configuration, and then this program's default.
     pub fn connect_timeout(&self, configured: Option<Duration>) -> Duration {
-        let configured = configured.filter(|_| !self.has_option("connect-timeout"));
-        configured.unwrap_or(self.connect_timeout)
+        match configured {
+            Some(timeout) if !self.has_option("connect-timeout") => timeout,
+            _ => self.connect_timeout,
+        }
     }
 
     /// Builds a connector for this process's own connections to the broker. It reuses the parsed URLs, because the
@@ -225,7 +234,11 @@ impl HostSetup {
     pub fn check_tunnel_targets(&self) -> Option<Fault> {
         let is_down = |(_, node): &(_, Endpoint)| !is_listening(node, self.connect_timeout);
         let (_, node) = self.nodes.first()?;
-        (self.is_tunnelled() && self.nodes.iter().all(is_down)).then(|| try_login(node).err())?
+        if !self.is_tunnelled() || !self.nodes.iter().all(is_down) {
+            return None;
+        }
+
+        try_login(node).err()
     }
 
     /// Builds the message that tells the agent (this program's helper process on `host`) how to run the worker there.
@@ -263,6 +276,7 @@ impl HostSetup {
         if !self.commands_must_wait() {
             return url.to_owned();
         }
+
         let url = url.trim_end_matches(['?', '&']);
         let separator = if url.contains('?') { '&' } else { '?' };
         format!(
@@ -277,6 +291,7 @@ impl HostSetup {
     fn directories(&self, host: &Host) -> Vec<OsString> {
         let home = env::var_os("HOME").filter(|_| !host.is_local());
         let below_home = home.and_then(|home| self.directory.strip_prefix(home).ok());
+
         match (&self.workdir, below_home) {
             (Some(name), Some(path)) if name == "." => vec![Path::new(".").join(path).into()],
             (Some(name), _) if name != "." => vec![name.clone()],
@@ -304,15 +319,19 @@ impl HostSetup {
             "internal-hosted",
             serde_json::to_string(&hosted).unwrap_or_default(),
         );
+
         let options = self.options.iter().chain([&hosted]);
         let mut arguments: Vec<OsString> = options.map(|option| option.word.clone()).collect();
-        arguments.extend(self.cacert.as_ref().map(|_| "--cacert=/dev/stdin".into()));
+        if self.cacert.is_some() {
+            arguments.push("--cacert=/dev/stdin".into());
+        }
         if self.commands_must_wait() && !self.has_option("connect-timeout") {
             // The long timeout that was added to the URL is meant only for the tasks' commands, so give the worker the
             // normal timeout explicitly.
             arguments
                 .push(format!("--connect-timeout={}ms", self.connect_timeout.as_millis()).into());
         }
+
         arguments.push("--".into());
         arguments.extend_from_slice(&self.command);
         arguments
@@ -330,12 +349,13 @@ fn environment(names: &[String], report: &Report) -> Vec<(OsString, OsString)> {
     let mut variables: Vec<_> = env::vars_os()
         .filter(|(name, _)| is_setting(name))
         .collect();
+
     for name in names {
         let forms = [name.clone(), format!("BASH_FUNC_{name}%%")];
-        match forms
+        let found = forms
             .into_iter()
-            .find_map(|name| Some((name.clone().into(), env::var_os(name)?)))
-        {
+            .find_map(|name| Some((name.clone().into(), env::var_os(name)?)));
+        match found {
             Some(variable) => variables.push(variable),
             None => report.warn_always(&format!(
                 "--env {name}: there is no such variable; is it exported?"

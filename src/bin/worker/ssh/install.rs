@@ -46,12 +46,16 @@ impl Installer {
     pub fn new(cache: Option<&str>) -> Result<Self> {
         let executable = env::current_exe().and_then(fs::read);
         let executable = executable.context("cannot read this executable")?;
+
         // The copy on a host is named after the version and a hash, because different builds can have the same version.
         let digest = ring::digest::digest(&ring::digest::SHA256, &executable);
         let hash = BASE64_URL_SAFE_NO_PAD.encode(digest.as_ref());
-        let (script, size) = (include_str!("bootstrap.sh"), executable.len());
+
+        let script = include_str!("bootstrap.sh");
+        let size = executable.len();
         let cache = cache.map(|path| format!("XDG_CACHE_HOME='{}'\n", path.replace('\'', r"'\''")));
-        let (cache, agent) = (cache.unwrap_or_default(), Role::Agent.as_ref());
+        let cache = cache.unwrap_or_default();
+        let agent = Role::Agent.as_ref();
         Ok(Self {
             script: format!(
                 "{script}{cache}bootstrap {VERSION}-{hash:.16} {size} 'worker {VERSION}' {agent}"
@@ -73,12 +77,14 @@ impl Installer {
         mut on_login: impl FnMut(),
     ) -> Result<()> {
         stdin.write_all(format!("{} {}\n", self.script, Uuid::now_v7()).as_bytes())?;
+
         let mut turn = None;
         loop {
             let line = read_line(stdout)?;
             if line.ends_with(READY) {
                 return Ok(());
             }
+
             let (_, message) = line.split_once(PREFIX).unwrap_or_default();
             match message.split_once(' ').unwrap_or((message, "")) {
                 ("hello", _) => on_login(),
@@ -116,11 +122,18 @@ impl Installer {
 
     fn upload(&self, has_gzip: bool, stdin: &mut impl Write, listener: &Listener) -> Result<()> {
         listener(Notice::Connecting(COMPRESSION_ALLOWANCE));
-        let compressed = has_gzip.then(|| self.compressed.get_or_init(|| gzip(&self.executable)));
-        let (format, bytes) = match compressed {
-            Some(Some(bytes)) => ("gzip", bytes),
-            _ => ("plain", &self.executable),
+        let compressed = if has_gzip {
+            self.compressed
+                .get_or_init(|| gzip(&self.executable))
+                .as_ref()
+        } else {
+            None
         };
+        let (format, bytes) = match compressed {
+            Some(bytes) => ("gzip", bytes),
+            None => ("plain", &self.executable),
+        };
+
         listener(Notice::Copying(bytes.len()));
         stdin.write_all(format!("{format} {}\n", bytes.len()).as_bytes())?;
         for chunk in bytes.chunks(MAX_CHUNK) {
@@ -154,6 +167,7 @@ fn gzip(bytes: &[u8]) -> Option<Vec<u8>> {
         .spawn()
         .ok()?;
     let mut stdin = gzip.stdin.take()?;
+
     let (written, output) =
         concurrently(move || stdin.write_all(bytes), || gzip.wait_with_output());
     let output = output

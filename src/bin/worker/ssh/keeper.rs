@@ -47,6 +47,7 @@ pub(super) struct Keeper {
 impl Keeper {
     pub fn start(lease: Duration) -> io::Result<Self> {
         let (sender, stdin) = UnixStream::pair()?;
+
         let mut command = Role::Keeper.command()?;
         command
             .process_group(0)
@@ -56,6 +57,7 @@ impl Keeper {
             .stdin(OwnedFd::from(stdin))
             .stdout(Stdio::null())
             .stderr(Stdio::null());
+
         command.spawn().map(|_| Self {
             socket: sender,
             lease,
@@ -65,7 +67,8 @@ impl Keeper {
     /// Sends a duplicate of `socket` to the helper process that keeps broker connections open if this process dies.
     /// From then on, closing the connection takes an explicit `shutdown`; dropping `socket` is not enough.
     pub fn share(&self, socket: &TcpStream, session: Pid) {
-        let (mut space, sockets) = ([MaybeUninit::uninit(); SPACE], [socket.as_fd()]);
+        let sockets = [socket.as_fd()];
+        let mut space = [MaybeUninit::uninit(); SPACE];
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&sockets));
         self.send(session, self.lease + REQUEUE_TIME, &mut control);
@@ -84,6 +87,7 @@ impl Keeper {
             milliseconds.to_ne_bytes(),
         ];
         let parts = parts.each_ref().map(|part| IoSlice::new(part));
+
         // Do not block, and ignore errors. The helper process is only a safeguard, and must not hold up or break the
         // broker connection itself.
         let _ = sendmsg(&self.socket, &parts, control, SendFlags::DONTWAIT);
@@ -93,9 +97,10 @@ impl Keeper {
 /// Runs the keeper process. It collects broker sockets from its parent, `worker -S`, until the parent is gone. It then
 /// keeps them open while the hosts may still run commands, so that their tasks are not requeued early.
 pub fn keep_connections() {
-    let (mut held, mut limit) = (Vec::<Held>::new(), Duration::ZERO);
+    let mut held = Vec::<Held>::new();
+    let mut limit = Duration::ZERO;
     while let Some((session, time, socket)) = receive() {
-        held.retain(|it| is_open(&it.socket));
+        held.retain(|connection| is_open(&connection.socket));
         if let Some(socket) = socket {
             limit = time;
             held.push(Held {
@@ -104,15 +109,20 @@ pub fn keep_connections() {
                 until: None,
             });
         } else {
-            let closed = held.iter_mut().filter(|it| it.session == session);
-            closed.for_each(|it| it.until = Some(Instant::now() + time));
+            for connection in held
+                .iter_mut()
+                .filter(|connection| connection.session == session)
+            {
+                connection.until = Some(Instant::now() + time);
+            }
         }
     }
+
     let deadline = Instant::now() + limit;
     while !held.is_empty() && Instant::now() < deadline {
-        held.retain(|it| match it.until {
-            Some(until) => Instant::now() < until && is_open(&it.socket),
-            None => is_alive(it.session),
+        held.retain(|connection| match connection.until {
+            Some(until) => Instant::now() < until && is_open(&connection.socket),
+            None => is_alive(connection.session),
         });
         thread::sleep(POLL_INTERVAL);
     }
@@ -128,14 +138,18 @@ fn is_alive(process: Pid) -> bool {
 /// Receives the parent process's next message from stdin: the ID of an `ssh` process, how long to keep its broker
 /// connections open, and possibly a socket. Returns `None` once the parent is gone.
 fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
-    let (mut space, mut id, mut milliseconds) = ([MaybeUninit::uninit(); SPACE], [0; 4], [0; 4]);
+    let mut space = [MaybeUninit::uninit(); SPACE];
+    let mut id = [0; 4];
+    let mut milliseconds = [0; 4];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let mut parts = [IoSliceMut::new(&mut id), IoSliceMut::new(&mut milliseconds)];
     recvmsg(io::stdin(), &mut parts, &mut control, RecvFlags::empty()).ok()?;
+
     let socket = control.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut sockets) => sockets.next(),
         _ => None,
     });
+
     // At the end of the stream, nothing was read and `id` is still 0, so this returns `None`.
     let session = Pid::from_raw(i32::from_ne_bytes(id))?;
     let time = Duration::from_millis(u32::from_ne_bytes(milliseconds).into());

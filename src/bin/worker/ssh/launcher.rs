@@ -6,7 +6,7 @@ mod frames;
 use super::abandoned::Abandoned;
 use super::fleet::Fleet;
 use super::host::Host;
-use super::host_setup::{Config, HostSetup};
+use super::host_setup::{HostSetup, LaunchConfig};
 use super::keeper::Keeper;
 use super::notice::Notice;
 use super::outcomes::Outcomes;
@@ -14,11 +14,13 @@ use super::output::{Output, Transcript};
 use super::protocol::{Predecessor, Request};
 use super::renewal::revoke_on_suspend;
 use super::session::Session;
-use super::supervisor::{Action, Change, Event, Exit, Failure, Link, Settings, Supervisor, TICK};
+use super::supervisor::{
+    Action, Change, Event, Exit, Failure, Link, Supervisor, SupervisorSettings, TICK,
+};
 use super::tunnel::Tunnel;
 use crate::sink::{self, HostFate, HostFates, OutcomeSink};
 use anyhow::{Context as _, Result};
-use crossbeam_channel::{Sender, bounded};
+use crossbeam_channel::{Receiver, Sender, bounded};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::collections::HashMap;
@@ -77,7 +79,7 @@ struct Launcher<'a> {
 
 /// Runs a worker on each host until the job is over. Under `worker run`, `sink` receives the outcomes.
 pub fn run(
-    config: &Config,
+    config: &LaunchConfig,
     sink: Option<&dyn OutcomeSink>,
     report: &mut Report,
 ) -> Result<ExitCode> {
@@ -85,38 +87,46 @@ pub fn run(
     let mut job = HostSetup::new(config, &hosts, report)?;
     job.run = sink.map(|sink| sink.settings().clone());
     let job = Arc::new(job);
+
     // Report an unreachable broker here, because a worker would only see its tunnel close.
     if let Some(fault) = job.check_tunnel_targets() {
         report.warn(&fault.to_string());
     }
+
     // The channel has no buffer, so that a slow reader of stdout slows down the hosts instead of filling memory.
     let (outbox, inbox) = bounded(0);
     let interrupt = forward_signals(&outbox)?;
     revoke_on_suspend(report.bar())?;
-    let name = format!("worker {} (-S)", report.worker_id());
-    let mut launcher = Launcher {
-        supervisor: Supervisor::new(
-            hosts.len(),
-            Settings {
-                // `worker run` counts the failures itself from the recorded outcomes, even those of a lost host.
-                counts_failures: config.settings.counts_failures && sink.is_none(),
-                ..config.settings
-            },
-            Link {
-                silence_timeout: job.silence_timeout(),
-                lease: job.lease(),
-                is_tunnelled: job.is_tunnelled(),
-            },
-        ),
-        fleet: Fleet {
-            connector: job.connector(config.common, name, interrupt)?,
-            queue: config.common.work_queue().name,
+
+    let supervisor = Supervisor::new(
+        hosts.len(),
+        SupervisorSettings {
+            // `worker run` counts the failures itself from the recorded outcomes, even those of a lost host.
+            counts_failures: config.settings.counts_failures && sink.is_none(),
+            ..config.settings
         },
-        keeper: job
-            .has_tunnel()
-            .then(|| Keeper::start(job.lease()))
-            .and_then(Result::ok)
-            .map(Arc::new),
+        Link {
+            silence_timeout: job.silence_timeout(),
+            lease: job.lease(),
+            is_tunnelled: job.is_tunnelled(),
+        },
+    );
+
+    let name = format!("worker {} (-S)", report.worker_id());
+    let fleet = Fleet {
+        connector: job.connector(config.common, name, interrupt)?,
+        queue: config.common.work_queue().name,
+    };
+    let keeper = if job.has_tunnel() {
+        Keeper::start(job.lease()).ok().map(Arc::new)
+    } else {
+        None
+    };
+
+    let launcher = Launcher {
+        supervisor,
+        fleet,
+        keeper,
         job,
         hosts: &hosts,
         connections: hosts.iter().map(|_| None).collect(),
@@ -133,39 +143,7 @@ pub fn run(
         }),
         outbox,
     };
-    let mut next_tick = Instant::now() + TICK;
-    loop {
-        // Stop before reading more from the hosts if outcomes can no longer be recorded. The next message could carry
-        // the acknowledgement of an unrecorded task to the broker.
-        if launcher.pass_on_notices().is_break() {
-            return Ok(ExitCode::NOT_ACCEPTED);
-        }
-        launcher.perform_actions();
-        if let Some(exit) = launcher.supervisor.outcome() {
-            return Ok(launcher.finish(exit)?);
-        }
-        let announcement = launcher.outcomes.as_ref().and_then(Outcomes::wakes_at);
-        match inbox.recv_deadline(announcement.map_or(next_tick, |at| at.min(next_tick))) {
-            Ok(Input::Signal(request)) => launcher.on_signal(&request),
-            Ok(Input::Session(index, serial, notice)) => launcher.on_notice(index, serial, notice),
-            Ok(Input::FreeWorkers(count)) => launcher.supervisor.on_free_workers(count),
-            Ok(Input::Wake) => {}
-            Err(_) if Instant::now() < next_tick => {}
-            Err(_) => {
-                launcher.supervisor.on_tick();
-                launcher.abandoned.release_expired();
-                next_tick = Instant::now() + TICK;
-            }
-        }
-        // Stop if stdout has failed, or workers would acknowledge tasks whose output is lost. A plain `worker -S` that
-        // is already stopping after a signal, as with Ctrl+C on `| tee log`, lets its running tasks finish instead.
-        // `worker run` stops even then, because it must leave those tasks for `--resume`.
-        if let Some(fault) = launcher.output.failure() {
-            if !launcher.supervisor.was_signalled() || sink.is_some() {
-                return Err(fault.clone().into());
-            }
-        }
-    }
+    launcher.supervise(&inbox)
 }
 
 /// Sends `input` to the main loop from a new thread, so that the caller never blocks. A signal handler that blocked
@@ -180,6 +158,7 @@ fn forward_signals(outbox: &Sender<Input>) -> Result<WhenInterrupted> {
     let interrupt = on_signal(SignalEscalation::WORKER, move || {
         send_soon(&stops, Input::Signal(Request::Stop));
     })?;
+
     let signals = Signals::new([SIGUSR1, SIGUSR2]);
     let mut signals = signals.context("cannot install the signal handlers")?;
     let outbox = outbox.clone();
@@ -191,10 +170,51 @@ fn forward_signals(outbox: &Sender<Input>) -> Result<WhenInterrupted> {
             }));
         }
     })?;
+
     Ok(interrupt)
 }
 
 impl Launcher<'_> {
+    /// Runs the main loop until the job is over.
+    fn supervise(mut self, inbox: &Receiver<Input>) -> Result<ExitCode> {
+        let mut next_tick = Instant::now() + TICK;
+        loop {
+            // Stop before reading more from the hosts if outcomes can no longer be recorded. The next message could
+            // carry the acknowledgement of an unrecorded task to the broker.
+            if self.pass_on_notices().is_break() {
+                return Ok(ExitCode::NOT_ACCEPTED);
+            }
+
+            self.perform_actions();
+            if let Some(exit) = self.supervisor.outcome() {
+                return Ok(self.finish(exit)?);
+            }
+
+            let announcement = self.outcomes.as_ref().and_then(Outcomes::wakes_at);
+            match inbox.recv_deadline(announcement.map_or(next_tick, |at| at.min(next_tick))) {
+                Ok(Input::Signal(request)) => self.on_signal(&request),
+                Ok(Input::Session(index, serial, notice)) => self.on_notice(index, serial, notice),
+                Ok(Input::FreeWorkers(count)) => self.supervisor.on_free_workers(count),
+                Ok(Input::Wake) => {}
+                Err(_) if Instant::now() < next_tick => {}
+                Err(_) => {
+                    self.supervisor.on_tick();
+                    self.abandoned.release_expired();
+                    next_tick = Instant::now() + TICK;
+                }
+            }
+
+            // Stop if stdout has failed, or workers would acknowledge tasks whose output is lost. A plain `worker -S`
+            // that is already stopping after a signal, as with Ctrl+C on `| tee log`, lets its running tasks finish
+            // instead. `worker run` stops even then, because it must leave those tasks for `--resume`.
+            if let Some(fault) = self.output.failure() {
+                if !self.supervisor.was_signalled() || self.outcomes.is_some() {
+                    return Err(fault.clone().into());
+                }
+            }
+        }
+    }
+
     fn on_signal(&mut self, request: &Request) {
         if *request == Request::Stop {
             self.output.on_stop();
@@ -209,6 +229,7 @@ impl Launcher<'_> {
         {
             return;
         }
+
         let host = self.hosts[index].label();
         let event = match notice {
             Notice::Waiting => Some(Event::Ping),
@@ -228,6 +249,7 @@ impl Launcher<'_> {
                 Some(Event::Failed(failure))
             }
         };
+
         self.record_outcomes(index);
         if let Some(event) = event {
             self.supervisor.on_event(index, event);
@@ -239,6 +261,7 @@ impl Launcher<'_> {
         else {
             return;
         };
+
         // Record no outcome once writing to stdout has failed, because a task must not count as finished unless its
         // JSON event has reached stdout.
         let messages = connection.transcript.messages.drain(..);
@@ -261,6 +284,7 @@ impl Launcher<'_> {
                 connection.session.send(Request::Notice(notice.clone()));
             }
         }
+
         // Tell each worker how many of its task outcomes are recorded. That confirmation lets the worker start its next
         // task, so it must be sent after the messages above, which may include a halt.
         for connection in self.connections.iter_mut().flatten() {
@@ -270,6 +294,7 @@ impl Launcher<'_> {
                 connection.session.send(Request::Notice(receipt));
             }
         }
+
         ControlFlow::Continue(())
     }
 
@@ -317,6 +342,7 @@ impl Launcher<'_> {
         let Some(connection) = self.connections[index].take() else {
             return;
         };
+
         let host = &self.hosts[index];
         let pid = self.workers[index].as_ref().map(|worker| worker.pid);
         if let Some(pid) = pid.filter(|_| !self.job.is_tunnelled()) {
@@ -328,6 +354,7 @@ impl Launcher<'_> {
                 self.output.report().note(&note);
             }
         }
+
         self.output.abandon(connection.transcript);
         let ends = (connection.session, connection.tunnel);
         self.abandoned
@@ -336,13 +363,17 @@ impl Launcher<'_> {
 
     fn connect(&mut self, index: usize) {
         self.last_serial += 1;
-        let (serial, outbox) = (self.last_serial, self.outbox.clone());
+        let serial = self.last_serial;
+        let outbox = self.outbox.clone();
         let listener =
             Box::new(move |notice| drop(outbox.send(Input::Session(index, serial, notice))));
+
         let mut host = self.hosts[index].clone();
         if let Some(slots) = self.changed_slots[index] {
-            (host.slots, host.shares) = (slots, 0);
+            host.slots = slots;
+            host.shares = 0;
         }
+
         match Session::start(&self.job, &host, self.workers[index].clone(), listener) {
             Ok(session) => {
                 for request in self.outcomes.iter().flat_map(Outcomes::greeting) {
@@ -367,12 +398,14 @@ impl Launcher<'_> {
     fn finish(mut self, exit: Exit) -> Result<ExitCode, Fault> {
         self.perform_actions();
         self.output.print_totals();
+
         let names = self.hosts.iter().map(|host| host.label().to_owned());
         let fates = HostFates(names.zip(self.fates.iter().copied()).collect());
         match &self.outcomes {
             Some(outcomes) => outcomes.report_hosts(fates),
             None => self.output.print_fates(&fates),
         }
+
         let Some(error) = exit.error else {
             return Ok(exit.code);
         };
@@ -393,9 +426,10 @@ impl Drop for Launcher<'_> {
         if self.supervisor.is_finished() {
             return;
         }
+
         let mut abandoned = std::mem::take(&mut self.abandoned);
         for (index, connection) in self.connections.drain(..).enumerate() {
-            if let Some(open) = connection.filter(|it| it.tunnel.has_connections()) {
+            if let Some(open) = connection.filter(|open| open.tunnel.has_connections()) {
                 abandoned.hold_until_exit(index, (open.session, open.tunnel), self.job.lease());
             }
         }

@@ -47,8 +47,8 @@ mod uplink;
 
 pub use agent::serve_launcher;
 pub use args::{HOST_LIST_TIP, RemoteArgs};
-pub use host_setup::{Config, Hosted};
+pub use host_setup::{Hosted, LaunchConfig};
 pub use keeper::keep_connections;
 pub use launcher::run;
-pub use supervisor::Settings;
+pub use supervisor::SupervisorSettings;
 pub use uplink::Uplink;

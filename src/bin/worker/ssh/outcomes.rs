@@ -51,13 +51,13 @@ impl<'a> Outcomes<'a> {
                 return false;
             }
         };
+
         let is_recorded = self.sink.record(outcome, output) == Receipt::Recorded;
-        if let Some(position) = outcome
-            .position
-            .filter(|_| is_recorded && outcome.ending.is_final())
-        {
-            self.unannounced
-                .insert(position..position.saturating_add(1));
+        if is_recorded && outcome.ending.is_final() {
+            if let Some(position) = outcome.position {
+                self.unannounced
+                    .insert(position..position.saturating_add(1));
+            }
         }
         is_recorded
     }
@@ -74,22 +74,27 @@ impl<'a> Outcomes<'a> {
 
     /// Removes and returns the notices that must be sent to all hosts now.
     pub fn take_notices(&mut self) -> Vec<Notice> {
-        let (mut notices, now) = (Vec::new(), Instant::now());
+        let mut notices = Vec::new();
+        let now = Instant::now();
         if self.wakes_at().is_some_and(|at| at <= now) {
             self.next_announcement = now + ANNOUNCEMENT_INTERVAL;
             notices = finished(&Vec::from_iter(std::mem::take(&mut self.unannounced)));
         }
+
         for notice in self.notices.try_iter() {
             if !self.standing.contains(&notice) {
                 self.standing.push(notice.clone());
                 notices.push(notice);
             }
         }
+
         notices
     }
 }
 
 fn finished(positions: &[Range<u64>]) -> Vec<Notice> {
     let chunks = positions.chunks(MAX_RANGES);
-    chunks.map(|it| Notice::Finished(it.to_vec())).collect()
+    chunks
+        .map(|chunk| Notice::Finished(chunk.to_vec()))
+        .collect()
 }

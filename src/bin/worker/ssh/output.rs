@@ -38,6 +38,7 @@ impl Pending {
         if self.is_held && !is_large {
             return Self::default();
         }
+
         let end = match memrchr(b'\n', &self.bytes) {
             Some(newline) => newline + 1,
             None if is_large => {
@@ -51,6 +52,7 @@ impl Pending {
             }
             None => return Self::default(),
         };
+
         let rest = self.bytes.split_off(end);
         Self {
             start: mem::take(&mut self.start),
@@ -131,6 +133,7 @@ struct Sink {
 impl Sink {
     fn write(&mut self, mut to: impl Write, start: &SpillBuffer, bytes: &[u8]) -> io::Result<()> {
         self.close_line(&mut to)?;
+
         if !start.is_empty() {
             start.copy_to(&mut to)?;
         }
@@ -193,6 +196,7 @@ impl<'a> Output<'a> {
             Change::Returned => self.report().note(&line),
             _ => self.report().warn_always(&line),
         }
+
         self.report
             .json_event(change.into(), || json!({ "host": host, "reason": text }));
         self.report.flush();
@@ -273,7 +277,8 @@ impl<'a> Output<'a> {
             Tag::Begin => from.pending[stream as usize].is_held = true,
             Tag::Task => {
                 let message = serde_json::from_str(&text).ok();
-                from.task = message.map(|it| (it, sink::Output::default(), Stream::Stdout));
+                from.task =
+                    message.map(|message| (message, sink::Output::default(), Stream::Stdout));
             }
             Tag::Stderr => {
                 if let Some((_, _, stream)) = &mut from.task {
@@ -301,6 +306,7 @@ impl<'a> Output<'a> {
             rest.bytes.extend(from.splitters[stream as usize].finish());
             self.print(stream, rest);
         }
+
         from.has_waited = false;
         from.error.take()
     }
@@ -316,10 +322,12 @@ impl<'a> Output<'a> {
 
     pub fn print_totals(&mut self) {
         if let Some(totals) = self.totals.take() {
-            let caveat = self
-                .has_lost_worker
-                .then_some("; lost workers are not counted");
-            let line = format!("{totals}{}", caveat.unwrap_or_default());
+            let caveat = if self.has_lost_worker {
+                "; lost workers are not counted"
+            } else {
+                ""
+            };
+            let line = format!("{totals}{caveat}");
             self.report().line_on_stderr(&line);
         }
     }
@@ -338,6 +346,7 @@ impl<'a> Output<'a> {
         if start.is_empty() && bytes.is_empty() {
             return;
         }
+
         match stream {
             Stream::Stdout => {
                 let write = |stdout: &mut _| self.stdout.write(stdout, &start, &bytes);

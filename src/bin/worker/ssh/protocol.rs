@@ -175,14 +175,17 @@ fn write_data(to: &mut impl Write, id: u32, bytes: &[u8]) -> io::Result<()> {
 
 fn parse_data(mut payload: Vec<u8>) -> io::Result<Packet> {
     let (bytes, id) = payload.split_last_chunk().ok_or_else(invalid)?;
-    let (length, id) = (bytes.len(), u32::from_be_bytes(*id));
+    let id = u32::from_be_bytes(*id);
+    let length = bytes.len();
     payload.truncate(length);
     Ok(Packet::Data(id, payload))
 }
 
 fn parse_json<T: DeserializeOwned>(tag: u8, payload: &[u8]) -> io::Result<T> {
-    let message = serde_json::from_slice(payload).ok();
-    message.filter(|_| tag == JSON).ok_or_else(invalid)
+    if tag != JSON {
+        return Err(invalid());
+    }
+    serde_json::from_slice(payload).map_err(|_| invalid())
 }
 
 fn write(to: &mut impl Write, tag: u8, parts: &[&[u8]]) -> io::Result<()> {
@@ -197,6 +200,7 @@ fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
     let mut header = [0; 5];
     from.read_exact(&mut header)?;
     let [tag, length @ ..] = header;
+
     let length = usize::try_from(u32::from_be_bytes(length)).ok();
     let length = length.filter(|length| *length <= MAX_CHUNK + size_of::<u32>());
     let mut payload = vec![0; length.ok_or_else(invalid)?];

@@ -73,10 +73,15 @@ impl Renewals {
     /// The permission counts from now or, if the host's heartbeat is overdue, from when it was due, so that a silent
     /// host gains no time. Returns `None` before the host's worker has started, and after `close`.
     pub fn renew(&mut self) -> Option<Request> {
-        let (clock, now) = (self.clock.filter(|_| !self.is_closed)?, Instant::now());
+        if self.is_closed {
+            return None;
+        }
+        let clock = self.clock?;
+        let now = Instant::now();
         if IS_SUSPENDING.load(Ordering::SeqCst) {
             return Some(Request::Revoke);
         }
+
         self.renewed_at = self.heard_at.map_or(now, |at| now.min(at + PING_INTERVAL));
         Some(Request::Renew(clock.at(self.renewed_at)))
     }

@@ -54,9 +54,11 @@ impl Session {
         predecessor: Option<Predecessor>,
         listener: Listener,
     ) -> Result<Self> {
-        let ((requests, pending), (packets, incoming)) = (unbounded(), bounded(PACKETS_IN_FLIGHT));
+        let (requests, pending) = unbounded();
+        let (packets, incoming) = bounded(PACKETS_IN_FLIGHT);
         let process = Arc::new(Mutex::new(Process::NotStarted));
         let renewals = Arc::new(Mutex::new(Renewals::new()));
+
         let mut link = Link {
             job: Arc::clone(job),
             host: host.clone(),
@@ -73,6 +75,7 @@ impl Session {
                 (link.listener)(Notice::Failed(link.explain(error).with_advice(advice)));
             }
         })?;
+
         Ok(Self {
             process,
             requests,
@@ -138,7 +141,9 @@ fn write_requests(
     packets: &Receiver<Packet>,
     renewals: &Mutex<Renewals>,
 ) -> Result<()> {
-    let (ticks, mut was_blocked) = (tick(PING_INTERVAL), false);
+    let ticks = tick(PING_INTERVAL);
+    let mut was_blocked = false;
+
     loop {
         select! {
             recv(requests) -> request => request?.write(stdin)?,
@@ -146,12 +151,14 @@ fn write_requests(
             recv(ticks) -> _ => {
                 let renewal = lock(renewals).renew();
                 renewal.unwrap_or(Request::Ping).write(stdin)?;
+
                 // Tell the host if the main loop is not accepting its messages. Accepting a message always takes a
                 // moment, so do this only if a message was waiting at two ticks in a row.
                 let is_blocked = lock(renewals).is_delivering();
-                if std::mem::replace(&mut was_blocked, is_blocked) && is_blocked {
+                if was_blocked && is_blocked {
                     Request::Stalled.write(stdin)?;
                 }
+                was_blocked = is_blocked;
             }
         }
     }
@@ -176,22 +183,26 @@ impl Link {
     /// Errors are returned raw; the caller turns them into a [`Failure`] for the user with [`Self::explain`].
     fn run(&mut self, requests: Receiver<Request>, packets: Receiver<Packet>) -> Result<()> {
         let (mut stdin, mut stdout) = self.start_agent()?;
+
         let messages: Vec<_> = self.messages.try_iter().collect();
         // If the host key has changed, ssh may still log in, but it disables port forwarding for safety. This program's
         // tunnel to the broker is a kind of port forwarding, so refuse it too.
         if let Some(failure) = client::changed_key(&messages).filter(|_| self.job.has_tunnel()) {
             return Err(failure.into());
         }
+
         let mut assignment =
             serde_json::to_vec(&self.job.assignment(&self.host, self.predecessor.take()))?;
         assignment.push(b'\n');
         stdin.write_all(&assignment)?;
+
         // Write to the host on a separate thread. This thread blocks while our own stdout is full, and the host would
         // suspend its commands if its permission to run them were not renewed meanwhile.
         let renewals = Arc::clone(&self.renewals);
         spawn("ssh stdin", move || {
             let _ = write_requests(&mut stdin, &requests, &packets, &renewals);
         })?;
+
         loop {
             let frame = Frame::read(&mut stdout)?;
             let is_last = frame.is_last();
@@ -200,6 +211,7 @@ impl Link {
                 // session.
                 self.messages.try_iter().for_each(drop);
             }
+
             lock(&self.renewals).on_frame(&frame);
             (self.listener)(Notice::Frame(frame));
             lock(&self.renewals).on_delivered();
@@ -216,11 +228,13 @@ impl Link {
             while read_line(&mut stdout)? != READY {}
             return Ok((stdin, stdout));
         };
+
         let config = SshConfig::of(&self.host.name);
         let mut pass: Option<Pass> = None;
         if config.has_proxy {
             pass = Some(job.proxy_logins.enter(|| (self.listener)(Notice::Waiting)));
         }
+
         let timeout = job.connect_timeout(config.connect_timeout);
         (self.listener)(Notice::Connecting(
             config.connect_timeout.unwrap_or_default(),
@@ -243,6 +257,7 @@ impl Link {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let program = command.get_program().to_string_lossy().into_owned();
+
         let mut process = lock(&self.process);
         ensure!(
             matches!(*process, Process::NotStarted),
@@ -258,6 +273,7 @@ impl Link {
             .zip(child.stderr.take());
         *process = Process::Running(child);
         let ((stdin, stdout), stderr) = pipes.context("a pipe is missing")?;
+
         let (messages, incoming) = unbounded();
         self.messages = incoming;
         spawn("ssh stderr", move || {
@@ -276,6 +292,7 @@ impl Link {
             Ok(failure) => return failure,
             Err(error) => error,
         };
+
         let kind = error.downcast_ref().map(io::Error::kind);
         if !matches!(
             kind,
@@ -283,12 +300,14 @@ impl Link {
         ) {
             return Failure::transient(format!("{error:#}"));
         }
+
         let deadline = Instant::now() + STDERR_TIMEOUT;
         let lines = std::iter::from_fn(|| self.messages.recv_deadline(deadline).ok());
         let lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
         if let Some(failure) = client::refusal(&lines, &self.host.name) {
             return failure;
         }
+
         let text = lines.last().map_or("the connection was closed", |line| {
             line.trim_end_matches('.')
         });

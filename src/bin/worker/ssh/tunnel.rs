@@ -44,11 +44,10 @@ impl Tunnel {
         connect: impl FnOnce() -> io::Result<TcpStream> + Send + 'static,
     ) {
         let (sender, chunks) = unbounded();
-        let (emit, has_room) = (
-            Arc::clone(&self.emit),
-            self.connections.len() < MAX_CONNECTIONS,
-        );
+        let emit = Arc::clone(&self.emit);
+        let has_room = self.connections.len() < MAX_CONNECTIONS;
         self.connections.insert(id, sender);
+
         // If the thread cannot be started, the error is ignored, and the worker's attempt to connect times out.
         let _ = spawn("tunnel out", move || {
             let socket = if has_room {
@@ -76,7 +75,11 @@ impl Tunnel {
     /// Handles a packet from the other end of the tunnel. Never blocks.
     pub fn receive(&mut self, packet: Packet) {
         match packet {
-            Packet::Data(id, bytes) => drop(self.connections.get(&id).map(|it| it.send(bytes))),
+            Packet::Data(id, bytes) => {
+                if let Some(connection) = self.connections.get(&id) {
+                    let _ = connection.send(bytes);
+                }
+            }
             Packet::Close(id) => drop(self.connections.remove(&id)),
             Packet::Open(..) => {}
         }
@@ -91,7 +94,9 @@ fn carry(
     emit: &Emit,
 ) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    let (mut reader, emit) = (socket.try_clone()?, Arc::clone(emit));
+
+    let mut reader = socket.try_clone()?;
+    let emit = Arc::clone(emit);
     let reading = spawn("tunnel in", move || {
         let mut buffer = vec![0; MAX_CHUNK];
         while let Ok(count @ 1..) = reader.read(&mut buffer) {
@@ -104,6 +109,7 @@ fn carry(
         let _ = emit(Packet::Close(id));
     });
     reading.map_err(io::Error::other)?;
+
     // A write error is ignored, because the reading thread notices the broken connection and reports it.
     let _ = chunks.iter().try_for_each(|chunk| socket.write_all(&chunk));
     let _ = socket.shutdown(Shutdown::Write);

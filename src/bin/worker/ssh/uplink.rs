@@ -41,6 +41,7 @@ impl Uplink {
         let Some(mut settings) = hosted.run.clone() else {
             return Ok(None);
         };
+
         let lost = |why: String| {
             Fault::new(
                 Kind::Lost,
@@ -48,6 +49,7 @@ impl Uplink {
             )
         };
         let mut pipe = BufReader::new(open_pipe().map_err(|error| lost(error.to_string()))?);
+
         let mut finished = Vec::new();
         loop {
             match read_notice(&mut pipe) {
@@ -56,6 +58,7 @@ impl Uplink {
                 None => return Err(lost("the session has ended".to_owned())),
             }
         }
+
         if hosted.has_peers && settings.live == Live::WithOneSlot {
             settings.live = Live::Never;
         }
@@ -73,11 +76,13 @@ impl Uplink {
         let mut stdout = BufWriter::new(io::stdout().lock());
         let message = serde_json::to_string(message)?;
         writeln!(stdout, "{}", self.report.tagged(Tag::Task, &message))?;
+
         output.stdout.copy_to(&mut stdout)?;
         if !output.stderr.is_empty() {
             writeln!(stdout, "{}", self.report.tagged(Tag::Stderr, ""))?;
             output.stderr.copy_to(&mut stdout)?;
         }
+
         writeln!(stdout, "{}", self.report.tagged(Tag::End, ""))?;
         stdout.flush()
     }

@@ -100,13 +100,13 @@ impl WorkerArgs {
 
     /// Builds the settings for running workers on the SSH hosts of `-S`. Returns `None` if there are no hosts, or in a
     /// dry run.
-    pub(super) fn remote_config(&self) -> Option<remote::Config<'_>> {
+    pub(super) fn remote_config(&self) -> Option<remote::LaunchConfig<'_>> {
         if !self.has_hosts() || self.command.dry_run.is_some() {
             return None;
         }
 
         let retry_for = self.retry_for.unwrap_or(RetryFor::Forever);
-        Some(remote::Config {
+        Some(remote::LaunchConfig {
             args: &self.remote,
             options: &self.given,
             command: self.command.words(),

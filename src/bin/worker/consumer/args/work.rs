@@ -144,9 +144,13 @@ impl WorkArgs {
 
     /// Builds the settings for running workers on the SSH hosts of `-S`. `closing_time` is how long a persistent
     /// command may take to exit after its last task.
-    pub fn remote_settings(&self, closing_time: Duration, retry_for: RetryFor) -> remote::Settings {
+    pub fn remote_settings(
+        &self,
+        closing_time: Duration,
+        retry_for: RetryFor,
+    ) -> remote::SupervisorSettings {
         let drops = self.failures.policy().on_failure == OnFailure::Drop;
-        remote::Settings {
+        remote::SupervisorSettings {
             // With `--until-done`, `--fail` finds failed tasks by checking the dead-letter queue. Failures must then be
             // counted only if failed tasks are dropped, because those never reach that queue.
             counts_failures: self.failures.fail && (!self.until_done || drops),

@@ -56,14 +56,13 @@ impl Lease {
 
     pub fn decide(&mut self, now: Duration) -> Option<Decision> {
         let has_expired = self.is_revoked || self.age(now) >= self.duration;
-        match (
-            std::mem::replace(&mut self.is_suspended, has_expired),
-            has_expired,
-        ) {
-            (false, false) => None,
+        let was_suspended = std::mem::replace(&mut self.is_suspended, has_expired);
+
+        match (was_suspended, has_expired) {
             (false, true) => Some(Decision::Suspend),
             (true, false) => Some(Decision::Continue),
-            (true, true) => (self.age(now) >= MAX_SUSPENSION).then_some(Decision::Abandon),
+            (true, true) if self.age(now) >= MAX_SUSPENSION => Some(Decision::Abandon),
+            (true, true) | (false, false) => None,
         }
     }
 

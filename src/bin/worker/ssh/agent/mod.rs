@@ -59,14 +59,8 @@ pub fn serve_launcher() -> Result<()> {
     disable_process_inspection();
     let mut launcher = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     writeln!(launcher, "{READY}")?;
-    let line = io::stdin()
-        .lines()
-        .next()
-        .context("the connection to the `worker -S` that started this worker was closed")??;
-    // Discard the JSON error, because its message might quote the broker's password.
-    let assignment = serde_json::from_str::<Assignment>(&line).ok();
-    let assignment =
-        assignment.context("the `worker -S` that started this worker has another version")?;
+    let assignment = read_assignment()?;
+
     predecessor::end(&assignment, &mut launcher);
     let start::Started {
         mut worker,
@@ -76,14 +70,17 @@ pub fn serve_launcher() -> Result<()> {
         Ok(started) => started,
         Err(error) => return Ok(Frame::Refused(format!("{error:#}")).write(&mut launcher)?),
     };
+
     // `worker -S` starts its own clock when it receives `Started`. Start this host's clock before sending that message,
     // so that the clock of `worker -S` is never ahead.
-    let (machine, clock) = (predecessor::machine(), SessionClock::start());
+    let machine = predecessor::machine();
+    let clock = SessionClock::start();
     Frame::Started {
         pid: worker.id(),
         machine,
     }
     .write(&mut launcher)?;
+
     let upstream = Arc::new(Upstream::new(launcher, &mut worker)?);
     let sender = Arc::clone(&upstream);
     let emit = move |packet| sender.send(Some(&Frame::Tunnel(packet)));
@@ -96,26 +93,46 @@ pub fn serve_launcher() -> Result<()> {
         last_connection: AtomicU32::new(0),
         is_abandoned: AtomicBool::new(false),
     });
+
     for (node, listener) in listeners {
         let agent = Arc::clone(&agent);
         spawn("listener", move || agent.accept(node, &listener))?;
     }
-    let (requests, shared) = (agent.read_requests(notices)?, Arc::clone(&agent));
+    let requests = agent.read_requests(notices)?;
+    let shared = Arc::clone(&agent);
     spawn("requests", move || shared.serve_requests(&requests))?;
 
     let status = agent.relay_output(&mut worker)?;
-    let byte = |number: Option<i32>| number.and_then(|number| u8::try_from(number).ok());
-    let last = match byte(status.code()) {
-        // If this process has stopped the worker after losing contact with `worker -S`, report `Abandoned` instead of
-        // the exit code, which would look as if the user had requested the stop.
-        _ if agent.is_abandoned.load(Ordering::SeqCst) => Frame::Abandoned,
-        Some(code) => Frame::Exited(code),
-        None => Frame::Killed(byte(status.signal()).unwrap_or_default()),
-    };
-    Ok(agent.upstream.send(Some(&last))?)
+    Ok(agent.upstream.send(Some(&agent.last_frame(status)))?)
+}
+
+fn read_assignment() -> Result<Assignment> {
+    let line = io::stdin()
+        .lines()
+        .next()
+        .context("the connection to the `worker -S` that started this worker was closed")??;
+
+    // Discard the JSON error, because its message might quote the broker's password.
+    let assignment = serde_json::from_str(&line).ok();
+    assignment.context("the `worker -S` that started this worker has another version")
 }
 
 impl Agent {
+    /// Returns the message that tells `worker -S` how the worker has ended.
+    fn last_frame(&self, status: ExitStatus) -> Frame {
+        // If this process has stopped the worker after losing contact with `worker -S`, report `Abandoned` instead of
+        // the exit code, which would look as if the user had requested the stop.
+        if self.is_abandoned.load(Ordering::SeqCst) {
+            return Frame::Abandoned;
+        }
+
+        let byte = |number: Option<i32>| number.and_then(|number| u8::try_from(number).ok());
+        match byte(status.code()) {
+            Some(code) => Frame::Exited(code),
+            None => Frame::Killed(byte(status.signal()).unwrap_or_default()),
+        }
+    }
+
     fn accept(&self, node: usize, listener: &TcpListener) {
         for socket in listener.incoming() {
             let Ok(socket) = socket else {
@@ -123,6 +140,7 @@ impl Agent {
                 thread::sleep(PING_INTERVAL);
                 continue;
             };
+
             let id = self.last_connection.fetch_add(1, Ordering::Relaxed);
             let upstream = Arc::clone(&self.upstream);
             let announce = move || upstream.send(Some(&Frame::Tunnel(Packet::Open(id, node))));
@@ -137,7 +155,9 @@ impl Agent {
         self: &Arc<Self>,
         notices: Option<Sender<Notice>>,
     ) -> Result<Receiver<Request>> {
-        let (agent, (sender, requests)) = (Arc::clone(self), unbounded());
+        let agent = Arc::clone(self);
+        let (sender, requests) = unbounded();
+
         spawn("stdin", move || {
             let mut stdin = io::stdin().lock();
             while let Ok(request) = Request::read(&mut stdin) {
@@ -147,7 +167,9 @@ impl Agent {
                         Request::Ping
                     }
                     Request::Notice(notice) => {
-                        let _ = notices.as_ref().map(|worker| worker.send(notice));
+                        if let Some(worker) = &notices {
+                            let _ = worker.send(notice);
+                        }
                         Request::Ping
                     }
                     other => other,
@@ -167,6 +189,7 @@ impl Agent {
                 Err(RecvTimeoutError::Disconnected) => break,
                 request => request.ok(),
             };
+
             if matches!(request, None | Some(Request::Stalled)) {
                 let _ = kill_process(self.worker, Signal::URG);
             }
@@ -178,6 +201,7 @@ impl Agent {
                 Some(Request::Revoke) => lock(&self.lease).revoke(),
                 _ => {}
             }
+
             let decision = lock(&self.lease).decide(self.now());
             match decision {
                 Some(Decision::Suspend) => self.signal(Signal::TSTP),
@@ -190,6 +214,7 @@ impl Agent {
                 Some(Decision::Abandon) => break,
                 None => {}
             }
+
             match request {
                 Some(Request::AddSlot) => self.signal(Signal::USR1),
                 Some(Request::RemoveSlot) => self.signal(Signal::USR2),
@@ -200,6 +225,7 @@ impl Agent {
                 _ => {}
             }
         }
+
         self.abandon(stops);
     }
 
@@ -215,8 +241,11 @@ impl Agent {
             lock(&self.tunnel).close_all();
             // Bring the number of TERM signals to two. At the second, the worker terminates its commands and requeues
             // their tasks.
-            (stops..2).for_each(|_| self.signal(Signal::TERM));
+            for _ in stops..2 {
+                self.signal(Signal::TERM);
+            }
         }
+
         thread::sleep(KILL_TIMEOUT);
         // Kill the worker if it is still running; its watchdog process then kills the commands. This thread must also
         // end the process, because the main thread may be blocked writing to a dead ssh connection.
@@ -253,14 +282,17 @@ impl Agent {
                 if let Some(status) = worker.try_wait()? {
                     return Ok(status);
                 }
+
                 next_ping = Instant::now() + PING_INTERVAL;
                 let now = self.now();
                 let outage = lock(&self.lease).outage(now);
-                ping = Some(Frame::Heartbeat { now, outage });
                 // Send no heartbeat while the worker process is frozen (as by SIGSTOP), so that `worker -S` notices.
                 // The broker would not notice, because connections tunnelled through ssh have no AMQP heartbeat.
-                ping.take_if(|_| self.is_worker_frozen());
+                if !self.is_worker_frozen() {
+                    ping = Some(Frame::Heartbeat { now, outage });
+                }
             }
+
             let _ = self.upstream.send(ping.as_ref());
         }
         Ok(worker.wait()?)

@@ -22,7 +22,9 @@ pub(super) fn attach(command: &mut Command) -> Result<(OwnedFd, Sender<Notice>)>
     let (reader, writer) = rustix::pipe::pipe()?;
     fcntl_setfd(&writer, FdFlags::CLOEXEC)?;
     command.env(NOTICES_VARIABLE, reader.as_raw_fd().to_string());
-    let ((sender, notices), mut writer) = (unbounded(), File::from(writer));
+
+    let (sender, notices) = unbounded();
+    let mut writer = File::from(writer);
     spawn("notices", move || {
         for notice in notices {
             let line = serde_json::to_string::<Notice>(&notice).unwrap_or_default() + "\n";

@@ -24,13 +24,11 @@ pub(super) fn machine() -> String {
 /// Terminates the worker that an earlier ssh connection of the same job has left on this machine, if any. If that
 /// worker is certainly gone, sends `PredecessorGone` on `launcher`, the connection to `worker -S`.
 pub(super) fn end(assignment: &Assignment, launcher: &mut File) {
-    let predecessor = assignment.predecessor.as_ref();
-    let Some(pid) = predecessor
-        .filter(|it| it.machine == machine())
-        .map(|it| it.pid)
-    else {
-        return;
+    let pid = match &assignment.predecessor {
+        Some(predecessor) if predecessor.machine == machine() => predecessor.pid,
+        _ => return,
     };
+
     kill(pid, &assignment.arguments, launcher);
     if is_gone(pid, &assignment.arguments) {
         let _ = Frame::PredecessorGone.write(launcher);
@@ -56,6 +54,7 @@ fn kill(pid: u32, arguments: &[OsString], launcher: &mut File) {
     if find().is_none() {
         return;
     }
+
     while let Some(worker) = find() {
         if Instant::now() >= deadline {
             let _ = kill_process(worker, Signal::KILL);
@@ -64,6 +63,7 @@ fn kill(pid: u32, arguments: &[OsString], launcher: &mut File) {
         let _ = Frame::Ping.write(launcher);
         thread::sleep(PING_INTERVAL);
     }
+
     thread::sleep(WATCHDOG_TIME);
 }
 
@@ -75,7 +75,10 @@ fn find(pid: u32, arguments: &[OsString]) -> Option<Pid> {
     let is_worker = line
         .strip_suffix(b"\0")?
         .ends_with(arguments.as_encoded_bytes());
-    Pid::from_raw(pid.try_into().ok()?).filter(|_| is_worker)
+    if !is_worker {
+        return None;
+    }
+    Pid::from_raw(pid.try_into().ok()?)
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -84,7 +87,8 @@ mod tests {
 
     #[test]
     fn only_a_process_with_the_same_arguments_is_the_predecessor() {
-        let (pid, arguments) = (std::process::id(), std::env::args_os().collect::<Vec<_>>());
+        let pid = std::process::id();
+        let arguments: Vec<_> = std::env::args_os().collect();
         assert_eq!(find(pid, &arguments), Some(rustix::process::getpid()));
         assert_eq!(find(pid, &["--another-job".into()]), None);
     }

@@ -24,20 +24,23 @@ pub(super) struct Started {
 }
 
 pub(super) fn start(assignment: &Assignment) -> Result<Started> {
-    let (mut urls, mut listeners) = (Vec::new(), Vec::new());
+    let mut urls = Vec::new();
+    let mut listeners = Vec::new();
     for (node, (url, is_tunnelled)) in assignment.nodes.iter().enumerate() {
-        urls.push(url.clone());
         if *is_tunnelled {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
                 .context("cannot listen on 127.0.0.1")?;
-            urls[node] =
-                through_tunnel(url, listener.local_addr()?.port()).context("invalid URL")?;
+            urls.push(through_tunnel(url, listener.local_addr()?.port()).context("invalid URL")?);
             listeners.push((node, listener));
+        } else {
+            urls.push(url.clone());
         }
     }
+
     let executable = env::current_exe()?;
     let mut command = Role::Dependent.command()?;
     command.arg(&executable).args(&assignment.arguments);
+
     for (name, _) in env::vars_os().filter(|(name, _)| is_setting(name)) {
         command.env_remove(name);
     }
@@ -47,6 +50,7 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
         command.env("PATH", path_with_new_task(assignment, &executable));
     }
     command.env("PWD", enter(assignment)?);
+
     command.stdin(Stdio::null());
     if let Some(content) = &assignment.stdin {
         let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
@@ -55,10 +59,12 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
         command.stdin(file);
     }
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let pipe = assignment
-        .gets_notices
-        .then(|| notices::attach(&mut command));
-    let (_reader, notices) = pipe.transpose()?.unzip();
+
+    let (_reader, notices) = if assignment.gets_notices {
+        Some(notices::attach(&mut command)?).unzip()
+    } else {
+        (None, None)
+    };
     Ok(Started {
         worker: command.spawn().context("cannot start the worker")?,
         listeners,
@@ -76,6 +82,7 @@ fn path_with_new_task(assignment: &Assignment, executable: &Path) -> OsString {
     let path = given
         .map(|(_, path)| path.clone())
         .or_else(|| env::var_os("PATH"));
+
     let directory = executable.parent().unwrap_or(executable).as_os_str();
     [&path.unwrap_or_else(|| "/usr/bin:/bin".into()), directory].join(":".as_ref())
 }
@@ -87,9 +94,11 @@ fn enter(assignment: &Assignment) -> Result<OsString> {
         .first()
         .context("no directory is given")?;
     let shown = first.to_string_lossy();
+
     if assignment.creates_directory {
         fs::create_dir_all(first).with_context(|| format!("cannot create {shown}"))?;
     }
+
     let try_one = |name: &OsString| {
         let directory = path::absolute(name)?;
         env::set_current_dir(&directory).map(|()| directory.into_os_string())
@@ -111,6 +120,7 @@ fn through_tunnel(url: &str, port: u16) -> Option<String> {
     let mut url = Url::parse(url).ok()?;
     url.set_host(Some("127.0.0.1")).ok()?;
     url.set_port(Some(port)).ok()?;
+
     if node.scheme == Scheme::Tls && node.server_name.is_none() {
         let query = url.query().unwrap_or_default().trim_end_matches('&');
         let query = format!("{query}&server_name_indication={}", node.host);

@@ -27,12 +27,13 @@ impl Upstream {
         let stdout = worker
             .stdout
             .take()
-            .map(|it| Pipe(OwnedFd::from(it).into(), Frame::Stdout));
+            .map(|pipe| Pipe(OwnedFd::from(pipe).into(), Frame::Stdout));
         let stderr = worker
             .stderr
             .take()
-            .map(|it| Pipe(OwnedFd::from(it).into(), Frame::Stderr));
+            .map(|pipe| Pipe(OwnedFd::from(pipe).into(), Frame::Stderr));
         let pipes: Vec<Pipe> = stdout.into_iter().chain(stderr).collect();
+
         for Pipe(pipe, _) in &pipes {
             rustix::io::ioctl_fionbio(pipe, true)?;
         }
@@ -47,6 +48,7 @@ impl Upstream {
     pub fn send(&self, frame: Option<&Frame>) -> io::Result<()> {
         let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let (launcher, buffer) = &mut *writer;
+
         let mut written = Ok(());
         for Pipe(pipe, carrier) in &self.pipes {
             for _ in 0..MAX_READS {
@@ -60,6 +62,7 @@ impl Upstream {
                 }
             }
         }
+
         written.and_then(|()| frame.map_or(Ok(()), |frame| frame.write(launcher)))
     }
 
@@ -71,6 +74,7 @@ impl Upstream {
             .iter()
             .map(|Pipe(pipe, _)| PollFd::new(pipe, PollFlags::IN));
         let mut polled: Vec<_> = polled.collect();
+
         let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
         rustix::io::retry_on_intr(|| poll(&mut polled, Some(&timeout)))?;
         Ok(!polled

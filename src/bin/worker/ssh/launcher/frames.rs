@@ -11,7 +11,9 @@ use work_queue::base::ExitCode;
 impl Launcher<'_> {
     pub(super) fn on_frame(&mut self, index: usize, frame: Frame) -> Option<Event> {
         let connection = self.connections[index].as_mut()?;
-        let (host, transcript) = (self.hosts[index].label(), &mut connection.transcript);
+        let host = self.hosts[index].label();
+        let transcript = &mut connection.transcript;
+
         let event = match frame {
             Frame::Ping => Event::Ping,
             Frame::Heartbeat { outage, .. } => outage.map_or(Event::Ping, Event::Suspended),
@@ -80,12 +82,14 @@ impl Launcher<'_> {
             }
             Frame::Refused(reason) => Event::Failed(Failure::permanent(reason)),
         };
+
         if let Some(slots) = transcript.slots.take() {
             self.changed_slots[index] = Some(slots);
         }
         if matches!(&event, Event::Exited(exit, reason) if !exit.is_normal(*reason)) {
             self.fates[index] = HostFate::Lost;
         }
+
         if transcript.has_given_up {
             self.supervisor.on_given_up();
         }

@@ -13,6 +13,7 @@ use work_queue::base::{ExitCode, rounded};
 impl Supervisor {
     pub(super) fn on_exit(&mut self, index: usize, exit: Exit, reason: Reason) {
         self.disconnect(index);
+
         if !exit.is_normal(reason) {
             let unexplained = || format!("the worker exited with {}", exit.code.0);
             self.act(
@@ -26,9 +27,11 @@ impl Supervisor {
             });
             return;
         }
-        if let Some(until) = self.held_until(index).filter(|_| reason == Reason::NoTasks) {
+
+        if let (Reason::NoTasks, Some(until)) = (reason, self.held_until(index)) {
             return self.restart_at(index, until);
         }
+
         self.was_asked_to_stop |= reason == Reason::Requested;
         self.hosts[index].trouble = None;
         self.hosts[index].has_left_idle = reason == Reason::NoTasks;
@@ -41,12 +44,14 @@ impl Supervisor {
                     .take_if(|trouble| trouble.requeued_at <= self.now);
             }
         }
+
         let is_verdict = self.settings.until_done && exit.code.0 <= ExitCode::FAILURE.0;
         if is_verdict && self.finished_at.is_none() {
             self.finished_at = Some(self.now);
             self.result = None;
             self.skip_idle_hosts();
         }
+
         let is_worse = self
             .result
             .as_ref()
@@ -59,10 +64,11 @@ impl Supervisor {
     /// Returns when the tasks of lost workers will be back in the queue, if host `index`, whose worker has found the
     /// queue empty, should start a new worker at that time to run them. Otherwise returns `None`.
     fn held_until(&self, index: usize) -> Option<Duration> {
-        let troubles =
-            self.hosts.iter().enumerate().filter_map(|(other, host)| {
-                host.trouble.filter(|it| other == index || !it.has_retry)
-            });
+        let troubles = self.hosts.iter().enumerate().filter_map(|(other, host)| {
+            host.trouble
+                .filter(|trouble| other == index || !trouble.has_retry)
+        });
+
         let until = troubles.map(|trouble| trouble.requeued_at).max()?;
         let may_wait = !self.settings.until_done && !self.was_signalled();
         (may_wait && until > self.now).then_some(until)
@@ -72,7 +78,8 @@ impl Supervisor {
     /// starts at `requeued_at`, when the tasks of a lost host are back in the queue.
     pub(super) fn restart_at(&mut self, index: usize, requeued_at: Duration) {
         let host = &mut self.hosts[index];
-        (host.phase, host.has_left_idle) = (Phase::Waiting { until: requeued_at }, false);
+        host.phase = Phase::Waiting { until: requeued_at };
+        host.has_left_idle = false;
         host.trouble = Some(Trouble {
             code: None,
             requeued_at,
@@ -86,6 +93,7 @@ impl Supervisor {
             self.given_up = self.given_up.max(GivenUp::Unknown);
             self.act(index, Action::Abandon);
         }
+
         // Decide how long to wait before starting the host's next worker. Normally that is until the lost worker's
         // tasks are requeued, but with `--until-done` the next worker waits for those tasks itself.
         let requeue_time = if self.settings.until_done {
@@ -94,6 +102,7 @@ impl Supervisor {
             REQUEUE_TIME
         };
         self.on_failure(index, failure, requeue_time);
+
         if was_running && !self.is_finished() {
             self.await_lease(index);
         }
@@ -108,10 +117,14 @@ impl Supervisor {
         // `PING_INTERVAL` after the host's last message, plus a `TICK` because `heard_at` is rounded down.
         let renewed_at = host.heard_at + PING_INTERVAL + TICK;
         let requeued_at = self.now.max(renewed_at + self.link.lease) + REQUEUE_TIME;
+
         host.absence.on_lost(requeued_at);
-        if let Some(trouble) = host.trouble.as_mut().filter(|_| !self.settings.until_done) {
-            trouble.requeued_at = requeued_at;
+        if !self.settings.until_done {
+            if let Some(trouble) = &mut host.trouble {
+                trouble.requeued_at = requeued_at;
+            }
         }
+
         if host.absence.is_suspended() {
             let text = "its suspended commands keep their locks until the host is reachable again, for an hour at most";
             self.act(index, Action::Warn(text.to_owned()));
@@ -130,6 +143,7 @@ impl Supervisor {
         let is_ending = self.was_signalled() || self.finished_at.is_some();
         let was_running = self.hosts[index].phase == Phase::Running;
         self.disconnect(index);
+
         let host = &mut self.hosts[index];
         host.was_lost |= was_running;
         host.is_silent = false;
@@ -142,6 +156,7 @@ impl Supervisor {
         } else if let Some(trouble) = &mut host.trouble {
             trouble.has_retry = false;
         }
+
         if !is_ending && (host.was_lost || failure.may_pass) {
             // Wait until the lost worker's tasks are requeued. A worker that started sooner might find the queue empty,
             // and exit.
@@ -153,6 +168,7 @@ impl Supervisor {
             let until = self.now + earliest.max(host.backoff.step());
             host.phase = Phase::Waiting { until };
         }
+
         if !mem::replace(&mut host.is_named, true) {
             let (change, text) = match (was_running, is_ending) {
                 (true, false) => (
@@ -172,6 +188,7 @@ impl Supervisor {
         let Some(finished_at) = self.finished_at else {
             return;
         };
+
         let host = &mut self.hosts[index];
         let due = finished_at.max(host.printed_at) + EXIT_TIMEOUT + self.settings.closing_time;
         if self.now > due && !mem::replace(&mut host.is_dismissed, true) {

@@ -9,7 +9,7 @@ use work_queue::base::ExitCode;
 
 /// The worker's options that affect when the job is over.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct SupervisorSettings {
     pub until_done: bool,
     /// Whether `--max-tasks` was given. That number applies to each host separately, so `worker -S` then waits for
     /// hosts that are still connecting, even after other workers have exited.
@@ -44,7 +44,9 @@ pub struct Failure {
 
 impl Failure {
     pub fn with_advice(mut self, advice: Option<&str>) -> Self {
-        self.reason.extend(advice.map(|text| format!("; {text}")));
+        if let Some(advice) = advice {
+            self.reason = format!("{}; {advice}", self.reason);
+        }
         self
     }
 

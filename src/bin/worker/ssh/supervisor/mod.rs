@@ -24,7 +24,7 @@ mod silence;
 mod suspension;
 mod verdict;
 
-pub use interface::{Action, Change, Event, Exit, Failure, Link, Reason, Settings};
+pub use interface::{Action, Change, Event, Exit, Failure, Link, Reason, SupervisorSettings};
 
 use super::protocol::Request;
 use silence::Takeover;
@@ -109,7 +109,7 @@ struct HostState {
 }
 
 pub(super) struct Supervisor {
-    settings: Settings,
+    settings: SupervisorSettings,
     link: Link,
     takeover: Takeover,
     hosts: Vec<HostState>,
@@ -132,7 +132,7 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    pub fn new(hosts: usize, settings: Settings, link: Link) -> Self {
+    pub fn new(hosts: usize, settings: SupervisorSettings, link: Link) -> Self {
         let host = |_| HostState {
             phase: Phase::Connecting,
             started_at: Duration::ZERO,
@@ -147,6 +147,7 @@ impl Supervisor {
             trouble: None,
             absence: Absence::default(),
         };
+
         Self {
             settings,
             link,
@@ -182,6 +183,7 @@ impl Supervisor {
         if !matches!(event, Event::Failed(_)) {
             self.on_heard(index);
         }
+
         let host = &mut self.hosts[index];
         match event {
             Event::Ping => {}
@@ -195,7 +197,10 @@ impl Supervisor {
                 }
             }
             Event::Output => host.printed_at = self.now,
-            Event::Started => (host.phase, host.started_at) = (Phase::Running, self.now),
+            Event::Started => {
+                host.phase = Phase::Running;
+                host.started_at = self.now;
+            }
             Event::NotStarted(failure) => {
                 host.phase = Phase::Connecting;
                 self.on_broken_session(index, &failure);
@@ -237,11 +242,14 @@ impl Supervisor {
     pub fn on_tick(&mut self) {
         self.now += TICK;
         self.check_consumer_reports();
+
         let ending = match self.finished_at {
             Some(_) => Some(EXIT_TIMEOUT),
-            None => self.was_signalled().then_some(DRAIN_TIMEOUT),
+            None if self.was_signalled() => Some(DRAIN_TIMEOUT),
+            None => None,
         };
         let timeout = ending.unwrap_or(self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT));
+
         for index in 0..self.hosts.len() {
             let host = &mut self.hosts[index];
             let is_late = self.now > host.heard_at + timeout;
@@ -255,28 +263,36 @@ impl Supervisor {
                     self.on_broken_session(index, &Failure::transient(reason));
                 }
                 Phase::Running => {
-                    if !host.is_silent {
-                        self.active_at = self.now;
-                    }
-                    if host.is_named && self.now >= host.started_at + RECOVERY_TIME {
-                        host.is_named = false;
-                        host.backoff.reset();
-                        self.act(
-                            index,
-                            Action::Announce(Change::Returned, "working again".to_owned()),
-                        );
-                    }
+                    self.check_recovery(index);
                     if ending.is_none() {
                         self.check_silence(index);
                     }
                     self.dismiss_if_late(index);
                 }
                 Phase::Waiting { until } if self.now >= until => {
-                    (host.phase, host.heard_at) = (Phase::Connecting, self.now);
+                    host.phase = Phase::Connecting;
+                    host.heard_at = self.now;
                     self.act(index, Action::Connect);
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// Records that host `index`, whose worker is running, is active. Tells the user once a failed host has recovered.
+    fn check_recovery(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
+        if !host.is_silent {
+            self.active_at = self.now;
+        }
+
+        if host.is_named && self.now >= host.started_at + RECOVERY_TIME {
+            host.is_named = false;
+            host.backoff.reset();
+            self.act(
+                index,
+                Action::Announce(Change::Returned, "working again".to_owned()),
+            );
         }
     }
 
@@ -285,6 +301,7 @@ impl Supervisor {
         if self.hosts.iter().any(|host| self.prolongs_job(host)) {
             return None;
         }
+
         self.skip_idle_hosts();
         self.recall_suspensions();
         Some(self.verdict())
@@ -296,6 +313,7 @@ impl Supervisor {
             RetryFor::AtMost(limit) => self.now < self.active_at + limit,
         };
         let has_retry = host.trouble.is_some_and(|trouble| trouble.has_retry);
+
         match host.phase {
             Phase::Running => true,
             Phase::Over => false,

@@ -41,14 +41,12 @@ impl Supervisor {
             let text = format!("silent for {}; {}", rounded(NOTICE_TIME), self.outlook());
             self.act(index, Action::Announce(Change::Silent, text));
         }
-        if silence
-            > self
-                .link
-                .lease
-                .max(NOTICE_TIME.min(self.link.silence_timeout))
-        {
+
+        let notice_time = NOTICE_TIME.min(self.link.silence_timeout);
+        if silence > self.link.lease.max(notice_time) {
             self.on_suspension(index);
         }
+
         // Detect that the other workers have exited while this host was silent. Waiting longer for the host is then
         // pointless: no worker will become free to take over, and the arrival of their exit messages shows that the
         // fault is not in this machine's network.
@@ -60,6 +58,7 @@ impl Supervisor {
             }
             _ => MAX_SUSPENSION,
         };
+
         if silence > limit.min(MAX_SUSPENSION) {
             self.give_up(index);
         } else if self.is_overdue(index) && !self.takeover.is_counting {
@@ -79,6 +78,7 @@ impl Supervisor {
         let free = free.unwrap_or(if self.hears_any_host() { usize::MAX } else { 0 });
         let overdue = (0..self.hosts.len()).filter(|index| self.is_overdue(*index));
         let lost: Vec<usize> = overdue.take(free).collect();
+
         // After giving up a host, let the free workers receive its requeued tasks before they are counted again.
         let pause = if lost.is_empty() {
             SURVEY_INTERVAL
@@ -88,6 +88,7 @@ impl Supervisor {
         for index in lost {
             self.give_up(index);
         }
+
         self.takeover.is_counting = false;
         self.takeover.not_before = self.takeover.not_before.max(self.now + pause);
     }
@@ -108,6 +109,7 @@ impl Supervisor {
         if host.phase == Phase::Running {
             host.absence.end();
         }
+
         if std::mem::take(&mut host.is_silent) {
             self.on_return(silence);
             let text = format!("back after {}", rounded(silence));
@@ -144,7 +146,8 @@ impl Supervisor {
 
     /// Returns the text that tells the user what will happen to a silent host's tasks.
     fn outlook(&self) -> String {
-        let (lease, timeout) = (rounded(self.link.lease), rounded(self.link.silence_timeout));
+        let lease = rounded(self.link.lease);
+        let timeout = rounded(self.link.silence_timeout);
         let takeover = if self.link.is_tunnelled {
             format!("go to a free {WORKER} after {timeout}")
         } else {

@@ -78,6 +78,7 @@ impl Supervisor {
             {
                 continue;
             }
+
             absence.failures += 1;
             if absence
                 .reminded_at
@@ -107,6 +108,7 @@ impl Supervisor {
         if self.consumer_reports.is_empty() || self.name_silent_consumers() {
             return self.consumer_reports.clear();
         }
+
         for report in mem::take(&mut self.consumer_reports) {
             if self.now < report.received_at + ATTRIBUTION_TIME {
                 self.consumer_reports.push(report);
@@ -128,6 +130,7 @@ impl Supervisor {
             if !is_silent && consumes_until.is_none_or(|until| self.now > until + REPORT_DELAY) {
                 continue;
             }
+
             is_explained = true;
             let named_at = host.absence.named_at;
             if named_at.is_none_or(|at| is_silent && at < host.heard_at) {

@@ -9,7 +9,7 @@ const LINK: Link = Link {
     is_tunnelled: true,
 };
 
-const UNTIL_DONE: Settings = Settings {
+const UNTIL_DONE: SupervisorSettings = SupervisorSettings {
     until_done: true,
     has_max_tasks: false,
     counts_failures: false,
@@ -17,14 +17,14 @@ const UNTIL_DONE: Settings = Settings {
     retry_for: RetryFor::Forever,
 };
 
-const PLAIN: Settings = Settings {
+const PLAIN: SupervisorSettings = SupervisorSettings {
     until_done: false,
     ..UNTIL_DONE
 };
 
 impl Supervisor {
     /// Two hosts, of which the first `running` have a worker.
-    fn with(settings: Settings, running: usize) -> Self {
+    fn with(settings: SupervisorSettings, running: usize) -> Self {
         let mut supervisor = Self::new(2, settings, LINK);
         (0..running).for_each(|index| supervisor.on_event(index, Event::Started));
         supervisor.taken();
@@ -47,12 +47,14 @@ impl Supervisor {
     }
 
     fn exit(&mut self, index: usize, code: u8, error: Option<&str>) {
-        let (code, error) = (ExitCode(code), error.map(str::to_owned));
+        let code = ExitCode(code);
+        let error = error.map(str::to_owned);
         self.on_event(index, Event::Exited(Exit { code, error }, Reason::NoTasks));
     }
 
     fn succeed(&mut self, index: usize, reason: Reason) {
-        let (code, error) = (ExitCode::DONE, None);
+        let code = ExitCode::DONE;
+        let error = None;
         self.on_event(index, Event::Exited(Exit { code, error }, reason));
     }
 
@@ -127,7 +129,7 @@ fn without_a_started_host_the_job_ends_after_one_try_each() {
 fn lost_hosts_are_awaited_until_retry_for_or_a_signal() {
     let retry_for = RetryFor::AtMost(Duration::from_secs(10));
     for (signals, seconds, code) in [(0, 1, 69), (1, 0, 75)] {
-        let mut job = Supervisor::with(Settings { retry_for, ..PLAIN }, 2);
+        let mut job = Supervisor::with(SupervisorSettings { retry_for, ..PLAIN }, 2);
         job.cut(0);
         job.cut(1);
         job.pass(9, &[]);
@@ -153,7 +155,7 @@ fn a_host_that_hangs_does_not_delay_the_end() {
 fn a_worker_may_close_its_commands_and_finish_its_output() {
     let closing_time = Duration::from_secs(5);
     let mut job = Supervisor::with(
-        Settings {
+        SupervisorSettings {
             closing_time,
             ..UNTIL_DONE
         },
@@ -244,7 +246,8 @@ fn max_tasks_does_not_make_up_for_an_error() {
 
 #[test]
 fn fail_counts_what_a_lost_worker_has_or_may_have_given_up() {
-    let (kill, cut): (fn(&mut Supervisor, usize), _) = (Supervisor::kill, Supervisor::cut);
+    let kill: fn(&mut Supervisor, usize) = Supervisor::kill;
+    let cut = Supervisor::cut;
     for (counts_failures, failures, lose, code) in [
         (true, 0, kill, 0),
         (true, 1, kill, 1),
@@ -253,7 +256,7 @@ fn fail_counts_what_a_lost_worker_has_or_may_have_given_up() {
         (false, 1, cut, 0),
     ] {
         let mut job = Supervisor::with(
-            Settings {
+            SupervisorSettings {
                 counts_failures,
                 ..PLAIN
             },
@@ -271,7 +274,7 @@ fn fail_counts_what_a_lost_worker_has_or_may_have_given_up() {
 fn with_max_tasks_a_slow_host_gets_its_share() {
     for (has_max_tasks, code) in [(false, Some(0)), (true, None)] {
         let mut job = Supervisor::with(
-            Settings {
+            SupervisorSettings {
                 has_max_tasks,
                 ..PLAIN
             },

@@ -11,6 +11,7 @@ impl Supervisor {
         if exit.code != ExitCode::DONE || !self.settings.counts_failures {
             return exit;
         }
+
         match self.given_up {
             GivenUp::No => exit,
             GivenUp::Unknown => error(
@@ -32,6 +33,7 @@ impl Supervisor {
         let latest = troubles.max_by_key(|trouble| trouble.requeued_at);
         let trouble = latest.filter(|_| self.finished_at.is_none());
         let is_stopped = self.result.is_some() || self.was_signalled();
+
         match (trouble.map(|trouble| trouble.code), &self.result) {
             (Some(Some(code)), _) => error(code, "no worker is left"),
             (Some(None), _) if is_stopped => error(

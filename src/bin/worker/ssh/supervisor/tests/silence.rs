@@ -116,7 +116,7 @@ fn a_host_is_given_up_if_the_others_stop_during_its_silence() {
 
 #[test]
 fn silence_is_bounded() {
-    let limited = Settings {
+    let limited = SupervisorSettings {
         retry_for: RetryFor::AtMost(Duration::from_secs(100)),
         ..UNTIL_DONE
     };

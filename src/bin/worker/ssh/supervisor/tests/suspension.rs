@@ -26,7 +26,7 @@ fn locks_are_mentioned_only_while_commands_are_suspended() {
     job.on_task_failed();
     job.on_task_failed();
     let messages = job.messages();
-    assert!(messages.len() == 2 && messages.iter().all(|it| it.contains("lock")));
+    assert!(messages.len() == 2 && messages.iter().all(|message| message.contains("lock")));
     job.pass(1, &[0, 1]);
     job.on_task_failed();
     job.exit(0, 0, None);
