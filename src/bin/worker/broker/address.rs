@@ -34,10 +34,12 @@ impl FromStr for Listen {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const FORMAT: &str = "it should look like 10.0.0.5, login1:5672 or [fd00::5]:5672";
+
         if let Ok(ip) = text.parse::<Ipv6Addr>() {
             let host = Host::Ipv6(ip);
             return Ok(Self { host, port: None });
         }
+
         let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
             Some((host, port)) => (host, Some(port.parse().map_err(|_| FORMAT)?)),
             None => (text, None),
@@ -57,6 +59,7 @@ impl Listen {
             Host::Domain(name) if name == "localhost" => Ipv4Addr::LOCALHOST.into(),
             Host::Domain(name) => look_up(name)?,
         };
+
         let kept = previous.map(|address| address.socket.port());
         let port = self.port.map(NonZeroU16::get).or(kept);
         Ok(Address {
@@ -77,6 +80,7 @@ fn look_up(name: &str) -> Result<IpAddr, Fault> {
         let text = format!("cannot listen on `{name}`: {reason}; give an IP address, or 0.0.0.0");
         Fault::new(Kind::Config, text)
     };
+
     let found = (name, 0).to_socket_addrs();
     let found = found.map_err(|error| unusable(error.to_string()))?;
     let ips = found.map(|address| address.ip());
@@ -116,6 +120,7 @@ impl Address {
             let Err(error) = TcpListener::bind(socket) else {
                 continue;
             };
+
             let remedy = if error.kind() == std::io::ErrorKind::AddrInUse {
                 let free = SocketAddr::new(self.socket.ip(), free_port(&[])?);
                 format!(
@@ -137,6 +142,7 @@ pub(super) fn free_port(reserved: &[u16]) -> Result<u16, Fault> {
     let random = RandomState::new();
     let mut ports: Vec<u16> = PORTS.filter(|port| !reserved.contains(port)).collect();
     ports.sort_by_cached_key(|port| random.hash_one(port));
+
     let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
     let port = ports.into_iter().find(is_free);
     port.ok_or_else(|| Fault::new(Kind::Unreachable, "no port is free on 127.0.0.1"))

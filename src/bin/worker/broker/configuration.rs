@@ -57,11 +57,13 @@ pub(super) fn write(
     installation: &Installation,
 ) -> Result<(), Fault> {
     directory.write("rabbitmq.conf", &settings(directory, state, installation))?;
+
     let advanced = fs::read(directory.path().join(ADVANCED_FILE)).ok();
     let is_ours = advanced.is_none_or(|text| text.starts_with(ADVANCED_HEADER.as_bytes()));
     if is_ours {
         directory.write(ADVANCED_FILE, &advanced_settings())?;
     }
+
     let timers = format!(
         "DefaultIdleSeconds = {}.\n\
          RaisesTimeout = {is_ours}.\n\
@@ -71,9 +73,15 @@ pub(super) fn write(
         include_str!("timers.erl")
     );
     directory.write(TIMERS_FILE, &timers)?;
+
     let has_room = total_memory().is_none_or(|total| total >= MIN_PRELOAD_BYTES);
-    let preload = has_room.then_some(include_str!("preload.erl"));
-    directory.write(PRELOAD_FILE, preload.unwrap_or_default())?;
+    let preload = if has_room {
+        include_str!("preload.erl")
+    } else {
+        ""
+    };
+    directory.write(PRELOAD_FILE, preload)?;
+
     directory.write("enabled_plugins", "[].\n")
 }
 
@@ -105,11 +113,13 @@ fn settings(directory: &Directory, state: &State, installation: &Installation) -
         state.password,
         CONSUMER_TIMEOUT.as_millis()
     );
+
     // Tell RabbitMQ the total memory. It does not see the memory limit of a cgroup, so the kernel would kill it before
     // it raises its memory alarm.
     if let Some(total) = total_memory().map(|total| total.max(MIN_MEMORY_BYTES)) {
         let _ = writeln!(text, "total_memory_available_override_value = {total}");
         text.extend(alarm_setting(directory.path(), total));
+
         // RabbitMQ 4.3 renamed `raft.wal_max_size_bytes` to `quorum_queue.wal_max_size_bytes`. Earlier versions refuse
         // the new name, and later versions ignore the old name.
         let has_new_name = installation.version.series() >= (4, 3);
@@ -117,9 +127,14 @@ fn settings(directory: &Directory, state: &State, installation: &Installation) -
         let wal = MAX_WAL_BYTES.min(total / 16);
         let _ = writeln!(text, "{group}.wal_max_size_bytes = {wal}");
     }
+
     for (number, socket) in state.address.listeners().iter().enumerate() {
-        let (ip, port) = (socket.ip(), socket.port());
-        let _ = writeln!(text, "listeners.tcp.{number} = {ip}:{port}");
+        let _ = writeln!(
+            text,
+            "listeners.tcp.{number} = {}:{}",
+            socket.ip(),
+            socket.port()
+        );
     }
     text
 }
@@ -133,8 +148,10 @@ fn alarm_setting(directory: &Path, total: u64) -> Option<String> {
         "{vm_memory_high_watermark,",
     ];
     let has_own_limit = limits.iter().any(|name| has_own_setting(directory, name));
-    (share > DEFAULT_ALARM_SHARE && !has_own_limit)
-        .then(|| format!("vm_memory_high_watermark.relative = {share:.2}\n"))
+    if share > DEFAULT_ALARM_SHARE && !has_own_limit {
+        return Some(format!("vm_memory_high_watermark.relative = {share:.2}\n"));
+    }
+    None
 }
 
 #[cfg(test)]

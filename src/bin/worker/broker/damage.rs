@@ -29,12 +29,16 @@ pub(super) fn has_data(directory: &Path) -> bool {
 pub(super) fn with_remedy(kind: Kind, text: &str, directory: &Path, what: Unusable) -> Fault {
     let word = |path: PathBuf| quoted(path.as_os_str().as_encoded_bytes());
     let aside = word(directory.join(format!("old-{}", now_ms() / 1000)));
-    let state = (what == Unusable::DataAndState).then_some(STATE_FILE);
-    let paths = [DATA_DIRECTORY].into_iter().chain(state);
-    let paths = paths.map(|name| directory.join(name));
+
+    let names: &[&str] = match what {
+        Unusable::Data => &[DATA_DIRECTORY],
+        Unusable::DataAndState => &[DATA_DIRECTORY, STATE_FILE],
+    };
+    let paths = names.iter().map(|name| directory.join(name));
     let moves = paths.filter(|path| path.exists());
     let mut steps = vec!["worker broker stop".to_owned(), format!("mkdir {aside}")];
     steps.extend(moves.map(|path| format!("mv {} {aside}", word(path))));
+
     let text =
         format!("{text}, move the broker's data aside with the lines below. {CONSEQUENCES}:");
     Fault::new(kind, text).with_commands(steps)
@@ -47,7 +51,9 @@ pub(super) fn remove_stray_indexes(directory: &Path) {
     let nodes = entries(&directory.join(DATA_DIRECTORY));
     let streams = nodes.flat_map(|node| entries(&node.join("stream")));
     for file in streams.flat_map(|stream| entries(&stream)) {
-        let is_index = file.extension().is_some_and(|it| it == "index");
+        let is_index = file
+            .extension()
+            .is_some_and(|extension| extension == "index");
         if is_index && matches!(file.with_extension("segment").try_exists(), Ok(false)) {
             let _ = fs::remove_file(file);
         }

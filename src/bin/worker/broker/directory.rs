@@ -33,22 +33,8 @@ impl Directory {
         let location = Location::find(report.host())?;
         let path = &location.path;
         check_state_owner(path)?;
-        let lock = || {
-            DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-            fs::set_permissions(path, Permissions::from_mode(0o700))?;
-            let file = open(&path.join("command.lock"))?;
-            let deadline = Instant::now() + BRIEF_LOCK_TIME;
-            while !try_lock(&file)? {
-                if Instant::now() >= deadline {
-                    report.note("waiting for another command, which starts or stops the broker");
-                    flock(&file, FlockOperation::LockExclusive)?;
-                    break;
-                }
-                thread::sleep(LOCK_INTERVAL);
-            }
-            Ok(file)
-        };
-        let lock = lock().map_err(|error| cannot_use(path, &error))?;
+
+        let lock = create_and_lock(path, report).map_err(|error| cannot_use(path, &error))?;
         location.claim();
         Ok(Self {
             location,
@@ -86,6 +72,27 @@ impl Directory {
         let path = self.path().join(name);
         open(&path).map_err(|error| cannot_use(&path, &error))
     }
+}
+
+/// Creates `directory` if necessary, and returns its lock file once this process holds the lock.
+fn create_and_lock(directory: &Path, report: &Report) -> io::Result<File> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(directory)?;
+    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    let file = open(&directory.join("command.lock"))?;
+
+    let deadline = Instant::now() + BRIEF_LOCK_TIME;
+    while !try_lock(&file)? {
+        if Instant::now() >= deadline {
+            report.note("waiting for another command, which starts or stops the broker");
+            flock(&file, FlockOperation::LockExclusive)?;
+            break;
+        }
+        thread::sleep(LOCK_INTERVAL);
+    }
+    Ok(file)
 }
 
 /// Returns the directory of this machine's broker.

@@ -31,6 +31,7 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
     let Ok(Some(state)) = load(directory, host) else {
         return "the private broker has exited".to_owned();
     };
+
     let output = read_output(directory, &state.password);
     // Erlang prints a "Crash dump" line when it crashes. A broker that was killed prints nothing after its start
     // banner.
@@ -44,11 +45,11 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
         Some(line) => format!("has crashed: {}", shorten(line)),
         None => "was killed, perhaps for lack of memory".to_owned(),
     };
-    let parts = [format!("the private broker {cause}")].into_iter();
-    let parts = parts
-        .chain(lack_of_memory())
-        .chain(lack_of_space(directory));
-    parts.collect::<Vec<_>>().join("; ")
+
+    let mut parts = vec![format!("the private broker {cause}")];
+    parts.extend(lack_of_memory());
+    parts.extend(lack_of_space(directory));
+    parts.join("; ")
 }
 
 /// Why the broker has failed to start.
@@ -70,6 +71,7 @@ pub(super) fn explain(
         error_line(output.as_bytes()).map(|line| String::from_utf8_lossy(&line).into_owned())
     });
     let cause = cause.as_deref().unwrap_or("it printed nothing");
+
     let mut parts = vec![shorten(cause)];
     if installation.has_space() {
         parts.push(format!(
@@ -86,8 +88,9 @@ pub(super) fn explain(
     }
     parts.extend(lack_of_memory());
     parts.extend(lack_of_space(directory));
+
     Explanation {
-        may_be_damage: parts.len() == 1 && !OTHER_CAUSES.iter().any(|it| output.contains(it)),
+        may_be_damage: parts.len() == 1 && !OTHER_CAUSES.iter().any(|sign| output.contains(sign)),
         text: parts.join("; "),
     }
 }
@@ -107,13 +110,16 @@ fn shorten(cause: &str) -> String {
 fn first_error(output: &str) -> Option<String> {
     let lines = output.lines();
     let lines = lines.skip_while(|line| !line.contains("[error]") && *line != "BOOT FAILED");
+
     // A log line begins with `TIME [LEVEL] <PROCESS>`.
     let texts = lines.map(|line| match line.split_once("] <") {
         Some((_, rest)) => rest.split_once('>').map_or(rest, |(_, text)| text).trim(),
         None => line.trim(),
     });
-    let mut texts = texts.filter(|it| it.contains(char::is_alphabetic) && *it != "BOOT FAILED");
+    let mut texts =
+        texts.filter(|text| text.contains(char::is_alphabetic) && *text != "BOOT FAILED");
     let mut error = texts.next()?.to_owned();
+
     // A line that ends with a colon or a comma is incomplete: the message or Erlang term continues on the next line.
     while error.ends_with([':', ',']) && error.len() < MAX_CHARS {
         let Some(next) = texts.next() else {

@@ -30,10 +30,10 @@ const MIN_FREE: u64 = 4;
 
 /// Fails if the running broker has run out of file descriptors, since every command would then hang.
 pub(super) fn check_not_exhausted(directory: &Path) -> Result<(), Fault> {
-    let is_exhausted = |files: &OpenFiles| files.open + MIN_FREE > files.limit;
-    OpenFiles::of(directory)
-        .filter(is_exhausted)
-        .map_or(Ok(()), |files| Err(exhausted(directory, files)))
+    match OpenFiles::of(directory) {
+        Some(files) if files.open + MIN_FREE > files.limit => Err(exhausted(directory, files)),
+        _ => Ok(()),
+    }
 }
 
 fn exhausted(directory: &Path, files: OpenFiles) -> Fault {
@@ -46,6 +46,7 @@ fn exhausted(directory: &Path, files: OpenFiles) -> Fault {
         return Fault::new(Kind::Unreachable, text)
             .with_commands(vec!["worker broker stop".to_owned()]);
     }
+
     let text = format!(
         "the private broker has run out of its {} open files, of which each old job keeps some. {}. \
          Otherwise",
@@ -69,8 +70,12 @@ impl OpenFiles {
         let pid_file = directory
             .join(DATA_DIRECTORY)
             .join(format!("{NODE_NAME}.pid"));
-        let id = fs::read_to_string(pid_file).ok();
-        let process = Path::new("/proc").join(id.filter(|_| runs_here(directory))?.trim());
+        let id = fs::read_to_string(pid_file).ok()?;
+        if !runs_here(directory) {
+            return None;
+        }
+        let process = Path::new("/proc").join(id.trim());
+
         let limits = fs::read_to_string(process.join("limits")).ok()?;
         let mut lines = limits.lines();
         let limit = lines.find_map(|line| line.strip_prefix("Max open files"))?;

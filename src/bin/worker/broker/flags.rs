@@ -38,7 +38,9 @@ impl Flag {
     }
 
     pub fn clear_all(directory: &Path) {
-        Self::iter().for_each(|flag| flag.clear(directory));
+        for flag in Self::iter() {
+            flag.clear(directory);
+        }
     }
 
     fn path(self, directory: &Path) -> PathBuf {

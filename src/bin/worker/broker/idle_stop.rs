@@ -28,6 +28,7 @@ impl FromStr for IdleStop {
         if text == "never" {
             return Ok(Self::Never);
         }
+
         match duration(text).map_err(|error| format!("{error}; or `never`"))? {
             time if time.as_secs() == 0 => Err("it must be at least 1s, or `never`".to_owned()),
             time => Ok(Self::After(Duration::from_secs(time.as_secs()))),

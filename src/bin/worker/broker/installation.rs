@@ -71,6 +71,7 @@ impl Installation {
             .chain(env::var_os("HOME").map(|home| Path::new(&home).join(HOME_PREFIX)))
             .chain(env::split_paths(&path).filter_map(|bin| Some(bin.parent()?.to_owned())))
             .chain(SYSTEM_PREFIXES.map(PathBuf::from));
+
         let found = prefixes.filter_map(|prefix| Self::at(&prefix)).collect();
         Self::choose(found, previous.map(|previous| &previous.version))
     }
@@ -111,42 +112,47 @@ impl Installation {
         let (supported, old): (Vec<_>, Vec<_>) = found
             .into_iter()
             .partition(|found| found.version.series() >= OLDEST_SERIES);
+
         // The series (major and minor version) that wrote the data is best, then a newer series, then an older series.
         let best = supported.into_iter().min_by_key(|found| {
             let series = Some(found.version.series());
             (series != preferred, series < preferred, found.has_space())
         });
-        best.ok_or_else(|| {
-            let problem = old.first().map_or_else(
-                || "RabbitMQ is not installed".to_owned(),
-                |old| {
-                    format!(
-                        "RabbitMQ {} in {} is too old",
-                        old.version,
-                        old.prefix.display()
-                    )
-                },
-            );
-            if let Some(writer) = writer {
-                let text = format!(
-                    "{problem}; the private broker's data is from RabbitMQ {writer}, and another major or minor \
-                     version may be unable to open it. Install that version, for example with this line, which needs \
-                     no root:"
-                );
-                return Fault::new(Kind::Unreachable, text).with_commands(vec![writer.install_line()]);
-            }
-            let (major, minor) = OLDEST_SERIES;
-            let text = format!(
-                "{problem}; install {major}.{minor} or newer with one of these lines (the first \
-                 needs no root, and also works with conda):"
-            );
-            Fault::new(Kind::Unreachable, text).with_commands(vec![
-                format!("{CONDA_CREATE} rabbitmq-server"),
-                "sudo apt install rabbitmq-server".to_owned(),
-                "brew install rabbitmq".to_owned(),
-            ])
-        })
+        best.ok_or_else(|| none_suitable(old.first(), writer))
     }
+}
+
+/// Builds the error that says how to install a suitable RabbitMQ. `old` is an installation that is too old, and
+/// `writer` is the version that wrote the broker's data.
+fn none_suitable(old: Option<&Installation>, writer: Option<&Version>) -> Fault {
+    let problem = match old {
+        Some(old) => format!(
+            "RabbitMQ {} in {} is too old",
+            old.version,
+            old.prefix.display()
+        ),
+        None => "RabbitMQ is not installed".to_owned(),
+    };
+
+    if let Some(writer) = writer {
+        let text = format!(
+            "{problem}; the private broker's data is from RabbitMQ {writer}, and another major or minor \
+             version may be unable to open it. Install that version, for example with this line, which needs \
+             no root:"
+        );
+        return Fault::new(Kind::Unreachable, text).with_commands(vec![writer.install_line()]);
+    }
+
+    let (major, minor) = OLDEST_SERIES;
+    let text = format!(
+        "{problem}; install {major}.{minor} or newer with one of these lines (the first \
+         needs no root, and also works with conda):"
+    );
+    Fault::new(Kind::Unreachable, text).with_commands(vec![
+        format!("{CONDA_CREATE} rabbitmq-server"),
+        "sudo apt install rabbitmq-server".to_owned(),
+        "brew install rabbitmq".to_owned(),
+    ])
 }
 
 #[cfg(test)]
@@ -198,7 +204,7 @@ mod tests {
     #[test]
     fn the_series_of_the_data_is_preferred_to_a_newer_one() {
         let chosen = |writer: Option<&str>| {
-            let writer = writer.map(|it| Version(it.to_owned()));
+            let writer = writer.map(|version| Version(version.to_owned()));
             let found = ["3.9.27", "3.10.8", "4.2.5", "3.13.7"].map(|version| Installation {
                 prefix: PathBuf::new(),
                 script: PathBuf::new(),

@@ -48,6 +48,7 @@ impl Machine {
         });
         let mut addresses: Vec<_> = cards.map(|card| read(card.join("address"))).collect();
         addresses.sort();
+
         Self {
             host: host.to_owned(),
             id: digest(read("/etc/machine-id".into()).trim()),
@@ -58,10 +59,11 @@ impl Machine {
     /// Whether this machine owns the broker directory called `name`. `owner` is the machine that the directory's
     /// `machine.json` names, if that file exists.
     fn owns(&self, name: &str, owner: Option<&Self>, place: Place) -> bool {
-        let has_name = name == self.host || owner.is_some_and(|it| it.host == self.host);
+        let has_name = name == self.host || owner.is_some_and(|owner| owner.host == self.host);
         let has_hardware =
-            self.hardware.is_some() && owner.is_some_and(|it| it.hardware == self.hardware);
-        if owner.is_some_and(|it| it.id != self.id) {
+            self.hardware.is_some() && owner.is_some_and(|owner| owner.hardware == self.hardware);
+
+        if owner.is_some_and(|owner| owner.id != self.id) {
             return has_name && has_hardware;
         }
         has_name || place == Place::Here || (has_hardware && place == Place::Unknown)
@@ -71,9 +73,13 @@ impl Machine {
 /// Returns a keyed hash of `text`, or `None` if `text` is empty. The manual page machine-id(5) asks programs to store
 /// the machine ID only as such a hash.
 fn digest(text: &str) -> Option<String> {
+    if text.is_empty() {
+        return None;
+    }
+
     let key = hmac::Key::new(hmac::HMAC_SHA256, b"work-queue");
     let tag = hmac::sign(&key, text.as_bytes());
-    let start = tag.as_ref().first_chunk().filter(|_| !text.is_empty())?;
+    let start = tag.as_ref().first_chunk()?;
     Some(format!("{:032x}", u128::from_be_bytes(*start)))
 }
 
@@ -108,13 +114,18 @@ fn serves_here(directory: &Path, host: &str) -> bool {
 fn is_on_private_disk(directory: &Path) -> bool {
     const LOCAL: &str = "bcachefs btrfs ecryptfs ext2 ext3 ext4 f2fs overlay tmpfs xfs zfs";
     let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
-    let (directory, mounts) = (directory.canonicalize(), read("/proc/self/mounts"));
+    let directory = directory.canonicalize();
+
+    let mounts = read("/proc/self/mounts");
     let mounts = mounts.lines().filter_map(|line| {
         let mut fields = line.split(' ').skip(1);
         let point = fields.next()?.replace("\\040", " ");
-        let contains = directory.as_ref().ok()?.starts_with(&point);
-        contains.then_some((point.len(), fields.next()?))
+        if !directory.as_ref().ok()?.starts_with(&point) {
+            return None;
+        }
+        Some((point.len(), fields.next()?))
     });
+
     let kind = mounts.max_by_key(|(length, _)| *length);
     kind.is_some_and(|(_, kind)| LOCAL.split(' ').any(|local| local == kind))
         && read("/var/lib/nfs/etab").is_empty()
@@ -133,6 +144,7 @@ impl Location {
     pub fn find(host: &str) -> Result<Self, Fault> {
         let machine = Machine::this(host);
         let named = state_home()?.join("broker").join(host);
+
         let mut all = directories();
         // A directory with a `jobs` subdirectory counts even without a state file, because the records of jobs remain
         // when the user moves a damaged broker aside.
@@ -141,10 +153,11 @@ impl Location {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             machine.owns(&name, owner(path).as_ref(), place(path)) || serves_here(path, host)
         });
+
         // A machine may own several directories, because release 0.3.0 created a directory for each host name that the
         // machine had.
         own.sort_by_cached_key(|path| {
-            let started = fs::metadata(path.join(STATE_FILE)).and_then(|it| it.modified());
+            let started = fs::metadata(path.join(STATE_FILE)).and_then(|state| state.modified());
             let is_claimed = owner(path).is_some();
             (runs_here(path), is_claimed, *path == named, started.ok())
         });
@@ -158,6 +171,7 @@ impl Location {
             );
             return Err(Fault::new(Kind::Config, text));
         }
+
         let remedy = format!(
             "; to use that broker, stop the current broker and move {} away",
             path.display()
@@ -174,6 +188,7 @@ impl Location {
                 )
             })
         });
+
         Ok(Self {
             path,
             others: others.collect(),
@@ -203,7 +218,9 @@ mod tests {
 
     /// Parses `HOST ID HARDWARE`, where `-` is unknown.
     fn machine(text: &str) -> Option<Machine> {
-        let mut words = text.split(' ').map(|it| (it != "-").then(|| it.to_owned()));
+        let mut words = text
+            .split(' ')
+            .map(|word| (word != "-").then(|| word.to_owned()));
         Some(Machine {
             host: words.next()??,
             id: words.next()?,
@@ -228,7 +245,8 @@ mod tests {
             ("namesake", "a 2 y", "a 1 x", Unknown, false),
             ("other container", "b - x", "a - x", RunningElsewhere, false),
         ] {
-            let (this, owner) = (machine(this).unwrap(), machine(owner));
+            let this = machine(this).unwrap();
+            let owner = machine(owner);
             assert_eq!(this.owns("a", owner.as_ref(), place), owns, "{what}");
         }
     }

@@ -103,11 +103,13 @@ pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
         Some(BrokerCommand::Status) => return Ok(status::run(report)?),
         None => {}
     }
+
     let directory = Directory::lock(report)?;
     if let Some(idle_stop) = args.idle_stop {
         set_idle_stop(&directory, idle_stop, report)?;
         return Ok(ExitCode::DONE);
     }
+
     let state = ensure_running(
         &directory,
         args.listen.as_ref(),
@@ -118,6 +120,7 @@ pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
         report.warn(&text);
     }
     drop(directory);
+
     if !state.address.is_loopback() {
         report.warn(&format!(
             "the broker listens on {} without encryption: others on the network can read the \
@@ -125,12 +128,14 @@ pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
             state.address.socket
         ));
     }
+
     writeln!(io::stdout(), "{}", state.url()).map_err(|error| stdout_fault(&error))?;
     Ok(ExitCode::DONE)
 }
 
 fn set_idle_stop(directory: &Directory, idle_stop: IdleStop, report: &Report) -> Result<(), Fault> {
     idle_stop.save(directory)?;
+
     let path = directory.path();
     let stays = is_running(path).unwrap_or(false) && !Flag::MayStop.is_set(path);
     let exception = if stays && idle_stop != IdleStop::Never {
@@ -180,6 +185,7 @@ fn ensure_running(
     if lifetime == Lifetime::UntilStopped {
         Flag::MayStop.clear(directory.path());
     }
+
     let path = directory.path().display();
     report.detail(&format!(
         "waiting for a login to the private broker in {path}"
@@ -199,6 +205,7 @@ fn ensure_running(
                 );
                 return Err(with_remedy(Kind::InputOutput, &text, path, Unusable::Data).into());
             }
+
             let installation = Installation::find(saved.as_ref().map(|state| &state.installation))?;
             start(directory, saved, installation, listen, lifetime, report)
         }
@@ -217,6 +224,7 @@ fn check_running(state: &State, listen: Option<&Listen>, report: &Report) -> Res
             return Err(Fault::new(Kind::Config, text));
         }
     }
+
     if !state.installation.is_intact() {
         report.warn(&format!(
             "RabbitMQ {} was replaced or removed while the broker ran, so it may fail; let the \
@@ -244,11 +252,14 @@ fn start(
             .resolve(previous, report.host())?,
     };
     address.check_free()?;
+
     let mut state = match saved {
         Some(saved) => State { address, ..saved },
         None => State::new(address, installation.clone())?,
     };
-    let (old, new) = (state.installation.version.clone(), &installation.version);
+
+    let old = state.installation.version.clone();
+    let new = &installation.version;
     let path = directory.path();
     let had_data = has_data(path);
     let other_series = |cause: &str| {
@@ -262,6 +273,7 @@ fn start(
     if new.series() < old.series() {
         return Err(other_series("").into());
     }
+
     directory.save(&state)?;
     Flag::clear_all(path);
     let may_stop = lifetime == Lifetime::UntilIdle && state.address.is_loopback();
@@ -270,6 +282,7 @@ fn start(
     } else {
         "`worker broker stop` stops it".to_owned()
     };
+
     report.note(&format!(
         "starting RabbitMQ {new} in {}; {end}",
         path.display()
@@ -291,6 +304,7 @@ fn start(
         };
         return Err(fault.into());
     }
+
     // Record the chosen RabbitMQ installation only after it has started successfully, because later starts take the
     // recorded version for the version that wrote the data.
     state.installation = installation;

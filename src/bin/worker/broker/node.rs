@@ -72,9 +72,11 @@ pub(super) fn start(
     // Generate Erlang's cookie (its shared secret) here. It gives full access to the broker through Erlang's
     // distribution port, and the cookies that Erlang generates itself can be guessed.
     directory.write(".erlang.cookie", &secret()?)?;
+
     directory.write(OUTPUT_FILE, "")?;
     directory.write(PID_FILE, "")?;
-    let (lock, output) = (directory.open(PID_FILE)?, directory.open(OUTPUT_FILE)?);
+    let lock = directory.open(PID_FILE)?;
+    let output = directory.open(OUTPUT_FILE)?;
     // Wait for the lock, because another command may hold it for a moment to check whether the broker is running.
     let locked = flock(&lock, FlockOperation::LockExclusive);
     locked.map_err(|error| cannot_use(directory.path(), &error.into()))?;
@@ -84,17 +86,20 @@ pub(super) fn start(
     let raise = raised_limit().map(|limit| format!("ulimit -S -n {limit}; "));
     command.args(["/bin/sh", "-c", &(raise.unwrap_or_default() + SUPERVISE)]);
     command.arg(&installation.script).arg(PID_FILE);
+
     let amqp_port = state.address.socket.port();
     let epmd_port = free_port(&[amqp_port])?;
     directory.write(EPMD_PORT_FILE, &epmd_port.to_string())?;
     set_environment(&mut command, directory, installation, epmd_port)?;
     let distribution_port = free_port(&[amqp_port, epmd_port])?;
     command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
+
     // Run `PRELOAD_FILE` before RabbitMQ starts, and `TIMERS_FILE` afterwards. Erlang runs them in the order of its
     // flags: `ERL_AFLAGS` comes before the flags that start RabbitMQ, and the additional arguments come after.
     command.env("ERL_AFLAGS", format!("-run file eval {PRELOAD_FILE}"));
     let timers = format!("-run file eval {TIMERS_FILE}");
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
+
     command.current_dir(directory.path());
     command
         .stdin(lock)
@@ -117,6 +122,7 @@ pub(super) fn set_environment(
     let inherited = env::var_os("PATH").unwrap_or_default();
     let mut path = vec![installation.prefix.join("bin")];
     path.extend(env::split_paths(&inherited).chain(["/usr/bin".into(), "/bin".into()]));
+
     let files = [
         ("RABBITMQ_ADVANCED_CONFIG_FILE", ADVANCED_FILE),
         ("RABBITMQ_CONFIG_FILE", "rabbitmq.conf"),
@@ -155,10 +161,12 @@ pub(super) fn wait_until_ready(
     if !Flag::Idle.is_set(directory.path()) {
         return is_ready;
     }
+
     let deadline = Instant::now() + STOP_TIMEOUT;
     while is_running(directory)? && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
     }
+
     // Clear the flag that says that the broker is stopping. If the broker is still running after the wait above, the
     // flag was stale: an earlier release of this program started the broker without clearing it.
     Flag::Idle.clear(directory.path());
@@ -169,6 +177,7 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
     let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
     let deadline = Instant::now() + START_TIMEOUT;
     let mut has_warned = false;
+
     while is_running(directory)? {
         check_not_exhausted(directory.path())?;
         let tried_at = Instant::now();
@@ -205,6 +214,7 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
         directory.warn_about_others(report);
         return Ok(());
     }
+
     let pid_file = directory.path().join(PID_FILE);
     for signal in [Signal::TERM, Signal::KILL] {
         let deadline = Instant::now() + STOP_TIMEOUT;
@@ -214,9 +224,12 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
             // ID yet.
             let text = fs::read_to_string(&pid_file).unwrap_or_default();
             let id = text.trim().parse().ok().filter(|id| *id > 1);
-            if let Some(group) = id.and_then(Pid::from_raw).filter(|_| !is_sent) {
-                is_sent = kill_process_group(group, signal).is_ok();
+            if !is_sent {
+                if let Some(group) = id.and_then(Pid::from_raw) {
+                    is_sent = kill_process_group(group, signal).is_ok();
+                }
             }
+
             thread::sleep(POLL_INTERVAL);
             if !is_running(directory)? {
                 report.note("the broker has stopped; `worker broker` starts it with its tasks");
@@ -224,6 +237,7 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
             }
         }
     }
+
     let text = format!("cannot stop the process group in {}", pid_file.display());
     Err(Fault::new(Kind::Other, text))
 }

@@ -14,14 +14,21 @@ use work_queue::base::{Fault, Kind, quoted, state_home};
 /// A directory whose owner has no account on this system is allowed, because a container's volume may belong to any
 /// user ID.
 pub fn check_state_owner(path: &Path) -> Result<(), Fault> {
-    let Some((existing, owner)) = other_owner(path).filter(|_| geteuid().is_root()) else {
+    if !geteuid().is_root() {
+        return Ok(());
+    }
+    let Some((existing, owner)) = other_owner(path) else {
         return Ok(());
     };
+
     let is_state = state_home().is_ok_and(|state| existing.starts_with(state));
-    let is_in_home = is_in_home_of(owner, existing);
-    let Some(name) = (is_state || is_in_home).then(|| user_name(owner)).flatten() else {
+    if !is_state && !is_in_home_of(owner, existing) {
+        return Ok(());
+    }
+    let Some(name) = user_name(owner) else {
         return Ok(());
     };
+
     let text = format!(
         "{} belongs to {name}, who could not use what root writes there; run this as {name}, or \
          give root its own HOME and XDG_STATE_HOME, as `sudo` does without -E",
@@ -38,11 +45,15 @@ pub fn foreign_owner(path: &Path) -> Option<String> {
         "{} belongs to {name}; set XDG_STATE_HOME to a directory of your own",
         existing.display()
     );
-    let state = state_home().ok().filter(|it| existing.starts_with(it));
+
     // `chown` is suggested only within the state directory or the user's home, and never for a system directory.
-    let is_in_home = is_in_home_of(geteuid().as_raw(), existing);
-    let Some(directory) = state.as_deref().or(is_in_home.then_some(existing)) else {
-        return Some(text);
+    let state = state_home()
+        .ok()
+        .filter(|state| existing.starts_with(state));
+    let directory = match &state {
+        Some(state) => state.as_path(),
+        None if is_in_home_of(geteuid().as_raw(), existing) => existing,
+        None => return Some(text),
     };
     Some(format!(
         "{text}, or if `sudo` has caused this, run `sudo chown -R {} {}`",
@@ -54,7 +65,10 @@ pub fn foreign_owner(path: &Path) -> Option<String> {
 /// Whether `HOME` contains `path`, and belongs to `user`.
 fn is_in_home_of(user: u32, path: &Path) -> bool {
     env::var_os("HOME").is_some_and(|home| {
-        path.starts_with(&home) && Path::new(&home).metadata().is_ok_and(|it| it.uid() == user)
+        path.starts_with(&home)
+            && Path::new(&home)
+                .metadata()
+                .is_ok_and(|metadata| metadata.uid() == user)
     })
 }
 
@@ -71,6 +85,9 @@ fn other_owner(path: &Path) -> Option<(&Path, u32)> {
 fn user_name(id: u32) -> Option<String> {
     let mut command = Command::new("id");
     command.args(["-nu", &id.to_string()]).stdin(Stdio::null());
-    let output = command.output().ok().filter(|it| it.status.success())?;
+    let output = command
+        .output()
+        .ok()
+        .filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

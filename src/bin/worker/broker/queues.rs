@@ -45,10 +45,12 @@ fn control<'a>(arguments: impl IntoIterator<Item = &'a str>, report: &Report) ->
     let installation = directory.load()?.context(REMEDY)?.installation;
     let port = fs::read_to_string(directory.path().join(EPMD_PORT_FILE)).unwrap_or_default();
     let port = port.parse().ok().context(REMEDY)?;
+
     let mut command = Command::new(installation.script.with_file_name("rabbitmqctl"));
     set_environment(&mut command, &directory, &installation, port)?;
     command.current_dir(directory.path());
     drop(directory);
+
     command.args(arguments).stdin(Stdio::null());
     let output = command.output().context("cannot run rabbitmqctl")?;
     ensure!(output.status.success(), REMEDY);

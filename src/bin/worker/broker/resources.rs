@@ -31,7 +31,9 @@ pub(super) fn total_memory() -> Option<u64> {
 pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
     let mut disks = directory.ancestors().map(rustix::fs::statvfs);
     // Some FUSE file systems report no blocks at all.
-    let disk = disks.find_map(Result::ok).filter(|it| it.f_blocks > 0)?;
+    let disk = disks
+        .find_map(Result::ok)
+        .filter(|disk| disk.f_blocks > 0)?;
     Some(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
@@ -40,10 +42,11 @@ pub(super) fn has_own_setting(directory: &Path, name: &str) -> bool {
     let files = fs::read_dir(directory.join("conf.d")).into_iter().flatten();
     let files = files.flatten().map(|entry| entry.path());
     let files = files.chain([directory.join(ADVANCED_FILE)]);
+
     let sets = |line: &str| {
         line.split(['#', '%'])
             .next()
-            .is_some_and(|it| it.contains(name))
+            .is_some_and(|setting| setting.contains(name))
     };
     let mut texts = files.filter_map(|path| fs::read_to_string(path).ok());
     texts.any(|text| text.lines().any(sets))
@@ -53,8 +56,10 @@ pub(super) fn has_own_setting(directory: &Path, name: &str) -> bool {
 /// if the user has set RabbitMQ's `disk_free_limit`, because this function knows only the default limit.
 pub(super) fn lack_of_space(directory: &Path) -> Option<String> {
     let is_short = free_bytes(directory)? < MIN_FREE_BYTES;
-    (is_short && !has_own_setting(directory, "disk_free_limit"))
-        .then(|| describe_disk_alarm(directory))
+    if is_short && !has_own_setting(directory, "disk_free_limit") {
+        return Some(describe_disk_alarm(directory));
+    }
+    None
 }
 
 pub(super) fn describe_disk_alarm(directory: &Path) -> String {
@@ -64,6 +69,7 @@ pub(super) fn describe_disk_alarm(directory: &Path) -> String {
     } else {
         "its disk_free_limit".to_owned()
     };
+
     format!(
         "the private broker accepts no tasks with less than {need} free, and {} has {} MB; free \
          some space, or for new jobs {OTHER_DISK}",

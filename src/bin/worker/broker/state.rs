@@ -61,6 +61,7 @@ pub(super) fn load(directory: &Path, host: &str) -> Result<Option<State>, Fault>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(|error| cannot_use(&path, &error))?,
     };
+
     // The parser's error is discarded, because its message might quote the password.
     let mut state: State = serde_json::from_slice(&bytes).map_err(|_| {
         let text = format!(
@@ -69,6 +70,7 @@ pub(super) fn load(directory: &Path, host: &str) -> Result<Option<State>, Fault>
         );
         with_remedy(Kind::InputOutput, &text, directory, Unusable::DataAndState)
     })?;
+
     if state.address.socket.ip().is_unspecified() {
         host.clone_into(&mut state.address.host);
     }
@@ -91,6 +93,7 @@ pub(super) fn cannot_use(path: &Path, error: &io::Error) -> Fault {
         (io::ErrorKind::PermissionDenied, _) => foreign_owner(path),
         _ => None,
     };
+
     let remedy = remedy.map(|text| format!("; {text}")).unwrap_or_default();
     let text = format!("cannot use {}: {error}{remedy}", path.display());
     Fault::new(Kind::InputOutput, text)

@@ -13,6 +13,7 @@ use work_queue::output::Report;
 pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
     let location = Location::find(report.host())?;
     location.warn_about_others(report);
+
     let path = &location.path;
     let is_running = is_running(path).map_err(|error| cannot_use(path, &error))?;
     let (version, address) = load(path, report.host())?
@@ -21,7 +22,9 @@ pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
             (state.installation.version, address)
         })
         .unzip();
-    let (directory, bytes) = (path.to_string_lossy(), disk_usage(path));
+    let directory = path.to_string_lossy();
+    let bytes = disk_usage(path);
+
     let mut lines = match version.as_ref().zip(address.as_ref()) {
         Some((version, address)) => vec![
             format!("state: {}", if is_running { "running" } else { "stopped" }),
@@ -33,6 +36,7 @@ pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
     lines.push(format!("directory: {directory}"));
     lines.push(format!("size: {:.1} MB", bytes as f64 / 1e6));
     let lines: Vec<_> = lines.iter().map(|line| escape(line.as_bytes())).collect();
+
     let fields = json!({
         "running": is_running, "version": version, "address": address, "directory": directory,
         "bytes": bytes,
@@ -40,14 +44,12 @@ pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
     report.event("broker", || Some(lines.join("\n")), || fields);
     report.flush();
     report.result()?;
-    if !is_running {
-        report.note("`worker broker` starts it");
+
+    if is_running {
+        return Ok(ExitCode::DONE);
     }
-    Ok(if is_running {
-        ExitCode::DONE
-    } else {
-        ExitCode::UNAVAILABLE
-    })
+    report.note("`worker broker` starts it");
+    Ok(ExitCode::UNAVAILABLE)
 }
 
 /// Returns the disk space that the files below `directory` take, in bytes. Files that vanish during the scan count as

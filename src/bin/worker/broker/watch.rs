@@ -52,7 +52,9 @@ impl Watch {
             loss: Arc::default(),
             _handle: handle,
         };
-        let (directory, loss) = (watch.directory.clone(), Arc::clone(&watch.loss));
+
+        let directory = watch.directory.clone();
+        let loss = Arc::clone(&watch.loss);
         let report = report.for_thread(Verbosity::Normal);
         spawn("broker watch", move || {
             if let Some(cause) = watch_until_lost(&directory, &interrupt, &report) {
@@ -83,6 +85,7 @@ impl Watch {
         let Some(loss) = self.loss.get() else {
             return;
         };
+
         errors.retain(|error| !error.downcast_ref().is_some_and(Fault::is_transient));
         if let Loss::Failed(fault) = loss {
             errors.push(fault.clone().into());
@@ -90,35 +93,61 @@ impl Watch {
     }
 }
 
+/// What the user has been told about the broker's alarms.
+struct Alarms {
+    explained: Option<Flag>,
+    /// When an alarm was last in effect.
+    seen_at: Instant,
+}
+
+impl Alarms {
+    /// Warns if the broker in `directory` has an alarm that the user does not know of yet.
+    fn explain_new(&mut self, directory: &Path, report: &Report) {
+        let Some(alarm) = ALARMS.into_iter().find(|alarm| alarm.is_set(directory)) else {
+            if self.seen_at.elapsed() >= RECOVERY_TIME {
+                self.explained = None;
+            }
+            return;
+        };
+
+        if self.explained != Some(alarm) {
+            report.warn_always(&match alarm {
+                Flag::DiskAlarm => resources::describe_disk_alarm(directory),
+                _ => resources::describe_memory_alarm(),
+            });
+        }
+        self.explained = Some(alarm);
+        self.seen_at = Instant::now();
+    }
+}
+
 /// Restarts the broker whenever it dies, until the user stops it or too many restarts fail, and returns which of the
 /// two happened. Returns `None` if `interrupt` fires first.
 fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
-    let (mut restarts, mut restarted_at) = (0, Instant::now());
+    let mut restarts = 0;
+    let mut restarted_at = Instant::now();
     let mut last_error = None;
-    let (mut explained, mut alarmed_at) = (None, Instant::now());
+    let mut alarms = Alarms {
+        explained: None,
+        seen_at: Instant::now(),
+    };
+
     loop {
         sleep_until(Instant::now() + POLL_INTERVAL, interrupt).ok()?;
         if Flag::Stopped.is_set(path) {
             return Some(Loss::Stopped);
         }
+
         if is_running(path).unwrap_or(true) {
-            let alarm = ALARMS.into_iter().find(|alarm| alarm.is_set(path));
-            match alarm.filter(|_| alarm != explained) {
-                Some(Flag::DiskAlarm) => report.warn_always(&resources::describe_disk_alarm(path)),
-                Some(_) => report.warn_always(&resources::describe_memory_alarm()),
-                None => {}
-            }
-            if alarm.is_some() {
-                (explained, alarmed_at) = (alarm, Instant::now());
-            } else if alarmed_at.elapsed() >= RECOVERY_TIME {
-                explained = None;
-            }
+            alarms.explain_new(path, report);
             continue;
         }
+
         let was_idle = Flag::Idle.is_set(path);
         if was_idle || restarted_at.elapsed() >= RECOVERY_TIME {
             restarts = 0;
         }
+
         let error: Option<anyhow::Error> = last_error.take();
         let cause = error.as_ref().map_or_else(
             || failure::explain_exit(path, report.host()),
@@ -131,11 +160,13 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
             let fault = Fault::new(Kind::Unreachable, text).with_commands(remedy);
             return Some(Loss::Failed(fault));
         }
+
         if restarts == 0 && !was_idle {
             report.warn_always(&format!("{cause}; starting it again"));
         }
         last_error = restart(report).err();
-        (restarts, restarted_at) = (restarts + 1, Instant::now());
+        restarts += 1;
+        restarted_at = Instant::now();
         if last_error.is_some() && restarts < MAX_RESTARTS {
             sleep_until(restarted_at + RESTART_DELAY * restarts, interrupt).ok()?;
         }
@@ -150,12 +181,14 @@ fn restart(report: &Report) -> anyhow::Result<()> {
     if Flag::Stopped.is_set(path) {
         return Ok(());
     }
+
     // Without the saved state, a start would create a new broker, with another URL and none of the tasks.
     anyhow::ensure!(
         directory.load()?.is_some(),
         "{} was removed",
         path.display()
     );
+
     let lifetime = if Flag::MayStop.is_set(path) || Flag::Idle.is_set(path) {
         Lifetime::UntilIdle
     } else {
