@@ -47,6 +47,7 @@ impl Role {
 
 pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {
     rustix::process::setsid().context("cannot start a session")?;
+
     // Close all inherited descriptors above stderr. The daemon would otherwise keep the caller's pipes open and its
     // locks held.
     let entries = fs::read_dir("/dev/fd").into_iter().flatten().flatten();
@@ -56,6 +57,7 @@ pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {
     for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
         let _ = nix::unistd::close(descriptor);
     }
+
     exec(command)
 }
 

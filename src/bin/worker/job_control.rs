@@ -35,7 +35,9 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
     if current().replace(Box::new(handler)).is_some() || is_ignored(SIGTSTP) {
         return Ok(());
     }
-    let (latest, bar) = (Arc::new(AtomicUsize::new(CONTINUED)), bar.clone());
+
+    let latest = Arc::new(AtomicUsize::new(CONTINUED));
+    let bar = bar.clone();
     let install = || -> io::Result<_> {
         register_usize(SIGTSTP, Arc::clone(&latest), STOPPING)?;
         register_usize(SIGCONT, Arc::clone(&latest), CONTINUED)?;
@@ -45,12 +47,22 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
         let text = format!("cannot install the signal handlers: {error}");
         Fault::new(Kind::Other, text)
     })?;
+
     spawn("job control", move || {
         let is_due = || latest.load(Ordering::SeqCst) == STOPPING;
-        let stop = || bar.hide(|| drop(is_due().then(|| signal_hook::low_level::raise(SIGSTOP))));
+        let stop = || {
+            bar.hide(|| {
+                if is_due() {
+                    let _ = signal_hook::low_level::raise(SIGSTOP);
+                }
+            });
+        };
+
         for _ in signals.forever() {
-            if let Some(handler) = current().as_ref().filter(|_| is_due() && may_stop()) {
-                handler(&stop);
+            if let Some(handler) = current().as_ref() {
+                if is_due() && may_stop() {
+                    handler(&stop);
+                }
             }
         }
     })
@@ -65,12 +77,14 @@ fn may_stop() -> bool {
     if env::var_os("WORKER_SLOT").is_some() && File::open("/dev/tty").is_err() {
         return true;
     }
+
     let Ok(mut probe) = Command::new("/bin/sh")
         .args(["-c", "kill -TSTP $$"])
         .spawn()
     else {
         return false;
     };
+
     let status = waitpid(Some(Pid::from_child(&probe)), WaitOptions::UNTRACED);
     let has_stopped = matches!(status, Ok(Some((_, status))) if status.stopped());
     if has_stopped {

@@ -26,11 +26,13 @@ pub(super) fn administer(
         (None, Guess::Job(name)) => name,
         (None, guess) => return Ok(on_queue(action, args, guess == Guess::Hinted, report)?),
     };
+
     if let Action::Delete(consent) = action {
         if run::delete_if_elsewhere(&name, consent, common, report)? {
             return Ok(ExitCode::DONE);
         }
     }
+
     let (job, common) = run::select_job(&name, common, &args.given, report)?;
     terms::use_for_job(report);
     Ok(on_job(action, &job, args, &common, report)?)
@@ -48,6 +50,7 @@ fn on_queue(
     let common = &args.worker.common;
     let config = config(args, common, &action, report)?;
     let may_mean_job = || !has_hint && run::has_jobs();
+
     // The note that suggests `--job` normally follows a connection error. A subcommand that retries for ever never
     // returns that error, so print the note in advance if no broker is reachable.
     let never_fails = matches!(config.connector.retry_for, RetryFor::Forever);
@@ -55,6 +58,7 @@ fn on_queue(
     if never_fails && !common.has_url() && may_mean_job() && lacks_broker() {
         report.note(JOBS_NOTE);
     }
+
     match carry_out(action, &config, common, report) {
         Err(fault) if (fault.is_outage() || fault.kind == Kind::Queue) && may_mean_job() => {
             let code = fault.exit_code();
@@ -76,6 +80,7 @@ fn on_job(
 ) -> Result<ExitCode, Fault> {
     let mut config = config(args, common, &action, report)?;
     config.instead_of_log = Some(run::instead_of_log(job));
+
     // Prints advice on what to do next with the job. Errors are ignored, because advice must not change the exit code.
     let next_step = |report: &Report| {
         let connector = config.connector.without_retries();
@@ -84,6 +89,7 @@ fn on_job(
     if matches!(action, Action::Status(Refresh::Watch)) {
         next_step(report);
     }
+
     let is_status = matches!(action, Action::Status(Refresh::Once));
     let is_wait = matches!(action, Action::Wait(_));
     if is_wait && run::note_if_done(job, &config.connector, report) {
@@ -91,6 +97,7 @@ fn on_job(
         report.flush();
         return report.result().map(|()| ExitCode::DONE);
     }
+
     let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
     match carry_out(action, &config, common, report) {
         Ok(code) if is_status || is_wait => {
@@ -100,7 +107,8 @@ fn on_job(
         }
         Err(fault) if fault.kind == Kind::Queue && lacks_queue() => {
             next_step(report);
-            let (name, hint) = (&job.name, job.name.hint("worker", "jobs"));
+            let name = &job.name;
+            let hint = name.hint("worker", "jobs");
             let text = format!("the broker no longer has job {name}; `{hint}` shows its totals");
             Err(Fault::new(Kind::Queue, text))
         }
@@ -128,6 +136,7 @@ fn config(
     report: &Report,
 ) -> Result<Config, Fault> {
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
+
     let management = match action {
         Action::StatusLine(_) | Action::Status(_) | Action::Wait(_) => {
             Address::given(args.management())?
@@ -138,12 +147,14 @@ fn config(
         Action::Wait(_) | Action::Status(Refresh::Watch) => RetryFor::Forever,
         _ => admin::RETRY_FOR,
     });
+
     let name = format!("worker {}", report.worker_id());
     let scheme = management.as_ref().map(Address::scheme);
     let connector = common.connector(name, retry_for, interrupt, scheme)?;
     if matches!(action, Action::Status(_) | Action::Wait(_)) {
         connector.prefer_responsive_node();
     }
+
     let queues = args.worker.job_queues(common)?;
     let mut config = Config::new(common.work_queue(), queues, connector, management.as_ref())?;
     if matches!(action, Action::Delete(_)) && broker::saved_url(report) == Some(common.url()) {

@@ -116,10 +116,11 @@ impl CommandLine for EntryArgs {
                 .long_help(None)
                 .help_heading(None)
         });
-        command.mut_subcommands(|it| match it.get_name() {
-            "run" => run::describe(it),
-            "jobs" => it.args(private_url.clone()),
-            _ => it,
+
+        command.mut_subcommands(|subcommand| match subcommand.get_name() {
+            "run" => run::describe(subcommand),
+            "jobs" => subcommand.args(private_url.clone()),
+            _ => subcommand,
         })
     }
 
@@ -128,7 +129,7 @@ impl CommandLine for EntryArgs {
         mut parse: impl FnMut(&[OsString]) -> Result<Self, clap::Error>,
     ) -> Result<Vec<OsString>, String> {
         run::disambiguate(arguments, run::is_job, |words| {
-            match parse(words).map(|it| it.subcommand) {
+            match parse(words).map(|args| args.subcommand) {
                 Ok(Some(WorkerCommand::Run(args))) => Ok(args),
                 other => Err(other.is_err_and(|error| error.use_stderr())),
             }
@@ -145,11 +146,16 @@ impl CommandLine for EntryArgs {
     fn tip(word: &str, subcommand: Option<&str>, arguments: &[OsString]) -> Option<String> {
         // Detect `-S HOST1 HOST2`, where the unexpected `word` is `HOST2`. This requires a `--` in the line: the
         // command then comes after the `--`, so `word` cannot be the command and is probably meant as a host.
-        let mut options = arguments.split(|it| it == "--").next()?.windows(3);
+        let mut options = arguments
+            .split(|argument| argument == "--")
+            .next()?
+            .windows(3);
         let follows_hosts =
-            options.any(|it| (it[0] == "-S" || it[0] == "--sshlogin") && it[2] == word);
-        let is_host =
-            follows_hosts && !word.starts_with('-') && arguments.iter().any(|it| it == "--");
+            options.any(|words| (words[0] == "-S" || words[0] == "--sshlogin") && words[2] == word);
+        let is_host = follows_hosts
+            && !word.starts_with('-')
+            && arguments.iter().any(|argument| argument == "--");
+
         let is_job = || word == "last" || word.parse().is_ok_and(|name| run::is_job(&name));
         let tip = match subcommand {
             Some("run") => run::tip(word, arguments),
@@ -160,9 +166,9 @@ impl CommandLine for EntryArgs {
                     "to end a pause, write --job {word}; to continue a job that has stopped: worker run --resume {word}"
                 ));
             }
-
             Some(_) if is_job() => return Some(format!("for this job, write --job {word}")),
-            _ => is_host.then_some(HOST_LIST_TIP),
+            _ if is_host => Some(HOST_LIST_TIP),
+            _ => None,
         };
         tip.map(str::to_owned)
     }
@@ -172,6 +178,7 @@ impl CommandLine for EntryArgs {
         // `--job` is resolved before a subcommand or worker runs, so it is not among the options that are passed on.
         given.retain(|option| option.name != "job");
         self.given.clone_from(&given);
+
         match &mut self.subcommand {
             Some(WorkerCommand::Run(args)) => args.keep_options(given, self.job.clone()),
             Some(WorkerCommand::Jobs(args)) => args.keep_options(given),

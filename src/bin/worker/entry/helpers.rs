@@ -18,6 +18,7 @@ pub fn run_if_helper() -> Option<ExitCode> {
             Ok(())
         }
     };
+
     let Err(error) = result else {
         return Some(ExitCode::SUCCESS);
     };

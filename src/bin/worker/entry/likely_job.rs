@@ -39,11 +39,13 @@ impl Presence {
             Err(fault) if fault.kind == Kind::Refused => return Self::NoLogin,
             Err(_) => return Self::Possible,
         };
+
         // Check the dead-letter queue too, because it may still exist after its work queue was deleted.
         let is_missing =
             |name: &QueueName| matches!(inspect_briefly(&connection, name.as_str()), Ok(None));
         let has_none = is_missing(queue) && is_missing(&queue.dead_letters());
         let _ = connection.close();
+
         if has_none {
             Self::NoQueue
         } else {
@@ -59,6 +61,7 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
     let Some((name, is_private)) = likely_job(args, report) else {
         return Guess::None;
     };
+
     // Do not select a job that is on another broker: `--job` without a URL means the private broker, which may have a
     // different job of that name.
     if !is_private {
@@ -67,6 +70,7 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
         ));
         return Guess::Hinted;
     }
+
     // Do not guess a job for `worker status` if its stdout is a pipe: a script may be checking the default queue, and
     // must not get the status of a job instead.
     let is_probe = matches!(action, Action::Status(_));
@@ -74,6 +78,7 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);
     }
+
     report.note("for the latest job in this directory, write:");
     report.line_on_stderr(&format!("  {}", own_line(&name)));
     Guess::Hinted
@@ -92,18 +97,25 @@ fn likely_job(args: &EntryArgs, report: &Report) -> Option<(QueueName, bool)> {
     if names_queue || !io::stderr().is_terminal() {
         return None;
     }
+
     let job = run::latest_here(common, report)?;
+
     let (_handle, never) = interrupt_handle();
     let connection_name = format!("worker {}", report.worker_id());
     let connector = common.connector(connection_name, RetryFor::Forever, never, None);
     let presence = Presence::of(&common.work_queue().name, &connector.ok()?);
-    (presence != Presence::Possible).then_some(job)
+    if presence == Presence::Possible {
+        return None;
+    }
+    Some(job)
 }
 
 /// Returns the command line of this process, with `--job` and the job's `name` added.
 fn own_line(name: &QueueName) -> String {
     let arguments = env::args_os().skip(1);
-    let mut words: Vec<_> = arguments.map(|it| quoted(it.as_encoded_bytes())).collect();
+    let mut words: Vec<_> = arguments
+        .map(|argument| quoted(argument.as_encoded_bytes()))
+        .collect();
     let end = words.iter().position(|word| word == "--");
     words.insert(end.unwrap_or(words.len()), name.as_option("--job"));
     format!("worker {}", words.join(" "))

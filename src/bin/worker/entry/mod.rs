@@ -25,7 +25,10 @@ use work_queue::{cli, new_task};
 /// to copy only one executable to a remote host.
 pub fn run_if_new_task() -> Option<std::process::ExitCode> {
     let name = PathBuf::from(env::args_os().next()?);
-    name.ends_with("new_task").then(|| cli::main(new_task::run))
+    if !name.ends_with("new_task") {
+        return None;
+    }
+    Some(cli::main(new_task::run))
 }
 
 /// Runs a subcommand, or a worker.
@@ -36,6 +39,7 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     if let Some(action) = args.admin_action() {
         return administer(action, args, report);
     }
+
     match &args.subcommand {
         Some(WorkerCommand::Jobs(own)) => {
             let common = &args.worker.common;
@@ -62,12 +66,14 @@ fn progress_of_hosts(args: &WorkerArgs, report: &Report) -> Option<ProgressDispl
     if !args.has_hosts() || !io::stderr().is_terminal() {
         return None;
     }
+
     keep_hangup_ignored();
     let (_handle, interrupt) = interrupt_handle();
     let name = format!("worker {}", report.worker_id());
     let connector = args
         .common
         .connector(name, RetryFor::Forever, interrupt, None);
+
     let config = Config::new(
         args.common.work_queue(),
         args.job_queues(&args.common).ok()?,
