@@ -92,12 +92,15 @@ impl Broker {
         report: &Report,
     ) -> Result<Self, Fault> {
         let is_private = chooses_private(common, report);
+
         let mut options = within(given, &[Scope::Credentials, Scope::Call]);
         Name::Url.remove_from(&mut options);
         options.push(Name::Url.with_value(url));
+
         let retry_for = Name::RetryFor.value(given);
         let mut shared = options.clone();
         Name::RetryFor.remove_from(&mut shared);
+
         Ok(Self {
             store: store(common, report)?,
             is_private,
@@ -125,10 +128,9 @@ impl Broker {
             }
             other => other,
         };
-        let (name, retry_for) = (
-            self.connection_name.clone(),
-            self.retry_for.unwrap_or(retry_for),
-        );
+        let retry_for = self.retry_for.unwrap_or(retry_for);
+
+        let name = self.connection_name.clone();
         self.common
             .connector(name, retry_for, interrupt.clone(), management)
     }
@@ -156,16 +158,19 @@ impl Broker {
     /// set, the line repeats the job's command and input list where possible, instead of only naming the job.
     pub fn next_line(&self, job: &Job, needs_list: bool) -> String {
         let redirection = destination::redirection(job);
-        let whole = whole_line(job, &self.access_options, &redirection).filter(|_| needs_list);
-        whole.unwrap_or_else(|| self.resume_hint(&job.name) + &redirection)
+        match whole_line(job, &self.access_options, &redirection) {
+            Some(line) if needs_list => line,
+            _ => self.resume_hint(&job.name) + &redirection,
+        }
     }
 
     /// Builds the error for an attempt to run `job` while another process is already running it.
     pub fn is_running(&self, job: &Job) -> Fault {
-        let (name, lock) = (&job.name, job.lock_file());
-        let elsewhere = (job.store() != self.store).then(|| job.record.host.clone());
-        match (lock.other_machine(), elsewhere) {
-            (Some(machine), _) if lock.is_flocked() => {
+        let name = &job.name;
+        let lock = job.lock_file();
+
+        let machine = match lock.other_machine() {
+            Some(machine) if lock.is_flocked() => {
                 let text = format!(
                     "job {name} is running on {machine}; if that machine has crashed and left its lock on NFS, remove \
                      the lock:"
@@ -173,23 +178,30 @@ impl Broker {
                 let remove = format!("rm {}", quoted(lock.0.as_os_str().as_encoded_bytes()));
                 return Fault::new(Kind::NotAccepted, text).with_commands(vec![remove]);
             }
-            (Some(machine), _) | (None, Some(machine)) => {
-                return Fault::new(
-                    Kind::NotAccepted,
-                    format!("job {name} is running on {machine}"),
-                );
-            }
-            (None, None) => {}
-        }
+            Some(machine) => machine,
+            None if job.store() != self.store => job.record.host.clone(),
+            None => return self.is_running_here(job),
+        };
+
+        Fault::new(
+            Kind::NotAccepted,
+            format!("job {name} is running on {machine}"),
+        )
+    }
+
+    fn is_running_here(&self, job: &Job) -> Fault {
+        let name = &job.name;
         let mut commands = vec![self.job_hint("status --watch", name)];
         let mut purpose = "to watch it";
+
         let recorded = job.record.work().options;
-        let is_new = |it: &&GivenOption| recorded.iter().all(|old| old.word != it.word);
+        let is_new = |host: &&GivenOption| recorded.iter().all(|old| old.word != host.word);
         let hosts: Vec<_> = self.hosts.iter().filter(is_new).map(host_option).collect();
         if !hosts.is_empty() {
             purpose = "to watch it, or to add these hosts";
             commands.push(self.hint(&format!("{} {}", name.as_option("--job"), hosts.join(" "))));
         }
+
         Fault::new(
             Kind::NotAccepted,
             format!("job {name} is running; {purpose}:"),
@@ -254,6 +266,7 @@ pub fn with_connection<T>(
         let _ = connection.close();
         Ok(result)
     };
+
     connector.connect_with(None, request, |fault| {
         report.warn(&format!("{fault}; retrying"));
     })
@@ -262,12 +275,11 @@ pub fn with_connection<T>(
 /// Returns the directory with the job records of the broker that `common` selects. If that is the user's private local
 /// broker, the records are inside the broker's own directory, so that they are deleted with its data.
 pub fn store(common: &Common, report: &Report) -> Result<Store, Fault> {
-    store_of(
-        (!chooses_private(common, report))
-            .then(|| common.url())
-            .as_deref(),
-        report,
-    )
+    if chooses_private(common, report) {
+        store_of(None, report)
+    } else {
+        store_of(Some(&common.url()), report)
+    }
 }
 
 /// Returns the directory with the job records of the broker at `url`, or of the user's private local broker if `url` is
@@ -278,6 +290,7 @@ pub fn store_of(url: Option<&str>, report: &Report) -> Result<Store, Fault> {
     } else {
         private::directory(report)?.join("jobs")
     };
+
     check_state_owner(&path)?;
     Ok(Store(path))
 }
@@ -285,6 +298,7 @@ pub fn store_of(url: Option<&str>, report: &Report) -> Result<Store, Fault> {
 fn store_name(url: &str) -> Result<String, Fault> {
     let nodes = split_urls(url).into_iter().map(Endpoint::parse);
     let nodes = nodes.map(|node| node.map(|node| format!("{}/{}", node.address(), node.vhost)));
+
     // Use the smallest node address, so that the name does not depend on the order of a cluster's URLs.
     let first = nodes.collect::<Result<Vec<_>, _>>()?.into_iter().min();
     Ok(file_name(&first.unwrap_or_default()))
@@ -310,8 +324,9 @@ fn host_option(option: &GivenOption) -> String {
 /// Returns the `given` URL and credential options as shell text without passwords, each preceded by a space.
 fn access_options(given: &[GivenOption]) -> String {
     let is_for_access =
-        |it: &&GivenOption| Name::Url.matches(it) || Scope::Credentials.has(&it.name);
+        |option: &&GivenOption| Name::Url.matches(option) || Scope::Credentials.has(&option.name);
     let options = given.iter().filter(is_for_access);
+
     let words = options.flat_map(|option| {
         let value = without_password(&option.value().to_string_lossy());
         [" --", &option.name, " ", &quoted(value.as_bytes())].map(str::to_owned)

@@ -15,7 +15,7 @@ use work_queue::output::{Report, is_stdout_piped, stdout_file};
 const FILE: &str = "stdout.json";
 
 static WAS_EMPTY: LazyLock<bool> =
-    LazyLock::new(|| stdout_file().is_some_and(|it| it.metadata().is_ok_and(|it| it.len() == 0)));
+    LazyLock::new(|| stdout_file().is_some_and(|file| is_empty(file.metadata())));
 
 #[derive(Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -63,32 +63,37 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
             redirection(job).trim_start()
         ));
     }
-    let Some(Output {
-        to,
-        after,
-        is_appended,
-    }) = read(job)
-    else {
+
+    let Some(output) = read(job) else {
         return;
     };
-    let count = printed(totals).saturating_sub(after);
+    let count = printed(totals).saturating_sub(output.after);
+    if count == 0 {
+        return;
+    }
+
     let inputs = counted(count, "finished input");
-    match &to {
-        _ if count == 0 => return,
+    match &output.to {
         Destination::File(path) => {
-            let is_empty = || path.to_path().metadata().is_ok_and(|it| it.len() == 0);
-            if !(is_empty() || (*WAS_EMPTY && to == Destination::of_stdout())) {
+            let is_stdout = output.to == Destination::of_stdout();
+            let was_emptied = is_empty(path.to_path().metadata()) || (*WAS_EMPTY && is_stdout);
+            if !was_emptied {
                 return;
             }
-            let is_stdout = to == Destination::of_stdout();
+
             // Do not warn if the output file was opened with `>>`. That never truncates a file, so the file is empty
             // because something else, such as log rotation, has emptied it.
-            if !(if is_stdout { is_stdout_appended() } else { is_appended }) {
-            report.warn_always(&format!(
-                "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; next \
-                 time, append with `>>`",
-                display(std::slice::from_ref(path))
-            ));
+            let is_appended = if is_stdout {
+                is_stdout_appended()
+            } else {
+                output.is_appended
+            };
+            if !is_appended {
+                report.warn_always(&format!(
+                    "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; \
+                     next time, append with `>>`",
+                    display(std::slice::from_ref(path))
+                ));
             }
         }
         Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
@@ -98,6 +103,7 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
         Destination::Pipe => {}
         Destination::Terminal | Destination::Other => return,
     }
+
     let _ = fs::remove_file(job.file(FILE));
 }
 
@@ -105,20 +111,21 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
 /// information is used only in messages to the user.
 pub fn remember(job: &Job, totals: Totals) {
     let to = Destination::of_stdout();
-    let (earlier, is_appended) = (read(job).filter(|it| it.to == to), is_stdout_appended());
-    if earlier
-        .as_ref()
-        .is_none_or(|it| it.is_appended != is_appended)
-    {
-        let after = earlier.map_or(printed(totals), |it| it.after);
-        let json = serde_json::to_vec(&Output {
-            to,
-            after,
-            is_appended,
-        })
-        .unwrap_or_default();
-        let _ = replace_file(&job.file(FILE), &json);
-    }
+    let is_appended = is_stdout_appended();
+
+    let after = match read(job).filter(|earlier| earlier.to == to) {
+        Some(earlier) if earlier.is_appended == is_appended => return,
+        Some(earlier) => earlier.after,
+        None => printed(totals),
+    };
+
+    let output = Output {
+        to,
+        after,
+        is_appended,
+    };
+    let json = serde_json::to_vec(&output).unwrap_or_default();
+    let _ = replace_file(&job.file(FILE), &json);
 }
 
 /// Warns if repeating the command line would truncate the file to which stdout is redirected.
@@ -126,6 +133,7 @@ pub fn warn_about_overwriting(report: &Report) {
     let identity = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
     // If stderr goes to the same file as stdout, the file is a log rather than a result, and needs no warning.
     let is_log = fstat(io::stdout()).map(identity) == fstat(io::stderr()).map(identity);
+
     if stdout_file().is_some() && !is_stdout_appended() && !is_log {
         report.warn_always(
             "repeating this command line would empty the file after `>`, and print only the remaining output; append \
@@ -159,25 +167,30 @@ fn appending_to(path: &Path) -> String {
 pub fn stdout_path() -> Option<PathBuf> {
     fs::read_link("/proc/self/fd/1")
         .ok()
-        .filter(|it| it.is_file())
+        .filter(|path| path.is_file())
 }
 
 /// Returns the message that `worker logs` prints for an input of `job` that has no log file.
 pub fn instead_of_log(job: &Job) -> String {
-    let place = match read(job).map(|it| it.to) {
+    let place = match read(job).map(|output| output.to) {
         Some(Destination::File(path)) => display(&[path]),
         Some(Destination::Pipe) => "a pipe".to_owned(),
         Some(Destination::Terminal) => "the terminal".to_owned(),
         Some(Destination::Other) | None => "the stdout of `worker run`".to_owned(),
     };
-    let latest = if read(job).is_some_and(|it| it.after > 0) {
+    let latest = if read(job).is_some_and(|output| output.after > 0) {
         "latest "
     } else {
         ""
     };
+
     format!(
         "the job's {latest}output went to {place}; next time, add --log-dir DIR to keep a log for each input"
     )
+}
+
+fn is_empty(metadata: io::Result<fs::Metadata>) -> bool {
+    metadata.is_ok_and(|metadata| metadata.len() == 0)
 }
 
 fn is_stdout_appended() -> bool {

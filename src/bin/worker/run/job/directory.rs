@@ -33,6 +33,7 @@ pub fn restart_in_directory(
             || is_one_of(option, &[Name::Sshloginfile, Name::Joblog])
             || Scope::Credentials.has(&option.name)
     };
+
     let restart = || -> io::Result<io::Error> {
         let mut command = Command::new(env::current_exe()?);
         command.args(call);
@@ -47,10 +48,14 @@ pub fn restart_in_directory(
         if !words.is_empty() {
             command.arg("--").args(words);
         }
-        command.envs(common.has_url().then(|| ("AMQP_URL", common.url())));
+
+        if common.has_url() {
+            command.env("AMQP_URL", common.url());
+        }
         command.env_remove(CONCEALED).env("PWD", &directory);
         Ok(command.current_dir(&directory).exec())
     };
+
     let (Ok(error) | Err(error)) = restart();
     let text = format!(
         "cannot run job {} in {}: {error}",
@@ -70,12 +75,14 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     let Some(workdir) = Name::Workdir.value(&given).map(PathBuf::from) else {
         return Ok(given);
     };
+
     let mut work = job.record.work();
     work.override_with(&given);
     let hosts = within(&work.options, &[Scope::Hosts]);
     if !hosts.is_empty() && job.record.list_directory().is_dir() {
         return Ok(given);
     }
+
     let mut recorded = job.record.work();
     let directory = if hosts.iter().all(|option| option.value() == ":") {
         Name::Workdir.remove_from(&mut given);
@@ -87,11 +94,13 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     } else {
         working_directory()?
     };
+
     let joblog = job.record.joblog().map(|path| {
         let name = path.strip_prefix(job.record.directory());
         let moved = name.map_or_else(|_| path.clone(), |name| directory.join(name));
         moved.into_os_string().into()
     });
+
     job.advance(Transition::Relocated {
         directory: directory.into_os_string().into(),
         work: recorded,
@@ -102,11 +111,8 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
 
 /// If `work` has a `--workdir` below the directory `from`, rewrites it to the same relative path below `to`.
 fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
-    for option in work
-        .options
-        .iter_mut()
-        .filter(|it| Name::Workdir.matches(it))
-    {
+    let options = work.options.iter_mut();
+    for option in options.filter(|option| Name::Workdir.matches(option)) {
         if let Ok(rest) = Path::new(option.value()).strip_prefix(from) {
             *option = Name::Workdir.with_value(to.join(rest));
         }
@@ -117,11 +123,13 @@ fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
 /// directory is not created, because it would lack the job's input files.
 fn existing(directory: &Path) -> Result<PathBuf, Fault> {
     let found = directory.canonicalize().and_then(|path| {
-        let is_directory = path.is_dir();
-        is_directory
-            .then_some(path)
-            .ok_or(io::ErrorKind::NotADirectory.into())
+        if path.is_dir() {
+            Ok(path)
+        } else {
+            Err(io::ErrorKind::NotADirectory.into())
+        }
     });
+
     found.map_err(|error| {
         let text = format!("cannot use --workdir {}: {error}", directory.display());
         Fault::new(Kind::Config, text)

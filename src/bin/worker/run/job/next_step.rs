@@ -20,15 +20,16 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
         (_, Some(reason)) => format!("job {name} has stopped, because {reason}; to continue:"),
         (_, None) => format!("job {name} has stopped; to continue:"),
     };
+
     let is_gone = figures.state == State::Failed && figures.dead == 0;
     let needs_list = is_gone || !has_queue || figures.state == State::Incomplete;
     let line = broker.next_line(job, needs_list);
+
     report.note(&text);
     report.line_on_stderr(&format!("  {line}"));
-    if let Some(placeholder) = ["<INPUTS>", "<LIST>"]
-        .into_iter()
-        .find(|it| line.contains(it))
-    {
+
+    let mut placeholders = ["<INPUTS>", "<LIST>"].into_iter();
+    if let Some(placeholder) = placeholders.find(|placeholder| line.contains(placeholder)) {
         report.note(&format!(
             "replace {placeholder} with the job's whole list, which the job does not keep"
         ));
@@ -43,10 +44,13 @@ pub(super) fn note_retries(
     connector: &Connector,
     report: &Report,
 ) {
-    let is_wanted = figures.left > 0 && !report.is_json() && !report.is_quiet();
-    let Some(Ok(config)) = is_wanted.then(|| admin_config(connector, &job.name)) else {
+    if figures.left == 0 || report.is_json() || report.is_quiet() {
+        return;
+    }
+    let Ok(config) = admin_config(connector, &job.name) else {
         return;
     };
+
     let lists = (job.record.queues.later_lists > 0).then(|| job.record.batches());
     if let count @ 1.. = admin::awaiting_retry(&config, lists).min(figures.left) {
         let hint = broker.job_hint("history list --failed", &job.name);
@@ -64,13 +68,18 @@ pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
     if !job.record.has_succeeded() || !queues.has_stale_tasks {
         return false;
     }
+
     let count = |connection: &mut _| Leftovers::count(connection, &job.name);
     let leftovers = with_connection(&connector.without_retries(), report, count);
-    let idle = leftovers.ok().flatten().filter(|it| it.consumers == 0);
-    let stale = idle.map(|it| it.tasks + it.dead);
+    let idle = leftovers
+        .ok()
+        .flatten()
+        .filter(|queue| queue.consumers == 0);
+    let stale = idle.map(|queue| queue.tasks + queue.dead);
     let Some(count) = stale.filter(|count| (1..=queues.stale_tasks).contains(count)) else {
         return false;
     };
+
     report.note(&format!(
         "job {} is done; its queue still has {} of an earlier list, which will not run",
         job.name,
@@ -85,24 +94,26 @@ pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
 pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
     let record = &job.record;
     let source = record.source.as_ref().filter(|_| job.has_digests())?;
+
     let mut options = record.typed_options();
     options.retain(|option| !source.options().contains(option));
     options.extend_from_slice(source.options());
-    let name = (!record.consults_others).then(|| format!(" {}", job.name.as_option("-q")));
-    let run = format!(
-        "worker run --resume{}{access_options}",
-        name.unwrap_or_default()
-    );
-    let (options, command) = (display(&options), display(&record.command));
+
+    let name = if record.consults_others {
+        String::new()
+    } else {
+        format!(" {}", job.name.as_option("-q"))
+    };
+    let run = format!("worker run --resume{name}{access_options}");
+    let options = display(&options);
+    let command = display(&record.command);
     let mut parts = vec![&run, &options, "--", &command, source.lists()];
     parts.retain(|part| !part.is_empty());
     let line = parts.join(" ");
-    Some(
-        if working_directory().is_ok_and(|it| record.continues_in(&it)) {
-            line + redirection
-        } else {
-            let directory = display(&[record.list_directory().as_path().into()]);
-            format!("(cd {directory} && {line}){redirection}")
-        },
-    )
+
+    if working_directory().is_ok_and(|directory| record.continues_in(&directory)) {
+        return Some(line + redirection);
+    }
+    let directory = display(&[record.list_directory().as_path().into()]);
+    Some(format!("(cd {directory} && {line}){redirection}"))
 }

@@ -29,10 +29,13 @@ const AGES: [(&str, Duration); 4] = [
 /// Fails if the user's private local broker is too close to its limit on open files to take a new job. The broker's
 /// last free file descriptors are reserved for resuming and deleting the existing jobs.
 pub fn check_room(broker: &Broker, report: &Report) -> Result<(), Fault> {
-    let files = broker.is_private.then(|| private::lack_of_files(report));
-    let Some(files) = files.flatten() else {
+    if !broker.is_private {
+        return Ok(());
+    }
+    let Some(files) = private::lack_of_files(report) else {
         return Ok(());
     };
+
     let text = format!(
         "the private broker has no room for a new job: it has {} of at most {} files open, and needs the rest for \
          resuming and for a restart. Each old job keeps some files open. {}, or delete old jobs; the command below \
@@ -51,13 +54,19 @@ pub fn remind(broker: &Broker, report: &Report) {
     if report.is_quiet() || !io::stderr().is_terminal() {
         return;
     }
+
     let file = broker.store.0.join(REMINDER_FILE);
     let reminded = fs::metadata(&file).and_then(|file| file.modified());
     if reminded.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < DAY)) {
         return;
     }
+
     let jobs = leftover_jobs(broker);
-    if jobs.len() >= MANY_JOBS && fs::write(file, "\n").is_ok() {
+    if jobs.len() < MANY_JOBS {
+        return;
+    }
+
+    if fs::write(file, "\n").is_ok() {
         report.note(&format!(
             "the broker keeps {}; the command below lists the older jobs, and deletes them if you add --yes:",
             counted(jobs.len() as u64, "unfinished or failed job")

@@ -24,6 +24,7 @@ pub fn delete_jobs(
         report.note("no job is that old");
         return Ok(ExitCode::DONE);
     }
+
     if consent == Consent::Missing {
         warn_about_ledgers(jobs, report);
         let jobs = counted(jobs.len() as u64, "job");
@@ -33,6 +34,7 @@ pub fn delete_jobs(
         );
         return Err(Fault::new(Kind::Other, text));
     }
+
     let mut code = ExitCode::DONE;
     let mut bar = SendBar::new(report.is_quiet());
     for (done, job) in (0..).zip(jobs) {
@@ -50,6 +52,7 @@ pub fn delete_jobs(
             }
         }
     }
+
     report.result().map(|()| code)
 }
 
@@ -76,22 +79,13 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     let (Some(lock), true) = (lock, job.reload()?.is_some_and(is_same)) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
-    let count = |connection: &mut _| Leftovers::count(connection, &job.name);
-    // Retries and dead letters that are left from an earlier input list of the job do not prevent the deletion.
-    let queues = &job.record.queues;
-    let stale = if queues.has_stale_tasks {
-        queues.stale_tasks
-    } else {
-        0
-    };
-    let has_tasks = |it: Leftovers| it.tasks + it.dead > stale;
-    if job.record.has_succeeded()
-        && with_connection(connector, report, count)?.is_some_and(has_tasks)
-    {
+
+    if job.record.has_succeeded() && has_added_tasks(job, connector, report)? {
         let text = "its queue has tasks that were added later; `worker delete` deletes the job together with those \
             tasks";
         return Err(Fault::new(Kind::Other, text));
     }
+
     let config = deletion_config(connector, job, report)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
     match admin::run(Action::Delete(Consent::Given), &config, &mut silent) {
@@ -99,6 +93,20 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
         _ => job.remove(lock),
     }
     Ok(())
+}
+
+/// Whether the queues of `job` hold more than the retries and dead letters that are left from its earlier input lists.
+fn has_added_tasks(job: &Job, connector: &Connector, report: &Report) -> Result<bool, Fault> {
+    let queues = &job.record.queues;
+    let stale = if queues.has_stale_tasks {
+        queues.stale_tasks
+    } else {
+        0
+    };
+
+    let count = |connection: &mut _| Leftovers::count(connection, &job.name);
+    let leftovers = with_connection(connector, report, count)?;
+    Ok(leftovers.is_some_and(|leftovers| leftovers.tasks + leftovers.dead > stale))
 }
 
 /// Runs `worker delete`, and also removes the record of the queue's job if there is one.
@@ -109,7 +117,9 @@ pub fn delete_queue(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let result = admin::run(Action::Delete(consent), config, report);
-    let job = store_of(Some(&common.url()), report).and_then(|it| it.find(&config.queue.name));
+    let job =
+        store_of(Some(&common.url()), report).and_then(|store| store.find(&config.queue.name));
+
     match (&result, job) {
         (Err(fault), Ok(Some(job))) if has_no_queue(fault) => delete_record(&job, consent, report)?,
         (Ok(_), Ok(Some(job))) => {
@@ -133,6 +143,7 @@ pub fn delete_if_elsewhere(
     let Some((job, Reach::OtherMachine)) = find_job(name, common, report)? else {
         return Ok(false);
     };
+
     delete_record(&job, consent, report)?;
     report.note(&format!(
         "the job's queues stay in the private broker of {}",
@@ -153,6 +164,7 @@ fn delete_record(job: &Job, consent: Consent, report: &mut Report) -> Result<(),
         }
         (Consent::Given, Some(lock)) => job.remove(lock),
     }
+
     emit(name, report);
     report.result()
 }

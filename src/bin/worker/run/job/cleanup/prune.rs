@@ -18,9 +18,8 @@ pub fn prune(earlier: &[Job], connector: &Connector, report: &mut Report) {
     let connector = connector.without_retries();
     let old = earlier.iter().skip(KEPT_JOBS - 1);
     for job in old.filter(|job| job.record.has_succeeded() && !job.record.queues.is_pruned) {
-        if delete(job, amends_line(job, earlier), &connector, report)
-            .is_err_and(|fault| fault.is_transient())
-        {
+        let deleted = delete(job, amends_line(job, earlier), &connector, report);
+        if deleted.is_err_and(|fault| fault.is_transient()) {
             return;
         }
     }
@@ -51,15 +50,18 @@ fn delete(
     let Some(lock) = job.try_lock()? else {
         return Ok(());
     };
+
     // Read the job's record again, and skip the job if its start time has changed. In that case a new job has taken the
     // name, or the job was resumed with a new input list.
     let is_same = |now: &Job| now.record.started_ms == job.record.started_ms;
     let Some(mut job) = job.reload()?.filter(is_same) else {
         return Ok(());
     };
+
     if !admin::delete_if_empty(&deletion_config(connector, &job, report)?, report)? {
         return Ok(());
     }
+
     if job.record.keeps_ledger || amends_line {
         return job.advance(Transition::Pruned);
     }

@@ -38,7 +38,9 @@ impl DigestFile {
         if count == 0 {
             return Ok(take(&mut std::iter::empty()));
         }
-        let (mut file, mut result) = (BufReader::new(File::open(directory.join(FILE))?), Ok(()));
+
+        let mut file = BufReader::new(File::open(directory.join(FILE))?);
+        let mut result = Ok(());
         let taken = take(&mut (0..count).map_while(|_| {
             let mut digest = Digest::default();
             result = file.read_exact(&mut digest);
@@ -53,6 +55,7 @@ impl DigestFile {
         let mut options = File::options();
         options.append(true).create(true).mode(0o600);
         let file = options.open(directory.join(FILE))?;
+
         let count = inputs.min(MAX_DIGESTS + 1);
         file.set_len(Self::count(directory)?.min(count) * SIZE)?;
         file.set_len(count * SIZE)?;
@@ -62,6 +65,7 @@ impl DigestFile {
     pub fn append(&mut self, digests: &[Digest]) -> io::Result<()> {
         let room = usize::try_from(MAX_DIGESTS + 1 - self.count).unwrap_or(usize::MAX);
         let digests = &digests[..digests.len().min(room)];
+
         self.file.write_all(digests.as_flattened())?;
         self.count += digests.len() as u64;
         Ok(())

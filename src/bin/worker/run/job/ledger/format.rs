@@ -69,25 +69,32 @@ pub(super) fn read_text(from: &mut impl BufRead) -> io::Result<Option<String>> {
 fn parse(line: &str) -> Option<(Entry, Size)> {
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["held", position, total, ending, ref stderr @ ..] if stderr.len() < 2 => {
-            let ending = (ending != UNKNOWN).then(|| ending.parse()).transpose();
-            let entry = Entry::Held(position.parse().ok()?, ending.ok()?);
-            let (total, stderr) = (
-                total.parse().ok()?,
-                stderr.first().unwrap_or(&"0").parse().ok()?,
-            );
+            let ending = match ending {
+                UNKNOWN => None,
+                known => Some(known.parse().ok()?),
+            };
+            let entry = Entry::Held(position.parse().ok()?, ending);
+
+            let total = total.parse().ok()?;
+            let stderr = stderr.first().unwrap_or(&"0").parse().ok()?;
             (stderr <= total).then_some((entry, Size { total, stderr }))
         }
         ["list", inputs] => {
-            let inputs = inputs.parse().ok().filter(|it| *it <= MAX_DIGESTS)?;
+            let inputs = inputs.parse().ok().filter(|count| *count <= MAX_DIGESTS)?;
             Some((Entry::NewList(inputs), Size::default()))
         }
         [word, first, end] => {
-            let (first, end): (u64, u64) = (first.parse().ok()?, end.parse().ok()?);
+            let first: u64 = first.parse().ok()?;
+            let end: u64 = end.parse().ok()?;
+            if end.checked_sub(first)? > MAX_RANGE {
+                return None;
+            }
+
             let entry = match word {
                 "listed" => Entry::Listed(first..end),
                 ending => Entry::Settled(first..end, ending.parse().ok()?),
             };
-            (end.checked_sub(first)? <= MAX_RANGE).then_some((entry, Size::default()))
+            Some((entry, Size::default()))
         }
         _ => None,
     }
@@ -101,11 +108,13 @@ pub fn replay(
 ) -> io::Result<u64> {
     let length = from.seek(SeekFrom::End(0))?;
     from.rewind()?;
+
     let mut offset = 0;
     while let Some(text) = read_text(from)? {
         let Some((entry, Size { total: size, .. })) = parse(&text) else {
             break;
         };
+
         let mut end = offset + text.len() as u64 + 1;
         if matches!(entry, Entry::Held(..)) {
             if size >= length.saturating_sub(end) {
@@ -119,6 +128,7 @@ pub fn replay(
             }
             end += size + 1;
         }
+
         let entry = match entry {
             Entry::Settled(positions, Ending::Dead) => Entry::Failed(positions),
             Entry::Held(position, Some(Ending::Dead)) => {

@@ -71,21 +71,15 @@ impl Journal {
     pub fn open(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<Self> {
         let path = directory.join(FILE);
         if !path.try_exists()? && legacy::exists(directory) {
-            replace(directory, |to| {
-                legacy::read(directory, batch, |entry, size, output| {
-                    let size = Size {
-                        total: size,
-                        stderr: 0,
-                    };
-                    write_entry(to, entry, size, |to| io::copy(output, to).map(drop))
-                })
-            })?;
+            convert_legacy(directory, batch)?;
         }
         legacy::remove(directory);
+
         let mut options = File::options();
         options.read(true).write(true).create(true).mode(0o600);
         let file = Arc::new(options.open(path)?);
         write_in_place(&file);
+
         let mut offsets = Table::default();
         let end = format::replay(&mut BufReader::new(&*file), |entry, offset| {
             ledger.apply(entry);
@@ -94,6 +88,7 @@ impl Journal {
             }
         })?;
         file.set_len(end)?;
+
         let mut journal = Self {
             directory: directory.to_owned(),
             syncer: Syncer::start(Arc::clone(&file), directory)?,
@@ -130,11 +125,13 @@ impl Journal {
     pub fn append(&mut self, entry: &Entry, output: &Output) -> io::Result<()> {
         let size = match entry {
             Entry::Held(position, _) => {
-                let (stderr, mut file) = (output.stderr.size()?, &*self.file);
+                let stderr = output.stderr.size()?;
                 let size = Size {
                     total: output.stdout.size()? + stderr,
                     stderr,
                 };
+
+                let mut file = &*self.file;
                 file.seek(SeekFrom::Start(self.end))?;
                 let mut to = BufWriter::new(file);
                 write_entry(&mut to, entry, size, |to| {
@@ -142,6 +139,7 @@ impl Journal {
                     output.stderr.copy_to(to)
                 })?;
                 to.flush()?;
+
                 self.offsets.set(*position, self.end + 1);
                 self.held_bytes += size.total;
                 format::line(entry, size).len() as u64 + size.total + 1
@@ -152,6 +150,7 @@ impl Journal {
                 line.len() as u64
             }
         };
+
         self.end += size;
         self.syncer.request();
         Ok(())
@@ -163,6 +162,7 @@ impl Journal {
         let offset = self.offsets.get(position).checked_sub(1);
         let mut file = &*self.file;
         file.seek(SeekFrom::Start(offset.ok_or_else(damaged)?))?;
+
         let mut reader = BufReader::new(file);
         let (_, size) = format::read_line(&mut reader)?.ok_or_else(damaged)?;
         Ok((reader.take(size.total), size))
@@ -180,6 +180,7 @@ impl Journal {
         if self.end > self.limit {
             self.compact(ledger, SLACK);
         }
+
         if self.allocated < self.end + RESERVE {
             match allocate(&self.file, self.end, 2 * RESERVE) {
                 Err(error @ (Errno::NOSPC | Errno::DQUOT)) => return Room::Low(error.into()),
@@ -187,6 +188,7 @@ impl Journal {
                 _ => self.allocated = self.end + 2 * RESERVE,
             }
         }
+
         self.syncer.take_error().map_or(Room::Enough, Room::Low)
     }
 
@@ -223,6 +225,7 @@ impl Journal {
                 _ => to.write_all(format::line(&entry, Size::default()).as_bytes()),
             })
         })?;
+
         self.file = Arc::new(file);
         self.syncer.set_file(Arc::clone(&self.file));
         self.end = self.file.metadata()?.len();
@@ -233,9 +236,13 @@ impl Journal {
     /// Rebuilds `offsets`, the table that locates the stored task outputs, by reading the file after it was rewritten.
     /// This is a separate pass to save memory: the rewrite still needs the old table, so both would exist at once.
     fn index(&mut self) -> io::Result<()> {
-        (self.offsets, self.held_bytes) = (Table::default(), 0);
-        let (mut reader, mut offset) = (BufReader::new(&*self.file), 0);
+        self.offsets = Table::default();
+        self.held_bytes = 0;
+
+        let mut reader = BufReader::new(&*self.file);
         reader.rewind()?;
+
+        let mut offset = 0;
         while let Some((entry, size)) = format::read_line(&mut reader)? {
             let start = offset;
             offset += format::line(&entry, size).len() as u64;
@@ -248,6 +255,16 @@ impl Journal {
         }
         Ok(())
     }
+}
+
+/// Writes a ledger file with the outcomes that release 0.4.0 has stored in `directory`.
+fn convert_legacy(directory: &Path, batch: &str) -> io::Result<File> {
+    replace(directory, |to| {
+        legacy::read(directory, batch, |entry, total, output| {
+            let size = Size { total, stderr: 0 };
+            write_entry(to, entry, size, |to| io::copy(output, to).map(drop))
+        })
+    })
 }
 
 fn write_entry<W: Write>(
@@ -271,10 +288,12 @@ fn replace(
 ) -> io::Result<File> {
     let new = NamedTempFile::new_in(directory)?;
     write_in_place(new.as_file());
+
     let mut to = BufWriter::new(new.as_file());
     write(&mut to)?;
     to.flush()?;
     drop(to);
+
     new.as_file().sync_data()?;
     let file = new.persist(directory.join(FILE))?;
     // The error is ignored, because some file systems cannot sync a directory.

@@ -44,6 +44,7 @@ pub(super) fn read(
             }
         }
     }
+
     if let Some(mut spool) = open(&directory.join(SPOOL))? {
         for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
             // An input with stored output but no logged success gets the ending `None` (unknown). Its task either was
@@ -57,6 +58,7 @@ pub(super) fn read(
             )?;
         }
     }
+
     successes.iter_from(0).try_for_each(|(position, _)| {
         restore(&Entry::settled(position, Ending::Done), 0, &mut io::empty())
     })
@@ -64,7 +66,9 @@ pub(super) fn read(
 
 /// Returns the offset and the size of each output in `spool` that has not been printed, by input position.
 fn unprinted(spool: &mut BufReader<File>) -> io::Result<Table<(u64, u64)>> {
-    let (length, mut held) = (spool.get_ref().metadata()?.len(), Table::default());
+    let length = spool.get_ref().metadata()?.len();
+
+    let mut held = Table::default();
     while let Some(line) = read_text(spool)? {
         let offset = spool.stream_position()?;
         match parse(&line) {

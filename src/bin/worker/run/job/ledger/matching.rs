@@ -86,6 +86,7 @@ impl Matcher {
             Some(size) => Known::Groups(Groups::new(numbered.collect(), size).into()),
             None => Known::Values(Values::new(numbered, ledger)),
         };
+
         let standing = |position| match (
             ledger.has_succeeded(position),
             ledger.is_delivered(position),
@@ -94,6 +95,7 @@ impl Matcher {
             (true, false) => Standing::Held,
             (true, true) => Standing::Delivered,
         };
+
         Self {
             known,
             standings: (0..=recorded).map(standing).collect(),
@@ -134,10 +136,14 @@ impl Matcher {
                 }
                 Known::Groups(groups) => {
                     found = groups.take(&mut record.body)?;
-                    let is_new = !record.body.is_empty();
-                    is_new.then(|| digest_of(&record.body))
+                    if record.body.is_empty() {
+                        None
+                    } else {
+                        Some(digest_of(&record.body))
+                    }
                 }
             };
+
             for group in found {
                 records.extend(self.keep(group, observe));
             }
@@ -161,16 +167,18 @@ impl Matcher {
             .get(index)
             .copied()
             .unwrap_or(Standing::Unfinished);
-        observe(
-            &record,
-            if standing == Standing::Unfinished {
-                Match::Unfinished
-            } else {
-                Match::Done
-            },
-        );
-        self.removed.count += u64::from(standing == Standing::Delivered);
-        (standing != Standing::Delivered).then_some(record)
+
+        let found = match standing {
+            Standing::Unfinished => Match::Unfinished,
+            Standing::Held | Standing::Delivered => Match::Done,
+        };
+        observe(&record, found);
+
+        if standing == Standing::Delivered {
+            self.removed.count += 1;
+            return None;
+        }
+        Some(record)
     }
 
     /// Gives a new input its position, and returns its record unless another job has done the input.
@@ -183,14 +191,16 @@ impl Matcher {
         self.new.push(digest);
         self.inputs += 1;
         record.number = self.inputs;
+
         let job = self
             .inherited
             .take(&digest)
-            .and_then(|it| it.try_into().ok());
+            .and_then(|job| job.try_into().ok());
         observe(&record, job.map_or(Match::New, Match::Inherited));
         if job.is_none() {
             return Some(record);
         }
+
         self.removed.count += 1;
         self.removed.inherited.push(record.number);
         None
@@ -269,12 +279,18 @@ impl Values {
                 self.in_order += 1;
                 return Some(next.position.into());
             }
-            rest.sort_unstable_by_key(|it| (key(&it.digest), !it.has_succeeded, it.position));
+            rest.sort_unstable_by_key(|value| {
+                (key(&value.digest), !value.has_succeeded, value.position)
+            });
             self.is_sorted = true;
         }
-        let first = rest.partition_point(|it| key(&it.digest) < key(digest));
+
+        let first = rest.partition_point(|value| key(&value.digest) < key(digest));
         let next = first + rest.get(first)?.taken as usize;
-        let position = rest.get(next).filter(|it| it.digest == *digest)?.position;
+        let position = rest
+            .get(next)
+            .filter(|value| value.digest == *digest)?
+            .position;
         rest[first].taken += 1;
         Some(position.into())
     }
@@ -305,33 +321,40 @@ impl Groups {
     /// Matches the lines at the start of `body` against the groups of lines (`-n`) that the job had before it was
     /// resumed. Removes the matched lines from `body`, and returns the groups that are now complete.
     fn take(&mut self, body: &mut Vec<u8>) -> Result<Vec<ListRecord>, Mismatch> {
-        let (mut found, mut taken) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut taken = 0;
+
         for line in body.split_inclusive(|byte| Some(byte) == body.last()) {
             let Some((position, digest)) = self.expected.front().copied() else {
                 break;
             };
+
             taken += line.len();
             self.body.extend_from_slice(line);
             self.hash.update(line);
             self.lines += 1;
+
             if truncated(self.hash.clone().finish()) == digest {
-                found.push(ListRecord::new(
-                    position.into(),
-                    mem::take(&mut self.body),
-                    b"",
-                ));
-                (self.hash, self.lines) = (Context::new(&SHA256), 0);
+                let group = mem::take(&mut self.body);
+                found.push(ListRecord::new(position.into(), group, b""));
+                self.hash = Context::new(&SHA256);
+                self.lines = 0;
                 self.expected.pop_front();
             } else if self.lines >= self.size {
                 return Err(self.mismatch());
             }
         }
+
         body.drain(..taken);
         Ok(found)
     }
 
     fn mismatch(&self) -> Mismatch {
-        Mismatch(self.expected.front().map_or(0, |(it, _)| (*it).into()))
+        Mismatch(
+            self.expected
+                .front()
+                .map_or(0, |(position, _)| (*position).into()),
+        )
     }
 }
 

@@ -64,15 +64,19 @@ impl Merger {
                 Err(_) => added.push(input),
             }
         }
+
         self.inputs.append(&mut added);
         self.inputs.sort_by_key(Input::key);
         self.jobs += 1;
     }
 
     pub fn finish(self) -> Verdicts {
-        let inherited = self.inputs.iter().filter(|it| it.is_done && !it.is_own);
+        let inherited = self
+            .inputs
+            .iter()
+            .filter(|input| input.is_done && !input.is_own);
         Verdicts {
-            inherited: inherited.map(|it| (it.digest, it.job)).collect(),
+            inherited: inherited.map(|input| (input.digest, input.job)).collect(),
             ..self.verdicts
         }
     }
@@ -97,9 +101,11 @@ impl Merger {
             position,
             is_own,
         };
+
         let numbered = (1..).zip(digests).filter(|(_, digest)| *digest != LOST);
         let mut inputs: Vec<Input> = numbered.map(input).collect();
-        inputs.sort_unstable_by_key(|it| (it.key(), !it.is_done, it.position));
+
+        inputs.sort_unstable_by_key(|input| (input.key(), !input.is_done, input.position));
         for equal in inputs.chunk_by_mut(|one, other| one.digest == other.digest) {
             for (input, occurrence) in equal.iter_mut().zip(0..) {
                 input.occurrence = occurrence;
@@ -121,6 +127,7 @@ impl Verdicts {
         if newer.is_done {
             self.done_by.insert(position, newer.job);
         }
+
         match (own.is_done, newer.is_done) {
             (false, true) => self.entries.push(Entry::settled(position, Ending::Done)),
             (true, false) => self.entries.push(Entry::Failed(position..position + 1)),
@@ -137,24 +144,28 @@ mod tests {
     /// Each job is a word with a letter per input, in upper case if the input has succeeded. Returns the continued
     /// job as it is after the merge, and the inputs that it inherits.
     fn merged(jobs: &str, continued: usize) -> (String, String) {
-        let (mut merger, mut ledgers) = (Merger::default(), Vec::new());
+        let mut merger = Merger::default();
+        let mut ledgers = Vec::new();
         for (index, job) in jobs.split(' ').enumerate() {
             let mut ledger = Ledger::new(Order::AsFinished);
             for (position, _) in (1..)
                 .zip(job.bytes())
-                .filter(|(_, it)| it.is_ascii_uppercase())
+                .filter(|(_, letter)| letter.is_ascii_uppercase())
             {
                 ledger.apply(&Entry::settled(position, Ending::Done));
             }
-            let digests = job.bytes().map(|it| [it.to_ascii_uppercase(); 16]);
+            let digests = job.bytes().map(|letter| [letter.to_ascii_uppercase(); 16]);
             merger.add(digests, &ledger, index == continued);
             ledgers.push((job, ledger));
         }
-        let (verdicts, (job, mut ledger)) = (merger.finish(), ledgers.swap_remove(continued));
+
+        let verdicts = merger.finish();
+        let (job, mut ledger) = ledgers.swap_remove(continued);
         verdicts
             .entries
             .iter()
             .for_each(|entry| ledger.apply(entry));
+
         let letter = |(position, letter): (u64, char)| {
             if ledger.has_succeeded(position) {
                 letter.to_ascii_uppercase()

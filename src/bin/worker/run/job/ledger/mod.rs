@@ -265,6 +265,7 @@ impl Ledger {
             && position < FIRST_ADDED
             && self.turns.current() != Some(position)
             && !self.states.get(position).is_settled();
+
         if self.is_finished(position) {
             Step::Discard
         } else if is_early || !self.has_stdout {
@@ -280,10 +281,12 @@ impl Ledger {
         if !self.has_stdout || self.totals.held == 0 {
             return None;
         }
+
         let turn = self.turns.current().and_then(|position| {
             let state = self.states.get(position);
             Some((position, state.ending.filter(|_| state.is_held)?))
         });
+
         turn.or_else(|| {
             let mut states = self.states.iter_from(self.due_from);
             let found = states.find(|(_, state)| state.is_held);
@@ -298,6 +301,7 @@ impl Ledger {
             is_held,
             ..State::default()
         };
+
         match entry {
             Entry::Settled(positions, ending) => {
                 for position in positions.clone() {
@@ -318,18 +322,14 @@ impl Ledger {
             Entry::NewList(inputs) => self.begin_list(*inputs),
             Entry::Listed(positions) => {
                 for position in positions.clone() {
-                    let state = self.states.get(position);
-                    self.set(
-                        position,
-                        State {
-                            is_unlisted: false,
-                            ..state
-                        },
-                    );
+                    let mut state = self.states.get(position);
+                    state.is_unlisted = false;
+                    self.set(position, state);
                 }
                 self.turns.push(positions.clone());
             }
         }
+
         let is_settled = |position| self.states.get(position).is_settled();
         while self.turns.current().is_some_and(is_settled) {
             self.turns.advance();
@@ -351,18 +351,22 @@ impl Ledger {
                 self.set(position, unlisted);
             }
         }
+
         for position in FIRST_ADDED..self.next_added {
             if !self.states.get(position).is_held {
                 self.set(position, State::default());
             }
         }
+
         self.totals.is_shared = self.totals.added != Counts::default();
-        (self.turns, self.before_list) = (Turns::default(), Some(inputs));
+        self.turns = Turns::default();
+        self.before_list = Some(inputs);
     }
 
     fn set(&mut self, position: u64, new: State) {
         let old = self.states.set(position, new);
         self.totals.held = self.totals.held + u64::from(new.is_held) - u64::from(old.is_held);
+
         let counts = if position < FIRST_ADDED {
             let count = |state: State| u64::from(state.is_held && state.has_succeeded());
             self.totals.held_successes = self.totals.held_successes + count(new) - count(old);
@@ -382,15 +386,17 @@ impl Ledger {
             let listed = self.turns.all().map(Entry::Listed);
             std::iter::once(Entry::NewList(inputs)).chain(listed)
         });
+
         let states = self.states.iter_from(0);
         let mut states = states
             .filter(|(_, state)| state.has_failed || !state.is_unlisted)
             .peekable();
-        list.chain(std::iter::from_fn(move || {
+        let outcomes = std::iter::from_fn(move || {
             let (first, state) = states.next()?;
             if state.is_held {
                 return Some(Entry::Held(first, state.ending));
             }
+
             let mut end = first.saturating_add(1);
             while end - first < MAX_RANGE && states.next_if_eq(&(end, state)).is_some() {
                 end += 1;
@@ -399,7 +405,9 @@ impl Ledger {
                 Some(ending) => Entry::Settled(first..end, ending),
                 None => Entry::Failed(first..end),
             })
-        }))
+        });
+
+        list.chain(outcomes)
     }
 
     /// Returns the positions of the inputs that must not run again.

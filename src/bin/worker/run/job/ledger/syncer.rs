@@ -35,8 +35,11 @@ impl Syncer {
             journal: Mutex::new(file),
             digests: File::open(directory.join(digests::FILE)).ok(),
         });
-        let ((requests, pending), (report, errors)) = (bounded(1), bounded(1));
-        let (shared, mut directory) = (Arc::clone(&files), File::open(directory).ok());
+        let (requests, pending) = bounded(1);
+        let (report, errors) = bounded(1);
+
+        let shared = Arc::clone(&files);
+        let mut directory = File::open(directory).ok();
         let started = spawn("ledger", move || {
             while pending.recv().is_ok() {
                 // Sync before the pause rather than after it, so that a single outcome reaches the disk at once. That
@@ -44,12 +47,15 @@ impl Syncer {
                 if let Err(error) = sync(&shared) {
                     let _ = report.try_send(error);
                 }
-                // The error is ignored, because some file systems cannot sync a directory.
-                let _ = directory.take().map(|directory| directory.sync_all());
+                if let Some(directory) = directory.take() {
+                    // The error is ignored, because some file systems cannot sync a directory.
+                    let _ = directory.sync_all();
+                }
                 thread::sleep(INTERVAL);
             }
         });
         started.map_err(io::Error::other)?;
+
         Ok(Self {
             files,
             requests,
@@ -86,6 +92,7 @@ fn sync(files: &Files) -> io::Result<()> {
         // The error is ignored, because the next write to stdout reports it.
         let _ = stdout.sync_data();
     }
+
     files.digests.iter().try_for_each(File::sync_data)?;
     let file = Arc::clone(&files.journal.lock().unwrap_or_else(PoisonError::into_inner));
     file.sync_data()

@@ -30,7 +30,8 @@ impl Turns {
     pub fn advance(&mut self) {
         self.offset += 1;
         if self.current() == self.ranges.get(self.index).map(|range| range.end) {
-            (self.index, self.offset) = (self.index + 1, 0);
+            self.index += 1;
+            self.offset = 0;
         }
     }
 
@@ -38,6 +39,7 @@ impl Turns {
         let continues = |last: &Range<u64>| {
             last.end == positions.start && positions.end - last.start <= MAX_RANGE
         };
+
         let open = self.ranges.get_mut(self.index..).unwrap_or_default();
         match open.last_mut() {
             _ if positions.is_empty() => {}

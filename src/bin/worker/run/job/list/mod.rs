@@ -66,18 +66,21 @@ pub fn list_jobs(
         note_other_jobs(0, common, report)?;
         return Ok(ExitCode::DONE);
     }
+
     let api = Address::given(args.management.clone())?;
     let broker = Broker::open(common, &args.given, report);
     if broker.is_err() && args.delete_older_than.is_none() {
         offline::print_from_ledgers(only, common, report);
     }
     let broker = broker?;
+
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
     let connector = broker.connector(
         admin::RETRY_FOR,
         &interrupt,
         api.as_ref().map(Address::scheme),
     )?;
+
     let (jobs, queues, names) = with_connection(&connector, report, |connection| {
         // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
         // private local broker might stop itself as idle in that time.
@@ -85,19 +88,15 @@ pub fn list_jobs(
             (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
             _ => Ok(Vec::new()),
         };
-        let mut jobs = broker.store.jobs();
-        jobs.retain(|job| only.is_none_or(|name| job.name == *name));
-        if let Some(age) = args.delete_older_than {
-            jobs.retain(|job| job.record.age() > age && !job.is_running());
-            let queue = Name::Queue.value(&args.given);
-            jobs.retain(|job| queue.is_none_or(|it| it == job.name.as_str()));
-        }
+        let jobs = selected_jobs(args, only, &broker);
         let jobs = with_figures(jobs, &connector, connection, report)?;
         let queues = other_queues(names.iter().flatten(), &jobs, connection)?;
         Ok((jobs, queues, names))
     })?;
+
     print(&jobs, &queues, report);
     report.result()?;
+
     if args.delete_older_than.is_some() {
         let jobs: Vec<&Job> = jobs.iter().map(|row| &row.job).collect();
         let consent = if args.yes {
@@ -107,25 +106,29 @@ pub fn list_jobs(
         };
         return Ok(delete_jobs(&jobs, consent, &connector, report)?);
     }
+
     note_other_jobs(jobs.len(), common, report)?;
     note_stopped_jobs(&jobs, &broker, &connector, report);
-    let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != State::Running;
-    if jobs.iter().any(is_old) {
-        report.note(&format!(
-            "a job is deleted automatically only if it is done and there are {KEPT_JOBS} newer jobs; to delete all old \
-             jobs:"
-        ));
-        report.line_on_stderr(&format!(
-            "  {}",
-            broker.hint("jobs --delete-older-than 30d")
-        ));
-    }
+    note_old_jobs(&jobs, &broker, report);
     match names {
         Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
         Err(fault) => report.note(&format!("other work queues cannot be listed: {fault}")),
         Ok(_) => {}
     }
     Ok(ExitCode::DONE)
+}
+
+/// Returns the jobs that `worker jobs` is asked to list or to delete, the latest first.
+fn selected_jobs(args: &JobsArgs, only: Option<&QueueName>, broker: &Broker) -> Vec<Job> {
+    let mut jobs = broker.store.jobs();
+    jobs.retain(|job| only.is_none_or(|name| job.name == *name));
+
+    if let Some(age) = args.delete_older_than {
+        jobs.retain(|job| job.record.age() > age && !job.is_running());
+        let queue = Name::Queue.value(&args.given);
+        jobs.retain(|job| queue.is_none_or(|queue| queue == job.name.as_str()));
+    }
+    jobs
 }
 
 /// Prints how to continue `job`, if it has stopped. `common` must select the job's broker.
@@ -140,6 +143,7 @@ pub fn note_next_step(
     let Some(job) = job.reload()?.filter(is_open) else {
         return Ok(());
     };
+
     let count = |connection: &mut _| figures(&job, connector, connection, report);
     if let Some((figures, has_queue)) = with_connection(connector, report, count)? {
         let broker = Broker::offline(common, given, report)?;
@@ -152,14 +156,30 @@ fn note_stopped_jobs(jobs: &[Row], broker: &Broker, connector: &Connector, repor
     let has_work = |row: &&Row| matches!(row.figures.state, State::Unfinished | State::Incomplete);
     let stopped: Vec<_> = jobs.iter().filter(has_work).collect();
     let (older, latest) = stopped.split_at(stopped.len().saturating_sub(MAX_EXPLAINED));
+
     for row in latest {
         next_step::note(&row.job, row.figures, row.has_queue, broker, report);
         next_step::note_retries(&row.job, row.figures, broker, connector, report);
     }
+
     if !older.is_empty() && !report.is_json() {
         let hint = broker.hint("jobs --job NAME");
         report.note(&format!("for an older job, see `{hint}`"));
     }
+}
+
+fn note_old_jobs(jobs: &[Row], broker: &Broker, report: &Report) {
+    let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != State::Running;
+    if !jobs.iter().any(is_old) {
+        return;
+    }
+
+    report.note(&format!(
+        "a job is deleted automatically only if it is done and there are {KEPT_JOBS} newer jobs; to delete all old \
+         jobs:"
+    ));
+    let line = broker.hint("jobs --delete-older-than 30d");
+    report.line_on_stderr(&format!("  {line}"));
 }
 
 /// Prints a note for each job in the private local broker of another machine that shares this home directory, or a note
@@ -167,6 +187,7 @@ fn note_stopped_jobs(jobs: &[Row], broker: &Broker, connector: &Connector, repor
 fn note_other_jobs(listed: usize, common: &Common, report: &Report) -> Result<(), Fault> {
     let mut jobs = jobs_elsewhere(common, report)?;
     jobs.retain(|job| job.record.keeps_ledger || job.record.end.is_none());
+
     for Job { name, record, .. } in &jobs {
         report.note(&format!(
             "job {name} is in the private broker of {}",
@@ -233,14 +254,16 @@ fn figures(
     // A job that has succeeded is not running even if it is locked: `worker run` also locks old jobs to delete them.
     let is_running = !job.record.has_succeeded() && job.is_running();
     let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
-        return Ok(figures_without_queue(job, is_running, report)?.map(|it| (it, false)));
+        return Ok(figures_without_queue(job, is_running, report)?.map(|figures| (figures, false)));
     };
+
     let mut ledger = job.read_ledger()?;
     if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
         let config = admin_config(connector, &job.name)?;
         let others = Others::read(&job.record, &config, report).unwrap_or_default();
         others.enter(&mut ledger, &mut |_| {});
     }
+
     let progress = match leftovers {
         _ if is_running => Progress::Running,
         _ if leftovers.has_no_tasks() => Progress::Exhausted,
@@ -266,6 +289,7 @@ fn figures_without_queue(
         }
         return Ok(None);
     }
+
     let progress = if is_running {
         Progress::Running
     } else {
@@ -291,10 +315,11 @@ fn other_queues<'a>(
     let own: BTreeSet<&str> = jobs.iter().map(|row| row.job.name.as_str()).collect();
     let is_auxiliary = |name| Auxiliary::possible_owners(name).any(|owner| names.contains(owner));
     let others = names.difference(&own).filter(|name| !is_auxiliary(name));
+
     let mut queues = Vec::new();
     for name in others.filter_map(|name| name.parse::<QueueName>().ok()) {
         match Leftovers::count(connection, &name) {
-            Ok(leftovers) => queues.extend(leftovers.map(|it| (name, it))),
+            Ok(leftovers) => queues.extend(leftovers.map(|leftovers| (name, leftovers))),
             Err(fault) if !connection.is_alive() => return Err(fault),
             Err(_) => {}
         }
@@ -320,6 +345,7 @@ fn print(jobs: &[Row], queues: &[(QueueName, Leftovers)], report: &mut Report) {
         ];
         rows.push(cells.map(str::to_owned));
     }
+
     for Row { job, figures, .. } in jobs {
         let record = &job.record;
         report.json_event("job", || figures.fields(record));
@@ -333,6 +359,7 @@ fn print(jobs: &[Row], queues: &[(QueueName, Leftovers)], report: &mut Report) {
             display(&record.command),
         ]);
     }
+
     if !rows.is_empty() && !report.is_json() {
         let width = terminal_size().map_or(usize::MAX, |(_, width)| width);
         let table = columns::render(COLUMNS, rows.into_iter(), width).join("\n");

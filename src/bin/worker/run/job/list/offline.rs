@@ -15,6 +15,7 @@ pub(super) fn print_from_ledgers(only: Option<&QueueName>, common: &Common, repo
     let jobs = store(common, report).map(|store| store.jobs());
     let mut jobs = jobs.unwrap_or_default();
     jobs.retain(|job| only.is_none_or(|name| job.name == *name));
+
     let rows: Vec<Row> = jobs.into_iter().rev().filter_map(row).collect();
     print(&rows, &[], report);
     if !rows.is_empty() {
@@ -30,6 +31,7 @@ fn row(job: Job) -> Option<Row> {
     } else {
         Progress::Stopped
     };
+
     Some(Row {
         figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
         has_queue: false,

@@ -44,13 +44,17 @@ pub fn check_store(
     let directory = working_directory();
     let is_meant = |job: &Job| match name {
         Some(name) => job.name == *name,
-        None => directory.as_ref().is_ok_and(|it| job.record.belongs_to(it)),
+        None => directory
+            .as_ref()
+            .is_ok_and(|directory| job.record.belongs_to(directory)),
     };
+
     let own = match name {
         Some(name) => broker.store.find(name)?,
         None => broker.store.jobs().into_iter().find(is_meant),
     };
     let other = jobs_elsewhere(common, report)?.into_iter().find(is_meant);
+
     match (own, other) {
         (None, Some(job)) if job.is_running() => Err(broker.is_running(&job)),
         (None, Some(job)) => Err(on_other_machine(&job, Kind::Queue)),
@@ -88,6 +92,7 @@ pub fn named(
 ) -> Result<Choice, Fault> {
     let job = broker.store.find(name)?.ok_or_else(|| no_job(Some(name)))?;
     let leftovers = count(&job, broker, connection, report)?;
+
     Ok(Choice {
         job,
         leftovers,
@@ -103,14 +108,18 @@ pub fn latest(
     report: &Report,
 ) -> Result<Choice, Fault> {
     let directory = working_directory()?;
-    let (mut latest, mut finished_since, mut skipped) = (None, None, Vec::new());
+    let mut latest = None;
+    let mut finished_since = None;
+    let mut skipped = Vec::new();
+
     for job in broker.store.jobs() {
         let has_ended = job.record.end.is_some();
         if !job.record.belongs_to(&directory) || (has_ended && finished_since.is_some()) {
             continue;
         }
+
         let leftovers = count(&job, broker, connection, report)?;
-        let has_tasks = leftovers.is_some_and(|it| !it.is_empty());
+        let has_tasks = leftovers.is_some_and(|leftovers| !leftovers.is_empty());
         if !has_ended && (has_tasks || job.read_ledger()?.totals().held > 0) {
             for (name, reason) in skipped {
                 report.warn_always(&format!(
@@ -123,6 +132,7 @@ pub fn latest(
                 finished_since,
             });
         }
+
         match job.record.sent {
             _ if leftovers.is_none() && !has_ended => {
                 skipped.push((job.name.clone(), "its queue is gone"));
@@ -136,6 +146,7 @@ pub fn latest(
             finished_since: None,
         }));
     }
+
     latest.ok_or_else(|| no_job(None))
 }
 
@@ -157,6 +168,7 @@ fn count(
             thread::sleep(rest);
         }
     }
+
     Leftovers::count(connection, &job.name)
 }
 
@@ -169,6 +181,7 @@ pub fn announce_old_job(job: &Job, newer: &QueueName, report: &Report) {
         compact(job.record.age()),
         display(&job.record.command)
     ));
+
     if io::stderr().is_terminal() {
         for seconds in (1..=COUNTDOWN_SECONDS).rev() {
             report.warn_always(&format!(

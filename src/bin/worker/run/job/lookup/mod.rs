@@ -101,6 +101,7 @@ pub fn reach_job(
 ) -> Result<Common, Fault> {
     let name = job.name.clone();
     let has_url_option = Name::Url.is_in(given);
+
     let url = match reach {
         Reach::GivenUrl => common.url(),
         // The job is on the user's private local broker, so fail if `--url` names another broker. Another broker in
@@ -117,21 +118,23 @@ pub fn reach_job(
             return Err(Fault::new(Kind::Config, text));
         }
     };
+
     name.hint_as_job();
     Ok(common.for_queue(name, url))
 }
 
 /// Builds the error for a job whose tasks are in the private broker of another machine.
 pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
-    let (name, host) = (&job.name, &job.record.host);
-    let text = format!("job {name} is in the private broker of {host}");
-    match whole_line(job, "", &destination::redirection(job))
-        .filter(|_| !job.record.has_succeeded())
-    {
-        Some(line) => {
+    let text = format!(
+        "job {} is in the private broker of {}",
+        job.name, job.record.host
+    );
+
+    match whole_line(job, "", &destination::redirection(job)) {
+        Some(line) if !job.record.has_succeeded() => {
             Fault::new(kind, text + "; to continue it on this machine:").with_commands(vec![line])
         }
-        None => Fault::new(kind, text),
+        _ => Fault::new(kind, text),
     }
 }
 
@@ -139,6 +142,7 @@ pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
 pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Fault> {
     let mut stores = stores(common, report)?;
     stores.retain(|(_, reach)| *reach == Reach::OtherMachine);
+
     let mut jobs: Vec<_> = stores.iter().flat_map(|(store, _)| store.jobs()).collect();
     jobs.sort_by_key(|job| std::cmp::Reverse(job.record.started_ms));
     Ok(jobs)
@@ -151,6 +155,7 @@ pub fn named_job(name: &QueueName, directory: &Path, home: &Store) -> Result<Opt
     // broker and the chosen one are this user's private local brokers (on different machines).
     let is_meant =
         |job: &Job| (is_private(home) && is_private(&job.store())) || job.record.runs_in(directory);
+
     let others = all_stores().filter_map(|store| store.find(name).ok()?);
     let latest = || {
         others
@@ -192,15 +197,16 @@ fn is_private(store: &Store) -> bool {
 /// first, then the user's private local broker, then all others.
 fn stores(common: &Common, report: &Report) -> Result<Vec<(Store, Reach)>, Fault> {
     let private_url = private::saved_url(report);
-    let given_url = common.has_url().then(|| common.url());
-    let given_url = given_url.filter(|url| Some(url) != private_url.as_ref());
+    let has_other_url = common.has_url() && private_url != Some(common.url());
+
     let mut stores = Vec::new();
-    if let Some(url) = given_url {
-        stores.push((store_of(Some(&url), report)?, Reach::GivenUrl));
+    if has_other_url {
+        stores.push((store_of(Some(&common.url()), report)?, Reach::GivenUrl));
     }
     if private_url.is_some() {
         stores.push((store_of(None, report)?, Reach::Private));
     }
+
     for other in all_stores() {
         if stores.iter().all(|(known, _)| known.0 != other.0) {
             let reach = if is_private(&other) {
@@ -234,6 +240,7 @@ fn named(name: &QueueName, stores: &[(Store, Reach)]) -> Result<Option<(Job, Rea
 fn latest(stores: &[(Store, Reach)]) -> Result<Option<(Job, Reach)>, Fault> {
     let directory = working_directory()?;
     let is_own = |job: &Job| job.record.belongs_to(&directory);
+
     let latest = stores
         .iter()
         .filter_map(|(store, reach)| Some((store.jobs().into_iter().find(is_own)?, *reach)))

@@ -68,15 +68,15 @@ impl Figures {
     /// and how many tasks were added from outside the input list.
     pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
         let Totals { inputs, added, .. } = totals;
-        // Release 0.4.0 kept no outcomes of a job that had succeeded, so for such a job every sent input counts as
-        // done.
-        let done = record
-            .sent
-            .filter(|_| record.has_succeeded() && record.source.is_none());
-        let done = done.unwrap_or(inputs.done);
+        let done = match record.sent {
+            // Release 0.4.0 kept no outcomes of a job that had succeeded, so every sent input counts as done.
+            Some(sent) if record.has_succeeded() && record.source.is_none() => sent,
+            _ => inputs.done,
+        };
         let unfinished = record.sent.map_or(0, |sent| {
             sent.saturating_sub(done + inputs.discarded + inputs.unlisted)
         });
+
         let has_ended = progress == Progress::Exhausted || record.end.is_some();
         let has_no_copies = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
         let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_copies;
@@ -87,15 +87,15 @@ impl Figures {
         } else {
             (0, leftovers.dead.min(unfinished))
         };
+
         let open = unfinished.saturating_sub(dead);
         let (left, gone) = match progress {
             Progress::Exhausted => (0, open),
             Progress::Running | Progress::Stopped => (open, 0),
         };
-        let (left, discarded) = (
-            left.max(other_tasks),
-            gone + inputs.discarded + added.discarded,
-        );
+        let left = left.max(other_tasks);
+        let discarded = gone + inputs.discarded + added.discarded;
+
         let state = match record.end {
             _ if progress == Progress::Running => State::Running,
             _ if record.sent.is_none() => State::Incomplete,
@@ -105,6 +105,7 @@ impl Figures {
             _ if has_ended => State::Done,
             _ => State::Unfinished,
         };
+
         Self {
             state,
             done: done + added.done,

@@ -11,12 +11,17 @@ use work_queue::output::Report;
 /// Works out which inputs count as done for `jobs[continued]`, given the outcomes of the other `jobs` with the same
 /// command line. `ledger` has the outcomes of `jobs[continued]`. `jobs` must be sorted latest first.
 pub fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdicts, Fault> {
+    if jobs.len() <= 1 {
+        return Ok(Verdicts::default());
+    }
+
     let mut merger = Merger::default();
-    for (index, job) in jobs.iter().enumerate().filter(|_| jobs.len() > 1) {
-        let other = (index != continued)
-            .then(|| job.read_ledger())
-            .transpose()?;
-        let ledger = other.as_ref().unwrap_or(ledger);
+    for (index, job) in jobs.iter().enumerate() {
+        let ledger = if index == continued {
+            ledger
+        } else {
+            &job.read_ledger()?
+        };
         job.read_digests(|digests| merger.add(digests, ledger, index == continued))?;
     }
     Ok(merger.finish())
@@ -32,16 +37,18 @@ pub fn warn_if_superseded(job: &Job, report: &Report) {
     let Some(latest) = newer.first() else {
         return;
     };
+
     let jobs: Vec<&Job> = newer.iter().chain([job]).collect();
     let verdicts = job
         .read_ledger()
         .and_then(|ledger| merge(&jobs, newer.len(), &ledger));
-    let entries = verdicts.map(|it| it.entries).unwrap_or_default();
-    if let count @ 1.. = entries
-        .iter()
-        .filter(|it| matches!(it, Entry::Settled(..)))
-        .count()
-    {
+    let entries = verdicts
+        .map(|verdicts| verdicts.entries)
+        .unwrap_or_default();
+    let is_done = |entry: &&Entry| matches!(entry, Entry::Settled(..));
+    let count = entries.iter().filter(is_done).count();
+
+    if count > 0 {
         report.warn_always(&format!(
             "job {} may repeat {} that newer jobs such as {} have finished; to skip what those jobs have done, \
              interrupt this run and type the whole command line with --resume",

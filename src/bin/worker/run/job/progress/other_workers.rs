@@ -28,17 +28,21 @@ impl Others {
     /// not accessible, the result is empty.
     pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
         let mut others = Self::default();
+
         // A task ID encodes its input's position only up to `MAX_POSITION_OF_ID`. In a longer list, the encoded
         // positions repeat, so outcomes cannot be assigned to inputs.
         if record.sent > Some(MAX_POSITION_OF_ID) {
             return Ok(others);
         }
+
         let mut silent = report.for_thread(Verbosity::Quiet);
         let batches = record.batches();
         let command = record.work().command_args();
-        let has_arguments = command.is_ok_and(|it| it.display().is_ok_and(|it| it.contains_body()));
+        let has_arguments =
+            command.is_ok_and(|command| command.display().is_ok_and(|line| line.contains_body()));
         let has_replaced = record.keeps_ledger && record.queues.later_lists > 0;
         let lists = has_replaced.then(|| batches.clone());
+
         let read = admin::attempts(config, lists, &mut silent, |header, attempt| {
             let ending = match attempt.outcome {
                 Outcome::Done => Ending::Done,
@@ -46,7 +50,8 @@ impl Others {
                 Outcome::Dead | Outcome::Failed | Outcome::Interrupted => return,
             };
             let better =
-                |old: Option<Ending>| old.filter(|it| *it == Ending::Done).unwrap_or(ending);
+                |old: Option<Ending>| old.filter(|old| *old == Ending::Done).unwrap_or(ending);
+
             if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
                 // Skip attempts by the workers that `worker run` started itself, because it records their outcomes
                 // directly. If it has missed such an outcome, it has also lost the output, so the input must run again.
@@ -63,6 +68,7 @@ impl Others {
                 others.added.insert(attempt.task_number(), better(old));
             }
         });
+
         match read {
             Err(fault) if config.is_history_lost(&fault) => Ok(Self::default()),
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => Err(fault),
@@ -74,17 +80,13 @@ impl Others {
     /// such a worker passed inputs on stdin instead of as arguments, which makes its results doubtful.
     pub fn warn_about_output(&self, count: u64, report: &Report) {
         if count > 0 && !self.stdin_hosts.is_empty() {
-            let hosts = self
-                .stdin_hosts
-                .iter()
-                .cloned()
-                .collect::<Vec<_>>()
-                .join(", ");
+            let hosts = Vec::from_iter(self.stdin_hosts.clone()).join(", ");
             report.warn_always(&format!(
                 "this job passes each input as an argument, but a worker on {hosts} has passed inputs on stdin; those \
                  inputs count as done, so check their results"
             ));
         }
+
         if count > 0 {
             report.warn_always(&format!(
                 "another worker has printed the stdout of {}, so this run does not print it",
@@ -100,6 +102,7 @@ impl Others {
             store(&entry);
             ledger.apply(&entry);
         };
+
         for (position, ending) in self.inputs.iter_from(0) {
             let is_new =
                 ledger.position(Some(position)) == position && !ledger.is_finished(position);
@@ -107,12 +110,17 @@ impl Others {
                 add(ledger, position, ending);
             }
         }
+
         let known = ledger.totals().added;
         for (ending, known) in [
             (Ending::Done, known.done),
             (Ending::Discarded, known.discarded),
         ] {
-            let count = self.added.values().filter(|it| **it == ending).count();
+            let count = self
+                .added
+                .values()
+                .filter(|added| **added == ending)
+                .count();
             for _ in known..count as u64 {
                 add(ledger, ledger.position(None), ending);
             }
@@ -125,7 +133,7 @@ impl Others {
 fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
     let is_input = attempt
         .batch()
-        .is_some_and(|it| record.batches().is_replaced(&it));
+        .is_some_and(|batch| record.batches().is_replaced(&batch));
     !is_input && attempt.end_ms() >= record.started_ms
 }
 
@@ -136,12 +144,15 @@ pub fn is_in_history(
     config: &admin::Config,
     report: &Report,
 ) -> Result<bool, Fault> {
-    let (batches, mut is_found) = (record.batches(), false);
+    let batches = record.batches();
     let is_own = |batch: &str| batch == batches.latest() || batches.is_replaced(batch);
+
     let mut silent = report.for_thread(Verbosity::Quiet);
+    let mut is_found = false;
     let read = admin::attempts(config, None, &mut silent, |_, attempt| {
         is_found = is_found || attempt.batch().is_some_and(|batch| is_own(&batch));
     });
+
     match read {
         Err(fault) if fault.kind == Kind::Interrupted => Err(fault),
         _ => Ok(is_found),

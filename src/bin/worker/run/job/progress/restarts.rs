@@ -49,15 +49,18 @@ impl Restarts {
             uncounted: file("restarted"),
             counted: job.file("restarted"),
         };
+
         let cells = fs::read(file("running")).ok()?;
         for (offset, cell) in (0..).step_by(CELL).zip(cells.chunks_exact(CELL)) {
             match u64::from_le_bytes(cell.try_into().ok()?) {
                 0 => restarts.free.push(offset),
-                position => restarts
-                    .free
-                    .extend(restarts.running.insert(position, offset)),
+                position => {
+                    let duplicate = restarts.running.insert(position, offset);
+                    restarts.free.extend(duplicate);
+                }
             }
         }
+
         Some(restarts)
     }
 
@@ -87,6 +90,7 @@ impl Restarts {
     pub fn take(&self) -> Option<Restarted> {
         let lines = fs::read(&self.uncounted).ok()?;
         fs::rename(&self.uncounted, &self.counted).ok()?;
+
         Some(Restarted {
             count: memchr::memchr_iter(b'\n', &lines).count() as u64,
             list: self.counted.clone(),

@@ -24,28 +24,31 @@ impl Needs {
         let has_shell = work
             .command
             .iter()
-            .any(|it| is_shell(it.as_encoded_bytes()));
+            .any(|word| is_shell(word.as_encoded_bytes()));
         if !work.runs_in_shell() && !has_shell {
             return Self::default();
         }
+
         let line = work.command.join(" ".as_ref());
         let functions = functions_in(line.clone());
         let texts = functions.values().map(|(_, body)| body).chain([&line]);
         let mut variables: BTreeSet<_> = texts
             .flat_map(|text| variables_in(&text.to_string_lossy()))
             .collect();
+
         // Keep only the variables that the command would get from this environment. The worker sets `TASK_*` and
         // `WORKER_SLOT` itself, and remote hosts get only the variables named with `--env`.
         let hosts = within(&work.options, &[Scope::Hosts]);
-        let is_local = hosts.iter().all(|it| it.value() == ":");
+        let is_local = hosts.iter().all(|host| host.value() == ":");
         let is_passed = |name: &str| {
             let mut options = work.options.iter();
-            is_local || options.any(|it| Name::Env.matches(it) && it.value() == name)
+            is_local || options.any(|option| Name::Env.matches(option) && option.value() == name)
         };
         variables.retain(|name| {
             let is_own = name.starts_with("TASK_") || name == "WORKER_SLOT";
             env::var_os(name).is_some() && is_passed(name) && !is_own
         });
+
         Self {
             variables,
             functions: functions.into_keys().collect(),
@@ -54,14 +57,13 @@ impl Needs {
 
     /// Fails if the environment lacks a variable or function that the command of `job` needs.
     pub fn check(&self, job: &QueueName) -> Result<(), Fault> {
-        let refusal = |missing| {
-            Fault::new(
+        match self.missing() {
+            Some(missing) => Err(Fault::new(
                 Kind::Config,
                 format!("job {job} has started with {missing}"),
-            )
-        };
-        self.missing()
-            .map_or(Ok(()), |missing| Err(refusal(missing)))
+            )),
+            None => Ok(()),
+        }
     }
 
     fn missing(&self) -> Option<String> {
@@ -71,7 +73,11 @@ impl Needs {
                 "the function `{name}`, which is not exported now; define it and run `export -f {name}`"
             ));
         }
-        let name = self.variables.iter().find(|it| env::var_os(it).is_none())?;
+
+        let name = self
+            .variables
+            .iter()
+            .find(|name| env::var_os(name).is_none())?;
         Some(format!(
             "the variable {name}, which is not set now; export it, or set it to nothing with `{name}=`"
         ))
@@ -81,16 +87,27 @@ impl Needs {
 /// Returns the variable names after `$` and `${` in `text`, except where the text handles an unset variable, as in
 /// `${A:-a}`.
 fn variables_in(text: &str) -> Vec<String> {
-    let name = |rest: &str| {
-        let braced = rest.strip_prefix('{').map(|it| it.trim_start_matches('#'));
-        let rest = braced.unwrap_or(rest);
-        let after = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
-        let operator = after.strip_prefix(':').unwrap_or(after);
-        let has_default = braced.is_some() && operator.starts_with(['-', '=', '+']);
-        let name = &rest[..rest.len() - after.len()];
-        (!name.is_empty() && !has_default).then(|| name.to_owned())
-    };
-    text.split('$').skip(1).filter_map(name).collect()
+    text.split('$')
+        .skip(1)
+        .filter_map(leading_variable)
+        .collect()
+}
+
+/// Returns the name of the variable with which `text`, the text after a `$`, begins, unless it has a default.
+fn leading_variable(text: &str) -> Option<String> {
+    let braced = text
+        .strip_prefix('{')
+        .map(|inner| inner.trim_start_matches('#'));
+    let rest = braced.unwrap_or(text);
+    let after = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
+    let name = &rest[..rest.len() - after.len()];
+
+    let operator = after.strip_prefix(':').unwrap_or(after);
+    let has_default = braced.is_some() && operator.starts_with(['-', '=', '+']);
+    if name.is_empty() || has_default {
+        return None;
+    }
+    Some(name.to_owned())
 }
 
 #[cfg(test)]

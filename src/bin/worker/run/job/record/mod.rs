@@ -186,7 +186,8 @@ impl Record {
     /// Returns the directory in which the job's remaining inputs run. This is the working directory as the shell named
     /// it, or its resolved path if that name no longer leads to a directory.
     pub fn list_directory(&self) -> PathBuf {
-        let (typed, real) = (self.directory(), self.place().latest());
+        let typed = self.directory();
+        let real = self.place().latest();
         if real.is_dir() && !typed.is_dir() {
             real
         } else {
@@ -197,7 +198,8 @@ impl Record {
     /// Whether the job's remaining inputs may run in `directory`: it is where the job last ran, or is reached through
     /// the same symbolic link.
     pub fn continues_in(&self, directory: &Path) -> bool {
-        let (own, call) = (self.place(), Place::without_identity(directory));
+        let own = self.place();
+        let call = Place::without_identity(directory);
         own.has_link_of(&call) || own.latest() == call.latest()
     }
 
@@ -217,12 +219,13 @@ impl Record {
     /// Returns the job's options as a user would type them, without the internal options that say how the command is
     /// read.
     pub fn typed_options(&self) -> Vec<Word> {
-        let is_hidden = |it: &&Word| is_internal(&it.to_option());
-        let options = self.options.iter().filter(|word| !is_hidden(word));
-        let order = self
-            .keep_order
-            .then(|| Word::Text("--keep-order".to_owned()));
-        order.iter().chain(options).cloned().collect()
+        let mut options = self.options.clone();
+        options.retain(|word| !is_internal(&word.to_option()));
+
+        if self.keep_order {
+            options.insert(0, Word::Text("--keep-order".to_owned()));
+        }
+        options
     }
 
     /// Returns how this job relates to a new invocation of `worker run`, or `None` if they are unrelated. `line` is the
@@ -236,8 +239,8 @@ impl Record {
         if !is_same_command && as_one_word(&self.command) != as_one_word(&line.command) {
             return None;
         }
-        let (own_workdir, other_workdir) = (self.workdir_place(), line.workdir_place());
-        let has_same_workdir = match (&own_workdir, &other_workdir) {
+
+        let has_same_workdir = match (&self.workdir_place(), &line.workdir_place()) {
             (Some(own), Some(other)) => own.relation_to(other) == Relation::Own,
             (own, other) => own.is_none() && other.is_none(),
         };
@@ -251,6 +254,7 @@ impl Record {
                 Kinship::OtherReading
             });
         }
+
         match self.commands_place().relation_to(&line.commands_place()) {
             Relation::Own | Relation::Visited => Some(Kinship::SameDirectory),
             Relation::Moved => Some(Kinship::Moved),
@@ -262,11 +266,16 @@ impl Record {
     pub fn format(&self) -> Vec<Word> {
         let work = self.work();
         let mut options = within(&work.options, &[Scope::Format]);
+
         // Leave out the flag that says whether the command runs in a shell. It can differ between identical command
         // lines, because it depends on which files and exported functions exist at the time.
         Name::InternalShell.remove_from(&mut options);
-        options.retain(|it| !Name::InternalLists.matches(it) || it.value() != "1");
-        options.into_iter().map(|it| it.word.into()).collect()
+        options.retain(|option| !Name::InternalLists.matches(option) || option.value() != "1");
+
+        options
+            .into_iter()
+            .map(|option| option.word.into())
+            .collect()
     }
 
     /// Returns a time in milliseconds since 1970: the successes of jobs with the same command line that started before
@@ -274,9 +283,11 @@ impl Record {
     /// may have been meant to redo any input, so no older success can be trusted.
     pub fn hides_before(&self) -> Option<u64> {
         let is_cut_short = !self.keeps_ledger && self.sent.is_none();
-        is_cut_short
-            .then_some(self.started_ms)
-            .or(self.hides_before_ms)
+        if is_cut_short {
+            Some(self.started_ms)
+        } else {
+            self.hides_before_ms
+        }
     }
 
     pub fn batches(&self) -> Batches {

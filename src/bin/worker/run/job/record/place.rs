@@ -67,15 +67,24 @@ impl Place {
     /// yet.
     pub fn of(typed: &Path) -> Self {
         let mut place = Self::without_identity(typed);
-        place.identity = typed.is_absolute().then(|| Identity::of(typed)).flatten();
+        if typed.is_absolute() {
+            place.identity = Identity::of(typed);
+        }
         place
     }
 
     /// Describes a directory by its path `typed` alone, without its inode. Releases up to 0.6.0 recorded only the path.
     pub fn without_identity(typed: &Path) -> Self {
-        let (typed, home) = (normalized(typed), real_path(typed));
+        let home = real_path(typed);
+        let typed = normalized(typed);
+        let links = if typed == home {
+            Vec::new()
+        } else {
+            vec![typed.as_path().into()]
+        };
+
         Self {
-            links: Vec::from_iter((typed != home).then(|| typed.as_path().into())),
+            links,
             home: home.as_path().into(),
             visited: Vec::new(),
             identity: None,
@@ -125,6 +134,7 @@ impl Place {
         if !matches!(self.relation_to(&call), Relation::Own | Relation::Visited) {
             return call;
         }
+
         for link in call.links {
             remember(&mut self.links, link);
         }
@@ -146,20 +156,24 @@ fn remember(paths: &mut Vec<Word>, path: Word) {
 /// Returns `path` without `.` components and without a trailing slash.
 fn normalized(path: &Path) -> PathBuf {
     let components = path.components();
-    components.filter(|it| *it != Component::CurDir).collect()
+    components
+        .filter(|part| *part != Component::CurDir)
+        .collect()
 }
 
 /// Resolves the symbolic links in the part of `path` that exists. A relative path is not resolved, because it is a
 /// `--workdir` on the remote hosts (`-S`) rather than a local directory.
 fn real_path(path: &Path) -> PathBuf {
+    if !path.is_absolute() {
+        return normalized(path);
+    }
+
     let resolve = |ancestor: &Path| {
         let rest = path.strip_prefix(ancestor).ok()?;
         Some(ancestor.canonicalize().ok()?.join(rest))
     };
-    let real = path
-        .is_absolute()
-        .then(|| path.ancestors().find_map(resolve));
-    normalized(real.flatten().as_deref().unwrap_or(path))
+    let real = path.ancestors().find_map(resolve);
+    normalized(real.as_deref().unwrap_or(path))
 }
 
 #[cfg(test)]

@@ -36,10 +36,10 @@ struct Stamp {
 impl Stamp {
     fn new(directory: &Path, path: &Path) -> Option<Self> {
         let metadata = directory.join(path).metadata().ok();
-        metadata.filter(fs::Metadata::is_file).map(|it| Self {
+        metadata.filter(fs::Metadata::is_file).map(|file| Self {
             path: path.into(),
-            size: it.len(),
-            modified: (it.mtime(), it.mtime_nsec()),
+            size: file.len(),
+            modified: (file.mtime(), file.mtime_nsec()),
         })
     }
 }
@@ -48,35 +48,46 @@ impl Source {
     /// Describes the list of `request`. Relative paths are resolved against `directory`, the working directory.
     pub fn new(request: &Request, directory: &Path) -> Self {
         let mut options = within(&request.given, &[Scope::List]);
-        let combines = |it: &&GivenOption| is_one_of(it, &[Name::ArgFile, Name::Link]);
+        let combines = |option: &&GivenOption| is_one_of(option, &[Name::ArgFile, Name::Link]);
         options.extend(request.given.iter().filter(combines).cloned());
-        let named = options.iter().filter(|it| is_one_of(it, &FILE_OPTIONS));
-        let mut paths: Vec<PathBuf> = named.map(|it| it.value().into()).collect();
-        let (mut lists, mut are_files) = (Vec::new(), false);
+        let named = options
+            .iter()
+            .filter(|option| is_one_of(option, &FILE_OPTIONS));
+        let mut paths: Vec<PathBuf> = named.map(|option| option.value().into()).collect();
+
+        let mut lists = Vec::new();
+        let mut are_files = false;
         for word in request.words.iter().skip_while(|word| !is_separator(word)) {
             if is_separator(word) {
                 lists.push(word.to_string_lossy().into_owned());
                 are_files = word.as_encoded_bytes().starts_with(b"::::");
-                lists.extend((!are_files).then(|| "<INPUTS>".to_owned()));
+                if !are_files {
+                    lists.push("<INPUTS>".to_owned());
+                }
             } else if are_files {
                 lists.push(display(&[word.clone().into()]));
                 paths.push(word.into());
             }
         }
+
         if (lists.is_empty() && paths.is_empty()) || paths.contains(&"-".into()) {
             let path = stdin_file(directory);
             let name = path
                 .as_ref()
-                .map(|it| quoted(it.as_os_str().as_encoded_bytes()));
+                .map(|path| quoted(path.as_os_str().as_encoded_bytes()));
             lists.push(name.map_or("< <LIST>".to_owned(), |name| format!("< {name}")));
             paths.extend(path);
         }
+
         Self {
-            options: options.into_iter().map(|it| it.word.into()).collect(),
+            options: options
+                .into_iter()
+                .map(|option| option.word.into())
+                .collect(),
             lists: lists.join(" "),
             files: paths
                 .iter()
-                .filter_map(|it| Stamp::new(directory, it))
+                .filter_map(|path| Stamp::new(directory, path))
                 .collect(),
         }
     }
@@ -92,7 +103,9 @@ impl Source {
     /// Returns the options that say how a list is split into inputs, wherever it comes from.
     pub fn reading_options(&self) -> Vec<GivenOption> {
         let options = self.options.iter().map(Word::to_option);
-        options.filter(|it| !is_one_of(it, &FILE_OPTIONS)).collect()
+        options
+            .filter(|option| !is_one_of(option, &FILE_OPTIONS))
+            .collect()
     }
 
     /// Returns a key that is equal for lists that are split into inputs in the same way.
@@ -100,15 +113,15 @@ impl Source {
         let is_csv = self
             .options
             .iter()
-            .any(|it| Name::Csv.matches(&it.to_option()));
+            .any(|word| Name::Csv.matches(&word.to_option()));
         let options = self.reading_options().into_iter();
-        (is_csv, options.map(|it| it.word.into()).collect())
+        (is_csv, options.map(|option| option.word.into()).collect())
     }
 
     /// Returns the value of `-n`, the maximum number of lines that are grouped into one input.
     pub fn group(&self) -> Option<u32> {
         let mut options = self.options.iter().map(Word::to_option);
-        let size = options.find(|it| Name::Group.matches(it))?;
+        let size = options.find(|option| Name::Group.matches(option))?;
         size.value().to_str()?.parse().ok()
     }
 
@@ -126,6 +139,6 @@ impl Source {
 fn stdin_file(directory: &Path) -> Option<PathBuf> {
     let path = fs::read_link("/proc/self/fd/0")
         .ok()
-        .filter(|it| it.is_file())?;
+        .filter(|path| path.is_file())?;
     Some(path.strip_prefix(directory).unwrap_or(&path).to_owned())
 }

@@ -156,15 +156,19 @@ impl Record {
     /// history and progress.
     fn take_line(&mut self, line: Self) {
         let old = std::mem::replace(self, line);
+
         self.places.directory = Some(old.place().followed_by(self.place()));
         if let Some((earlier, call)) = old.workdir_place().zip(self.workdir_place()) {
             self.places.workdir = Some(earlier.followed_by(call));
         }
+
         self.hides_before_ms = old.hides_before();
         self.successes = old.successes;
+
         let joblog = std::mem::replace(&mut self.joblog, old.joblog);
         self.earlier_joblogs = old.earlier_joblogs;
         self.change_joblog(joblog);
+
         self.name = old.name;
         self.batch = old.batch;
         self.queues = old.queues;
@@ -183,6 +187,7 @@ impl Record {
         self.end = outcome.end.or(self.end);
         self.successes = outcome.successes.or(self.successes);
         self.stop_reason = outcome.stop_reason;
+
         if let Some(count) = outcome.stale_tasks {
             self.queues.stale_tasks = count;
             self.queues.has_stale_tasks &= count > 0;

@@ -3,7 +3,7 @@
 //! The holder creates a file with its machine's name, changes the file every second, and removes it at the end.
 //! Another machine that finds the file watches it for a few seconds, so no two clocks are compared.
 
-use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use rustix::fs::{AtFlags, Mode, OFlags, openat, unlinkat};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _};
@@ -52,7 +52,7 @@ pub fn other_machine(path: &Path) -> Option<String> {
 /// Whether another machine has recently updated the heartbeat file at `path`. This compares the clocks of two machines,
 /// so use it only for displays and hints.
 pub fn seems_alive(path: &Path) -> bool {
-    let changed = || path.metadata().and_then(|it| it.modified());
+    let changed = || path.metadata().and_then(|file| file.modified());
     let is_recent = |time: SystemTime| time.elapsed().unwrap_or_default() < 3 * MAX_SILENCE;
     other_machine(path).is_some() && changed().is_ok_and(is_recent)
 }
@@ -68,6 +68,7 @@ impl Heartbeat {
         let Ok(file) = BeatFile::new(path).map(Arc::new) else {
             return Ok(None);
         };
+
         if let Ok(seen) = file.read() {
             file.remove_if_stale(&seen)?;
         }
@@ -76,17 +77,12 @@ impl Heartbeat {
             Err(_) => return Ok(None),
             Ok(created) => file.write(&created, 0),
         }
-        let ((stop, stopped), beating) = (bounded::<()>(0), Arc::clone(&file));
+
+        let (stop, stopped) = bounded(0);
+        let beating = Arc::clone(&file);
         let _ = spawn("heartbeat", move || {
-            let (mut number, mut last) = (0, SystemTime::now());
-            while stopped.recv_timeout(BEAT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                number += 1;
-                // Measure the gap with `SystemTime`, because `Instant` does not advance while the machine sleeps.
-                let was_silent = last.elapsed().is_ok_and(|gap| gap >= MAX_SILENCE);
-                if beating.beat(number, was_silent).is_err() {
-                    return on_loss();
-                }
-                last = SystemTime::now();
+            if beating.beat_until(&stopped).is_err() {
+                on_loss();
             }
         });
         Ok(Some(Self { file, _stop: stop }))
@@ -95,7 +91,11 @@ impl Heartbeat {
 
 impl Drop for Heartbeat {
     fn drop(&mut self) {
-        if self.file.read().is_ok_and(|it| !self.file.is_of_other(&it)) {
+        if self
+            .file
+            .read()
+            .is_ok_and(|content| !self.file.is_of_other(&content))
+        {
             self.file.remove();
         }
     }
@@ -149,6 +149,7 @@ impl BeatFile {
             Some(_) => MAX_SILENCE,
         };
         let deadline = Instant::now() + patience;
+
         // A read error ends the wait, because the lock's holder may have exited and removed the file itself.
         while let Ok(content) = self.read() {
             if content != seen {
@@ -163,6 +164,21 @@ impl BeatFile {
         Ok(())
     }
 
+    /// Updates the heartbeat file every second until `stopped` is closed, or another process takes over the lock.
+    fn beat_until(&self, stopped: &Receiver<()>) -> Result<(), IsHeld> {
+        let mut number = 0;
+        // Measure the gap with `SystemTime`, because `Instant` does not advance while the machine sleeps.
+        let mut last = SystemTime::now();
+
+        while stopped.recv_timeout(BEAT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            number += 1;
+            let was_silent = last.elapsed().is_ok_and(|gap| gap >= MAX_SILENCE);
+            self.beat(number, was_silent)?;
+            last = SystemTime::now();
+        }
+        Ok(())
+    }
+
     /// Updates the heartbeat file with the counter `number`, or fails if another process has taken over the lock.
     /// `was_silent` says that this process has not updated the file for so long that a takeover was allowed. In that
     /// case a missing file also fails, because the new holder may already have finished and removed it.
@@ -172,6 +188,7 @@ impl BeatFile {
             Err(error) if error.kind() == ErrorKind::NotFound && was_silent => return Err(IsHeld),
             _ => {}
         }
+
         if let Ok(file) = self.open(OFlags::empty()) {
             self.write(&file, number);
         }
@@ -185,5 +202,9 @@ fn this_machine() -> String {
 
 fn machine_in(content: &[u8]) -> Option<String> {
     let line = content.split(|byte| *byte == b'\n').next()?;
-    (!line.is_empty()).then(|| escape(line))
+    if line.is_empty() {
+        None
+    } else {
+        Some(escape(line))
+    }
 }

@@ -77,6 +77,7 @@ impl LockFile {
         let Some(file) = self.flock()? else {
             return Ok(Attempt::Busy);
         };
+
         Ok(match Heartbeat::start(&self.heartbeat(), on_loss) {
             Ok(heartbeat) => Attempt::Locked(Lock {
                 _heartbeat: heartbeat,
@@ -93,7 +94,9 @@ impl LockFile {
             .create(true)
             .mode(0o600)
             .open(&self.0)?;
-        Ok(try_lock(&file)?.then_some(file))
+
+        let is_locked = try_lock(&file)?;
+        Ok(is_locked.then_some(file))
     }
 
     fn heartbeat(&self) -> PathBuf {
@@ -142,9 +145,11 @@ impl LineLock {
             record.source.as_ref().map(Source::reading),
         );
         let key = name.map_or_else(|| format!("{line:?}"), ToString::to_string);
+
         let directory = state_home()?.join("starting");
         create_directory(&directory)?;
         let path = directory.join(file_name(&key));
+
         let text = "another `worker run` is just starting this job";
         let lock = LockFile(path.clone())
             .lock_line()

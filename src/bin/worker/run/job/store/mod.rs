@@ -48,13 +48,15 @@ impl Store {
 
     /// Like [`Self::jobs`], and also returns the directories that have no readable record.
     pub fn scan(&self) -> (Vec<Job>, Vec<PathBuf>) {
-        let (mut jobs, mut damaged) = (Vec::new(), Vec::new());
+        let mut jobs = Vec::new();
+        let mut damaged = Vec::new();
         for entry in fs::read_dir(&self.0).into_iter().flatten().flatten() {
             match Job::load(entry.path()) {
                 Ok(Some(job)) => jobs.push(job),
                 Ok(None) | Err(_) => damaged.push(entry.path()),
             }
         }
+
         jobs.sort_by_key(|job| Reverse(job.record.started_ms));
         (jobs, damaged)
     }
@@ -74,18 +76,16 @@ impl Store {
                 ..record
             },
         };
+
         create_directory(&job.path)?;
         let Some(lock) = job.lock()? else {
             return Ok(None);
         };
-        if job
-            .reload()
-            .ok()
-            .flatten()
-            .is_some_and(|old| old.record.keeps_ledger)
-        {
+        let earlier = job.reload().ok().flatten();
+        if earlier.is_some_and(|earlier| earlier.record.keeps_ledger) {
             return Ok(None);
         }
+
         Journal::remove(&job.path);
         job.save()?;
         Ok(Some((job, lock)))
@@ -100,6 +100,7 @@ impl Job {
             let name = record.name.parse().map_err(io::Error::other)?;
             Ok(Self { path, name, record })
         };
+
         match fs::read(&file).and_then(parse) {
             Ok(job) => Ok(Some(job)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -129,6 +130,7 @@ impl Job {
     /// Moves the job's state directory, with its lock, to the `store` of another broker.
     pub fn move_to(&mut self, store: &Store) -> Result<(), Fault> {
         self.advance(Transition::LeftStore(self.store().0.as_path().into()))?;
+
         create_directory(&store.0)?;
         let path = store.0.join(file_name(self.name.as_str()));
         fs::rename(&self.path, &path).map_err(|error| cannot_use(&path, &error))?;
@@ -188,21 +190,25 @@ impl Job {
     /// from `ledger` or their hash is missing from the digest file.
     pub fn lost_successes(&self, ledger: &Ledger) -> u64 {
         let counts = ledger.totals().inputs;
+
         // Release 0.6.0 did not store `record.successes`. If such a job has succeeded, expect a success for every input
         // in its list.
         let listed = self.record.sent.filter(|_| self.record.has_succeeded());
         let expected = self
             .record
             .successes
-            .or(listed.map(|it| it.saturating_sub(counts.unlisted)));
+            .or(listed.map(|listed| listed.saturating_sub(counts.unlisted)));
+
         // A success that was deliberately revoked is recorded as a failure, and must not count as lost.
         let revoked: u64 = ledger
             .failed_earlier()
             .iter()
-            .map(|it| it.end - it.start)
+            .map(|range| range.end - range.start)
             .sum();
+
         let without_digest = DigestFile::count(&self.path).unwrap_or(0) + 1..=ledger.last_input();
         let without_digest = without_digest.filter(|position| ledger.has_succeeded(*position));
+
         expected.unwrap_or(0).saturating_sub(counts.done + revoked) + without_digest.count() as u64
     }
 
@@ -212,11 +218,13 @@ impl Job {
     }
 
     fn empty_ledger(&self) -> Ledger {
-        let mut ledger = Ledger::new(if self.record.keep_order {
+        let order = if self.record.keep_order {
             Order::OfList
         } else {
             Order::AsFinished
-        });
+        };
+
+        let mut ledger = Ledger::new(order);
         if let Some(length) = self.record.sent {
             ledger.set_length(length);
         }

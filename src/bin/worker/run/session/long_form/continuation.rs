@@ -12,7 +12,7 @@ use crate::run::job::destination;
 use crate::run::job::progress::other_jobs::merge;
 use crate::run::job::record::End;
 use crate::run::job::store::Job;
-use crate::run::job::store::lock::LineLock;
+
 use crate::run::line::dry_run::print_commands;
 use crate::run::output::joblog;
 use crate::run::session::feed::Content;
@@ -33,18 +33,19 @@ impl Call<'_> {
         mut repeats: Repeats,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        let mut lock = None;
-        if !self.request.is_dry_run {
+        let lock = if self.request.is_dry_run {
+            None
+        } else {
             let taken = gathered.take_lock(index, report)?;
-            lock = Some(taken.ok_or_else(|| self.broker.is_running(&gathered.jobs[index]))?);
-        }
+            Some(taken.ok_or_else(|| self.broker.is_running(&gathered.jobs[index]))?)
+        };
         self.line.consults_others = consulted.len() > 1;
         if !self.line.consults_others {
-            self.line_lock
-                .take()
-                .into_iter()
-                .for_each(LineLock::release);
+            if let Some(line_lock) = self.line_lock.take() {
+                line_lock.release();
+            }
         }
+
         let job = gathered.jobs[index].clone();
         let mut ledger = job.read_ledger()?;
         let totals = ledger.totals();
@@ -55,18 +56,19 @@ impl Call<'_> {
             repeats.warn_before_any_work(messages::damaged_ledger(&job, count));
         }
 
-        let jobs: Vec<&Job> = consulted.iter().map(|it| &gathered.jobs[*it]).collect();
-        let continued = consulted.iter().position(|it| *it == index).unwrap_or(0);
+        let jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
+        let continued = consulted.iter().position(|job| *job == index).unwrap_or(0);
         let verdicts = merge(&jobs, continued, &ledger)?;
-        verdicts
-            .entries
-            .iter()
-            .for_each(|entry| ledger.apply(entry));
+        for entry in &verdicts.entries {
+            ledger.apply(entry);
+        }
+
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);
         let mut changes = Changes::new(&self.line);
         changes.compare_with(&jobs, continued, matcher.inputs(), verdicts.done_by);
         let review = Review::new(repeats, changes, report);
+
         let mut feed = gathered
             .take_list(&self, report)?
             .into_feed(matcher, review);
@@ -89,6 +91,7 @@ impl Call<'_> {
             report.note(&messages::empty_list(&job, feed.inputs_before(), totals));
             return Ok(ExitCode::DONE);
         }
+
         self.check_line(&job, step, report)?;
         let later = LaterList {
             job,
@@ -115,6 +118,7 @@ impl Call<'_> {
         if step == Step::Send && job.record.end == Some(End::Failed) {
             report.warn_always(&messages::earlier_doubt(job));
         }
+
         self.line.joblog = match (self.request.output.joblog.as_deref(), step) {
             (None, Step::Conclude) => job.record.joblog.clone(),
             (given, _) => joblog::for_session(given, &job.record, report)?,
@@ -131,6 +135,7 @@ impl Call<'_> {
         if is_stopped || job.store() != self.broker.store || self.plan.work.has_hosts() {
             return false;
         }
+
         let silent = report.for_thread(Verbosity::Quiet);
         let count = || -> anyhow::Result<Option<Leftovers>> {
             let (_handle, never) = interrupt_handle();
@@ -143,9 +148,6 @@ impl Call<'_> {
                 count,
             )?)
         };
-        count()
-            .ok()
-            .flatten()
-            .is_some_and(|it| it.tasks + it.dead > 0)
+        matches!(count(), Ok(Some(leftovers)) if leftovers.tasks + leftovers.dead > 0)
     }
 }

@@ -154,11 +154,13 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
             similar: Vec::new(),
         });
     }
+
     let latest = facts.find(|job| job.is_here);
     let other = latest.filter(|index| !facts.jobs[*index].has_same_command);
     if let Some(index) = other.filter(|_| facts.line.lacks_command) {
         return Err(Refusal::MissingCommand(index));
     }
+
     let is_open = |job: &JobFacts| !job.has_ended && !job.is_running;
     let obsolete = obsolete.map(|index| (index, Similarity::EarlierRelease));
     Ok(Action::Start {
@@ -170,6 +172,7 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
 fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     check_job(facts, latest)?;
     let (consulted, hidden) = jobs_of_line(facts);
+
     // Refuse to continue if a running job may share inputs with the new list, because those inputs could run twice at
     // once.
     let is_in_the_way = |index: &&usize| {
@@ -180,6 +183,7 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
         return Err(Refusal::Running(*running));
     }
     check_joblog(facts, &[&consulted[..], &hidden].concat())?;
+
     // Choose which job to continue. Prefer a job with stored output that is not printed yet, because only resuming that
     // job prints it. Otherwise prefer the job that has the most inputs of the new list, so that the user keeps seeing
     // the same job name and input numbers.
@@ -192,6 +196,7 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
         )
     };
     let job = consulted.iter().copied().max_by_key(rank).unwrap_or(latest);
+
     let similarity = |index: usize| match index {
         _ if index != job && facts.jobs[index].holds_output => Similarity::HeldOutput,
         _ if index != latest => Similarity::StartedOver,
@@ -200,6 +205,7 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     let own = consulted.iter().chain(hidden.iter().take(MAX_SIMILAR));
     let own = own.map(|index| (*index, similarity(*index)));
     let similar = own.chain(of_other_lines(facts)).collect();
+
     Ok(Action::Continue {
         job,
         consulted,
@@ -224,13 +230,12 @@ fn check_job(facts: &Facts, index: usize) -> Result<(), Refusal> {
 /// Splits the jobs with the same command line into those whose results count, and those that a newer job has
 /// superseded. Returns the indexes of both groups, in that order.
 fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
-    let (mut consulted, mut hidden, mut since_ms) = (Vec::new(), Vec::new(), 0);
-    for (index, job) in facts
-        .jobs
-        .iter()
-        .enumerate()
-        .filter(|(_, job)| job.is_of_line())
-    {
+    let mut consulted = Vec::new();
+    let mut hidden = Vec::new();
+    let mut since_ms = 0;
+
+    let jobs = facts.jobs.iter().enumerate();
+    for (index, job) in jobs.filter(|(_, job)| job.is_of_line()) {
         if job.memory != Memory::Digests {
             // This job has not stored the hashes of its inputs, so it may have run any input again and failed. The
             // successes of all older jobs are therefore ignored.
@@ -264,6 +269,7 @@ fn check_joblog(facts: &Facts, own: &[usize]) -> Result<(), Refusal> {
     if !facts.line.has_used_joblog || own.iter().any(|index| facts.jobs[*index].owns_joblog) {
         return Ok(());
     }
+
     let owner = facts.find(|job| (job.is_here || job.kinship.is_some()) && job.owns_joblog);
     Err(Refusal::ForeignJoblog(owner))
 }

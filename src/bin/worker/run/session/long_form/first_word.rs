@@ -20,9 +20,10 @@ const LAUNCHERS: &str = "bash bun chronic command dash deno doas env exec flock 
 pub fn check(request: &Request) -> Result<(), Fault> {
     let word = request.words.first().cloned().unwrap_or_default();
     let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
-    let Some(name) = name.filter(|it| !is_program(it.as_str().as_ref())) else {
+    let Some(name) = name.filter(|name| !is_program(name.as_str().as_ref())) else {
         return Ok(());
     };
+
     let text = format!(
         "`{name}` is a job, not a program; to resume that job with a list, write: --resume {}",
         name.as_option("-q")
@@ -54,13 +55,20 @@ pub fn warning(request: &Request) -> Option<String> {
         .words
         .get(1)
         .filter(is_path)
-        .filter(|it| is_program(it))?;
+        .filter(|word| is_program(word))?;
     let (name, line) = line_with_name(request)?;
+
     let stem = name
         .as_str()
         .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-    let is_launcher = LAUNCHERS.split_whitespace().any(|it| it == stem);
-    (!is_launcher).then(|| format!(
+    let is_launcher = LAUNCHERS
+        .split_whitespace()
+        .any(|launcher| launcher == stem);
+    if is_launcher {
+        return None;
+    }
+
+    Some(format!(
         "running the program `{name}` with the argument {}; if you meant that, write `--resume --` before the command; \
          if `{name}` is the job's name, write: {line}",
         display(&[second.clone().into()])
@@ -73,18 +81,21 @@ fn line_with_name(request: &Request) -> Option<(QueueName, String)> {
     let is_plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     let name = first
         .to_str()
-        .filter(|it| it.chars().all(is_plain))?
+        .filter(|word| word.chars().all(is_plain))?
         .parse()
         .ok()?;
+
     let mut typed: Vec<OsString> = env::args_os().skip(1).collect();
     let at = typed.iter().position(|word| word == "--resume")? + 1;
     if typed.get(at) != Some(first) {
         return None;
     }
     typed.insert(at, "-q".into());
+
     // Leave the inputs out of the suggested command line, because a glob may have produced thousands.
     let lists = typed.iter().position(|word| word == OsStr::new(":::"));
     typed.truncate(lists.unwrap_or(typed.len()));
+
     let words: Vec<Word> = typed.into_iter().map(Word::from).collect();
     let lists = lists.map_or("", |_| " ::: <INPUTS>");
     Some((name, format!("worker {}{lists}", display(&words))))

@@ -36,6 +36,7 @@ impl Gathered {
     pub fn new(call: &Call, report: &Report) -> Result<Self, Fault> {
         let joblog = call.request.output.joblog.as_deref();
         let joblog = joblog.filter(|path| has_content(path));
+
         let mut gathered = Self::default();
         gathered.facts.line = LineFacts {
             is_named: call.name.is_some(),
@@ -45,9 +46,11 @@ impl Gathered {
             has_unseen_inputs: false,
         };
         gathered.find_jobs(call, joblog)?;
+
         let jobs = gathered.facts.jobs.iter().enumerate();
         let own = jobs.filter(|(_, job)| job.is_of_line());
         let own: Vec<usize> = own.map(|(index, _)| index).collect();
+
         if let Some(&latest) = own.first().filter(|_| !call.request.is_dry_run) {
             let Some(lock) = gathered.take_lock(latest, report)? else {
                 gathered.facts.jobs[latest].is_running = true;
@@ -57,6 +60,7 @@ impl Gathered {
             gathered.facts.jobs[latest] = describe(job, Some(Kinship::SameLine), call, joblog);
             gathered.lock = Some((latest, lock));
         }
+
         if own.len() > 1 {
             gathered.compare_with_list(&own, call, report)?;
         }
@@ -68,6 +72,7 @@ impl Gathered {
         if let Some((_, lock)) = self.lock.take().filter(|(locked, _)| *locked == index) {
             return Ok(Some(lock));
         }
+
         let job = &mut self.jobs[index];
         let (Some(lock), Some(now)) = (job.lock_with_note(report)?, job.reload()?) else {
             return Ok(None);
@@ -93,8 +98,10 @@ impl Gathered {
         if let Some(name) = call.name {
             let named = lookup::named_job(name, &call.line.directory(), &call.broker.store)?;
             found.extend(named.map(|job| (job, Some(Kinship::SameLine))));
-            let others = joblog.into_iter().flat_map(|_| lookup::all_jobs().0);
-            found.extend(others.map(|job| (job, None)));
+            if joblog.is_some() {
+                let (others, _) = lookup::all_jobs();
+                found.extend(others.into_iter().map(|job| (job, None)));
+            }
         } else {
             let (jobs, damaged) = lookup::all_jobs();
             self.damaged = damaged;
@@ -103,6 +110,7 @@ impl Gathered {
                 found.push((job, kinship));
             }
         }
+
         for (job, kinship) in found {
             if kinship.is_some() || job.record.runs_in(&call.line.directory()) {
                 self.facts.jobs.push(describe(&job, kinship, call, joblog));
@@ -123,30 +131,34 @@ impl Gathered {
         let mut list = self.take_list(call, report)?;
         let (sample, is_whole) = list.sample(report)?;
         self.facts.line.has_unseen_inputs = !is_whole;
-        let digests: HashSet<_> = sample.iter().map(|it| digest_of(&it.body)).collect();
+        let digests: HashSet<_> = sample
+            .iter()
+            .map(|record| digest_of(&record.body))
+            .collect();
+
         for &index in own {
-            let (job, facts) = (&self.jobs[index], &mut self.facts.jobs[index]);
+            let job = &self.jobs[index];
+            let facts = &mut self.facts.jobs[index];
             if facts.memory != Memory::Digests {
                 continue;
             }
+
             facts.listed = if facts.group.is_some() {
                 count_groups(job, sample.clone())?
             } else {
                 let mut unseen = digests.clone();
-                job.read_digests(|own| own.filter(|it| unseen.remove(it)).count())?
+                job.read_digests(|own| own.filter(|digest| unseen.remove(digest)).count())?
             };
+
             if facts.has_ended || (facts.listed == 0 && is_whole) {
                 continue;
             }
             facts.holds_output = job.read_ledger()?.totals().held_successes > 0;
-            if self
-                .lock
-                .as_ref()
-                .is_some_and(|(locked, _)| *locked != index)
-            {
+            if matches!(self.lock, Some((locked, _)) if locked != index) {
                 facts.is_running = job.lock_with_note(report)?.is_none();
             }
         }
+
         self.list = Some(list);
         Ok(())
     }
@@ -156,7 +168,9 @@ impl Gathered {
 /// This matches line by line instead of comparing the hashes of whole groups, because a list that has grown may be
 /// split into groups differently.
 fn count_groups(job: &Job, mut sample: VecDeque<ListRecord>) -> Result<usize, Fault> {
-    let (mut matcher, mut count) = (job.matcher(&Ledger::new(Order::AsFinished))?, 0);
+    let mut matcher = job.matcher(&Ledger::new(Order::AsFinished))?;
+
+    let mut count = 0;
     let assigned = matcher.assign(&mut sample, &mut |_, found| {
         count += usize::from(found != Match::New);
     });
@@ -201,6 +215,7 @@ fn owns_joblog(record: &Record, path: &Path, line: &Record) -> bool {
         log.canonicalize().ok() == path.canonicalize().ok()
             || (has_moved && log.file_name() == path.file_name())
     };
+
     let logs = record.joblog.iter().chain(&record.earlier_joblogs);
     logs.map(Word::to_path).any(is_own)
 }

@@ -23,11 +23,14 @@ pub fn select(
         return Ok((request.name.clone(), common.clone()));
     };
     let Some((job, reach)) = lookup::find_job(name, common, report)? else {
-        return Ok((
-            (!lookup::is_last(name)).then(|| name.clone()),
-            common.clone(),
-        ));
+        let new_name = if lookup::is_last(name) {
+            None
+        } else {
+            Some(name.clone())
+        };
+        return Ok((new_name, common.clone()));
     };
+
     lookup::announce(name, &job, report);
     let common = match reach {
         Reach::OtherMachine => common.clone(),
@@ -40,17 +43,19 @@ pub fn select(
 /// that the request does not give itself.
 pub fn completed(request: &Request, record: &Record) -> Request {
     let mut work = record.work();
-    work.options.retain(|it| !is_internal(it));
+    work.options.retain(|option| !is_internal(option));
     work.override_with(&request.given);
-    let mut request = request.clone();
+
     let reading = record.source.iter().flat_map(Source::reading_options);
     let mut inherited: Vec<_> = work
         .options
         .into_iter()
-        .filter(|it| !Name::Null.matches(it))
+        .filter(|option| !Name::Null.matches(option))
         .collect();
     inherited.extend(reading);
-    inherited.retain(|it| !is_among(it, &request.given));
+    inherited.retain(|option| !is_among(option, &request.given));
+
+    let mut request = request.clone();
     request.given.extend(inherited);
     request.output.keeps_order |= record.keep_order && !request.output.is_json;
     request.words.splice(..0, work.command);
@@ -65,7 +70,9 @@ pub fn compare_lines(
     has_work: bool,
     report: &Report,
 ) -> Result<(), Fault> {
-    let (name, old) = (&job.name, &job.record);
+    let name = &job.name;
+    let old = &job.record;
+
     if old.command != line.command {
         report.note(&format!(
             "the command of job {name} changes; it was: {}",
@@ -76,15 +83,17 @@ pub fn compare_lines(
         // lacks the job's variables or functions.
         old.needs.check(name)?;
     }
+
     if old.output() != line.output() {
-        let earlier = old.output().map_or("none".to_owned(), |it| {
-            format!("`{}`", escape(it.as_encoded_bytes()))
+        let earlier = old.output().map_or("none".to_owned(), |template| {
+            format!("`{}`", escape(template.as_encoded_bytes()))
         });
         report.warn_always(&format!(
             "the --output of job {name} changes; it had {earlier}; an input that has succeeded is skipped, \
              so to make all files, run the line without --resume and -q"
         ));
     }
+
     if !old.runs_in(&line.directory()) {
         report.warn_always(&format!(
             "job {name} has run in {}; an input that has succeeded there counts as done here too",

@@ -47,12 +47,14 @@ fn no_digests(job: &Job, broker: &Broker) -> Fault {
         Some(_) => too_long(job),
         None => format!("job {name} is from an earlier release, which did not remember its inputs"),
     };
+
     let mut commands = vec![broker.job_hint("delete --yes", name)];
     let mut advice = "to start anew, discard it";
     if job.record.end.is_none() {
         commands.insert(0, broker.resume_hint(name));
         advice = "resume the job without giving a command, or discard the job";
     }
+
     Fault::new(Kind::Config, format!("{reason}; {advice}:")).with_commands(commands)
 }
 
@@ -74,6 +76,7 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
     let name = &job.name;
     let add_name = format!("add {}", name.as_option("-q"));
     let advice = format!("to skip what job {name} has done, interrupt this run and");
+
     let same_spelling = match similarity {
         Similarity::Spelling | Similarity::EarlierRelease => None,
         Similarity::StartedOver if is_continued => Some(
@@ -97,6 +100,7 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
             job.record.commands_place().latest().display()
         )),
     };
+
     let respell = format!("inputs are compared as text; {advice} spell the list as before");
     let other_spelling = match similarity {
         Similarity::Moved => "inputs are compared as text, and the directory seems to have moved; \
@@ -107,6 +111,7 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
         }
         _ => respell,
     };
+
     Explanation {
         same_spelling,
         other_spelling,
@@ -161,10 +166,13 @@ pub fn may_correct(job: &Job) -> String {
 /// Returns the note that an empty list leaves `job` unchanged. `inputs` is the number of inputs that the job has had.
 pub fn empty_list(job: &Job, inputs: u64, totals: Totals) -> String {
     let left = inputs.saturating_sub(totals.inputs.done + totals.inputs.unlisted);
-    let left = (left > 0).then(|| format!(", with {} left", counted(left, "input")));
+    let left = match left {
+        0 => String::new(),
+        left => format!(", with {} left", counted(left, "input")),
+    };
+
     format!(
-        "the list is empty, so job {} stays as it is{}",
-        job.name,
-        left.unwrap_or_default()
+        "the list is empty, so job {} stays as it is{left}",
+        job.name
     )
 }

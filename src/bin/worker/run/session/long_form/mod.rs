@@ -50,6 +50,7 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
     let (name, common) = &line::select(request, common, report)?;
     let name = name.as_ref();
     let broker = &Broker::offline(common, &request.given, report)?;
+
     let directory = working_directory()?;
     let named = name.map(|name| lookup::named_job(name, &directory, &broker.store));
     let request = &match named.transpose()?.flatten() {
@@ -62,6 +63,7 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
     if name.is_none() {
         first_word::check(request)?;
     }
+
     let (mut plan, mut line) =
         start::prepare(request, report).map_err(|fault| first_word::with_advice(fault, request))?;
     line.keeps_ledger = true;
@@ -69,7 +71,12 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
         report.note(start::NO_INPUT);
         return Ok(ExitCode::DONE);
     };
-    let line_lock = (!request.is_dry_run).then(|| LineLock::take(name, &line));
+
+    let line_lock = if request.is_dry_run {
+        None
+    } else {
+        Some(LineLock::take(name, &line)?)
+    };
     let call = Call {
         request,
         name,
@@ -78,8 +85,9 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
         plan,
         list,
         line,
-        line_lock: line_lock.transpose()?,
+        line_lock,
     };
+
     let gathered = Gathered::new(&call, report)?;
     match decision::decide(&gathered.facts) {
         Action::Refuse(refusal) => Err(messages::refusal(refusal, &gathered.jobs, &call).into()),
@@ -116,6 +124,7 @@ impl Call<'_> {
         let list = gathered.take_list(&self, report)?;
         let mut feed = list.into_feed(Matcher::default(), review);
         let ledger = Ledger::new(Order::AsFinished);
+
         if self.request.is_dry_run {
             return print_commands(&self.plan, feed.into_work(&ledger, report));
         }
@@ -123,12 +132,14 @@ impl Call<'_> {
             report.note("the list is empty");
             return Ok(ExitCode::DONE);
         }
+
         if let Some(text) = first_word::warning(self.request) {
             report.warn_always(&text);
         }
         if let Some(index) = unfinished {
             report.note(&messages::may_correct(&gathered.jobs[index]));
         }
+
         let new = start::NewJob {
             name: self.name,
             plan: self.plan,
@@ -149,9 +160,12 @@ impl Call<'_> {
     ) -> Repeats {
         let typed = self.line.workdir().unwrap_or(self.line.directory());
         let mut spellings = Spellings::new(typed, self.line.commands_place().latest());
-        for (index, _) in similar.iter().filter(|(_, it)| *it == Similarity::Moved) {
-            spellings.add_move(&gathered.jobs[*index].record.commands_place().latest());
+        for &(index, similarity) in similar {
+            if similarity == Similarity::Moved {
+                spellings.add_move(&gathered.jobs[index].record.commands_place().latest());
+            }
         }
+
         let mut repeats = Repeats::new(spellings);
         for &(index, similarity) in similar {
             let job = &gathered.jobs[index];
@@ -162,11 +176,14 @@ impl Call<'_> {
                 repeats.compare_with(job.path(), explanation);
             }
         }
+
         // Warn about jobs with unreadable records only the first time that `--resume COMMAND` is used on this job, so
         // that the warning is not repeated in every run.
         let was_resumed = continued.is_some_and(|index| gathered.jobs[index].record.keeps_ledger);
-        for path in gathered.damaged.iter().filter(|_| !was_resumed) {
-            repeats.compare_with(path, messages::damaged_record(path));
+        if !was_resumed {
+            for path in &gathered.damaged {
+                repeats.compare_with(path, messages::damaged_record(path));
+            }
         }
         repeats
     }

@@ -59,6 +59,7 @@ impl Repeats {
         if !matches!(found, Match::New | Match::Unfinished) {
             return None;
         }
+
         let warning = self.unconditional.take().or_else(|| self.find(body))?;
         self.sources.clear();
         Some(warning)
@@ -68,9 +69,13 @@ impl Repeats {
         if self.sources.is_empty() {
             return None;
         }
+
         let own = key(&digest_of(body));
         let others = self.spellings.of(body).into_iter();
-        let others: Vec<_> = others.map(|it| (key(&digest_of(&it)), it)).collect();
+        let others: Vec<_> = others
+            .map(|spelling| (key(&digest_of(&spelling)), spelling))
+            .collect();
+
         self.sources.iter_mut().find_map(|source| {
             let (earlier, explanation) = if source.has(own) {
                 (String::new(), source.explanation.same_spelling.as_ref()?)
@@ -99,6 +104,7 @@ impl Source {
 fn successes(path: &Path) -> io::Result<Vec<u64>> {
     let mut ledger = Ledger::new(Order::AsFinished);
     Journal::read(path, "", &mut ledger)?;
+
     let mut keys: Vec<u64> = DigestFile::read(path, |digests| {
         let done = (1..)
             .zip(digests)

@@ -30,6 +30,7 @@ impl Spellings {
         let Some(new) = self.directories.last() else {
             return;
         };
+
         let mut pairs = new.ancestors().zip(old.ancestors());
         let renamed = pairs.find(|(new, old)| new.file_name() != old.file_name());
         self.moves
@@ -39,18 +40,19 @@ impl Spellings {
     /// Returns the names that a glob, `find .` or `find "$PWD"` would give to the file `name`, apart from `name`
     /// itself.
     pub fn of(&self, name: &[u8]) -> Vec<Vec<u8>> {
-        let Some(directory) = self
-            .directories
-            .first()
-            .filter(|_| (1..MAX_PATH).contains(&name.len()))
-        else {
+        if !(1..MAX_PATH).contains(&name.len()) {
+            return Vec::new();
+        }
+        let Some(directory) = self.directories.first() else {
             return Vec::new();
         };
+
         let absolute = without_detours(&directory.join(OsStr::from_bytes(name)));
         let relative = self
             .directories
             .iter()
-            .find_map(|it| absolute.strip_prefix(it).ok());
+            .find_map(|directory| absolute.strip_prefix(directory).ok());
+
         let mut paths = match relative {
             Some(relative) => {
                 let starts = self
@@ -65,6 +67,7 @@ impl Spellings {
         for (new, old) in &self.moves {
             paths.extend(absolute.strip_prefix(new).map(|rest| old.join(rest)));
         }
+
         let with_slash = paths.into_iter().flat_map(|path| [path.join(""), path]);
         let names = with_slash.map(|path| path.into_os_string().into_vec());
         names.filter(|other| other != name).collect()
@@ -73,9 +76,11 @@ impl Spellings {
 
 /// Returns `path` without `.`, `..` and doubled slashes. Only `..` needs the file system, because it may follow a link.
 fn without_detours(path: &Path) -> PathBuf {
-    let detour = path.ancestors().find(|it| it.ends_with(".."));
-    let resolved =
-        detour.and_then(|it| Some(it.canonicalize().ok()?.join(path.strip_prefix(it).ok()?)));
+    let detour = path.ancestors().find(|ancestor| ancestor.ends_with(".."));
+    let resolved = detour.and_then(|detour| {
+        let rest = path.strip_prefix(detour).ok()?;
+        Some(detour.canonicalize().ok()?.join(rest))
+    });
     resolved.as_deref().unwrap_or(path).components().collect()
 }
 

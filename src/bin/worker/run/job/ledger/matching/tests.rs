@@ -38,7 +38,7 @@ fn records(bodies: &[&str]) -> VecDeque<ListRecord> {
 }
 
 fn count(inputs: impl Iterator<Item = u8>, input: u8) -> usize {
-    inputs.filter(|it| *it == input).count()
+    inputs.filter(|other| *other == input).count()
 }
 
 impl Job {
@@ -67,7 +67,10 @@ impl Job {
     }
 
     fn successes_of(&self, input: u8) -> usize {
-        let inputs = self.successes.iter().filter_map(|it| self.inputs.get(it));
+        let inputs = self
+            .successes
+            .iter()
+            .filter_map(|position| self.inputs.get(position));
         count(inputs.copied(), input)
     }
 
@@ -79,7 +82,9 @@ impl Job {
         self.digests.resize(before, LOST);
         self.printed.clear();
         self.append(&Entry::NewList(matcher.inputs()), &mut ledger);
-        let (mut list, mut queue, mut order) = (call.list.iter(), Vec::new(), Vec::new());
+        let mut list = call.list.iter();
+        let mut queue = Vec::new();
+        let mut order = Vec::new();
         for choice in call.choices.iter().cycle().take(call.steps) {
             if let Some(input) = (queue.is_empty() || choice % 2 == 0)
                 .then(|| list.next())
@@ -90,7 +95,9 @@ impl Job {
                 self.digests.extend(matcher.take_new());
                 for ListRecord { number, .. } in records {
                     assert_eq!(self.inputs.entry(number).or_insert(*input), input);
-                    queue.extend((!ledger.has_succeeded(number)).then_some(number));
+                    if !ledger.has_succeeded(number) {
+                        queue.push(number);
+                    }
                     order.push(number);
                     self.append(&Entry::Listed(number..number + 1), &mut ledger);
                 }
@@ -186,14 +193,15 @@ fn fuzz_lists_and_crashes() {
 
 /// The groups of `later` that are left, after a list of the `earlier` ones whose first has succeeded.
 fn regrouped(earlier: &[&str], later: &[&str]) -> Result<Vec<(u64, String)>, Mismatch> {
-    let (mut first, mut ledger) = (Matcher::default(), Ledger::new(Order::AsFinished));
+    let mut first = Matcher::default();
+    let mut ledger = Ledger::new(Order::AsFinished);
     first.assign(&mut records(earlier), &mut |_, _| {})?;
     ledger.apply(&Entry::settled(1, Ending::Done));
     let mut matcher = Matcher::new(first.take_new().into_iter(), Some(2), &ledger);
     let mut left = records(later);
     matcher.assign(&mut left, &mut |_, _| {})?;
     matcher.check_end()?;
-    let text = |it: ListRecord| (it.number, String::from_utf8(it.body).unwrap());
+    let text = |record: ListRecord| (record.number, String::from_utf8(record.body).unwrap());
     Ok(left.into_iter().map(text).collect())
 }
 
@@ -201,7 +209,10 @@ fn regrouped(earlier: &[&str], later: &[&str]) -> Result<Vec<(u64, String)>, Mis
 fn groups_keep_their_lines_however_the_list_is_cut() {
     let left = regrouped(&["a\n", "b\nc\n", "d\n"], &["a\nb\n", "c\nd\n", "e\nf\n"]);
     let expected = [(2, "b\nc\n"), (3, "d\n"), (4, "e\nf\n")];
-    assert_eq!(left.unwrap(), expected.map(|(at, it)| (at, it.to_owned())));
+    assert_eq!(
+        left.unwrap(),
+        expected.map(|(at, body)| (at, body.to_owned()))
+    );
     let grown = regrouped(&["a\0"], &["a\0b\0"]);
     assert_eq!(grown.unwrap(), [(2, "b\0".to_owned())]);
 }

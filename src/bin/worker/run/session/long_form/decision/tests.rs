@@ -5,8 +5,8 @@ use super::*;
 /// Without further words, a job has this line and directory, and is unfinished.
 /// A number says how many inputs of the list it has.
 fn facts(line: &str, jobs: &str) -> Facts {
-    let has = |word| line.split(' ').any(|it| it == word);
-    let jobs = jobs.split(';').filter(|it| !it.is_empty());
+    let has = |word| line.split(' ').any(|other| other == word);
+    let jobs = jobs.split(';').filter(|job| !job.is_empty());
     Facts {
         line: LineFacts {
             is_named: has("named"),
