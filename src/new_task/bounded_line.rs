@@ -34,25 +34,35 @@ pub fn read(
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
+
         let end = memchr(separator, buffer);
         if line.len() + end.unwrap_or(buffer.len()) > max {
             return Ok(LineEnd::TooLong);
         }
+
         let count = end.map_or(buffer.len(), |end| end + 1);
-        let needed = line.len() + count;
-        if needed > line.capacity() {
-            let capacity = (2 * line.capacity()).clamp(needed, max + 1);
-            line.try_reserve_exact(capacity - line.len()).map_err(|_| {
-                let text = format!("a line of over {} MiB does not fit in memory", needed >> 20);
-                io::Error::new(io::ErrorKind::OutOfMemory, text)
-            })?;
-        }
+        reserve(line, count, max)?;
         line.extend_from_slice(&buffer[..count]);
         input.consume(count);
+
         if end.is_some() {
             return Ok(LineEnd::Separator);
         }
     }
+}
+
+/// Makes room for `count` more bytes in `line`, without growing it beyond `max` bytes and a separator.
+fn reserve(line: &mut Vec<u8>, count: usize, max: usize) -> io::Result<()> {
+    let needed = line.len() + count;
+    if needed <= line.capacity() {
+        return Ok(());
+    }
+
+    let capacity = (2 * line.capacity()).clamp(needed, max + 1);
+    line.try_reserve_exact(capacity - line.len()).map_err(|_| {
+        let text = format!("a line of over {} MiB does not fit in memory", needed >> 20);
+        io::Error::new(io::ErrorKind::OutOfMemory, text)
+    })
 }
 
 /// Returns `line` without its leading byte order marks. There can be several, because `cat` keeps

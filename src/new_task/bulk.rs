@@ -30,8 +30,10 @@ pub fn run(
         return send_list(config, files, make_connector, report, &mut counts);
     };
     metrics_file::check(path)?;
+
     let started = Instant::now();
     let outcome = send_list(config, files, make_connector, report, &mut counts);
+
     let queue = config.send.queue.name.as_str();
     let is_success = matches!(outcome, Ok(ExitCode::DONE));
     match metrics_file::write(path, queue, counts, started.elapsed(), is_success) {
@@ -57,22 +59,18 @@ fn send_list(
     })?;
     let connector = make_connector(when_interrupted.clone())?;
     let (mut parts, group_guard) = open(config, files, &when_interrupted, report)?;
+
     let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
     drop(group_guard);
     let outcome = save_unsent(outcome, &mut parts, &signals);
+
     parts.warn_about_input();
     // Report the skipped empty lines here too. They are normally reported when the whole list has been read, which does
     // not happen if sending stops early.
     parts.reporter.skipped_empty(parts.pending.take_empty());
-    *counts = parts.recorder.counts();
-    counts.failed += parts.pending.too_large();
-    if let held @ 1.. = parts.pending.held() {
-        counts.not_sent += 1;
-        parts.reporter.warn(&format!(
-            "an incomplete group was neither sent nor saved (lines: {held})"
-        ));
-    }
-    counts.skipped = parts.pending.skipped();
+
+    *counts = final_counts(&parts);
+
     let results = parts.recorder.results();
     parts.reporter.send_summary(&Summary {
         counts: *counts,
@@ -81,11 +79,28 @@ fn send_list(
         batch: parts.pending.batch(),
         elapsed: started.elapsed(),
     });
+
     outcome?;
     parts.pending.check()?;
     let halt = parts.pending.is_halted().then_some(config.results.halt);
     report.result()?;
     Ok(exit_code(*counts, results, halt))
+}
+
+/// Returns the counts of the sent tasks, together with those of the input that never became a task. Warns if the lines
+/// of an incomplete group were left over.
+fn final_counts(parts: &Components<'_>) -> SendCounts {
+    let mut counts = parts.recorder.counts();
+    counts.failed += parts.pending.too_large();
+    counts.skipped = parts.pending.skipped();
+
+    if let held @ 1.. = parts.pending.held() {
+        counts.not_sent += 1;
+        parts.reporter.warn(&format!(
+            "an incomplete group was neither sent nor saved (lines: {held})"
+        ));
+    }
+    counts
 }
 
 /// Opens the input and output files of a bulk send, and starts reading the list of tasks in the background.
@@ -95,34 +110,39 @@ fn open<'a>(
     when_interrupted: &WhenInterrupted,
     report: &'a mut Report,
 ) -> Result<(Components<'a>, Option<GroupGuard>), Fault> {
-    let (source, group, empty) = (files.source.clone(), files.group, files.empty);
+    let source = files.source.clone();
+    let group = files.group;
+    let empty = files.empty;
     let list = interruptible(when_interrupted, move || {
         TaskList::open(&source, group, empty)
     })?;
-    let open_sent_log = |path| SentLog::open(path, when_interrupted, report);
-    let (sent_log, sent) = files
-        .skip_sent
-        .as_deref()
-        .map(open_sent_log)
-        .transpose()?
-        .unzip();
+
+    let (sent_log, sent) = match &files.skip_sent {
+        Some(path) => Some(SentLog::open(path, when_interrupted, report)?).unzip(),
+        None => (None, None),
+    };
+
     // Open the job log and the `--unsent` file last, because opening empties them. If an earlier step fails, they thus
     // keep their old content.
     let mut printer = Printer::open(&config.printer, report)?;
     let unsent = files.unsent.as_deref().map(Unsent::create).transpose()?;
+
     let mut reporter = Reporter::new(&config.reporter, report);
     match files.source.terminal_prompt() {
         // The user types the list on the terminal, where a progress bar would get in the way.
         Some(prompt) => reporter.note(&prompt),
         None => reporter.show_bar(),
     }
-    let (size, group_guard) = (list.size(), list.group_guard());
+
+    let size = list.size();
+    let group_guard = list.group_guard();
     let chunks = list.read_in_background(Selection {
         logged: printer.take_logged(),
         sent,
         needs_total: config.results.halt.is_percentage,
         filter: None,
     })?;
+
     let parts = Components {
         pending: Pending::list(chunks, size, &files.source, &config.task),
         recorder: Recorder::new(unsent, sent_log),
@@ -159,6 +179,7 @@ fn save_unsent(
     let Some(file) = parts.recorder.unsent().map(Unsent::file) else {
         return outcome;
     };
+
     if let Err(fault) = &outcome {
         if fault.kind == Kind::Interrupted {
             // Discard the signal that stopped the sending, so that it does not also stop the copying of the remaining
@@ -169,6 +190,7 @@ fn save_unsent(
     } else if parts.pending.is_halted() {
         copy_remaining(parts, &file, "halted (--halt)", signals);
     }
+
     let Some(write_error) = parts.recorder.unsent().and_then(Unsent::fault) else {
         return outcome;
     };
@@ -185,6 +207,7 @@ fn copy_remaining(parts: &mut Components<'_>, file: &str, reason: &str, signals:
         while let Some(record) = parts.pending.next_record() {
             parts.recorder.not_sent(&record);
         }
+
         let Some(chunks) = parts.pending.chunks() else {
             return;
         };
@@ -195,6 +218,7 @@ fn copy_remaining(parts: &mut Components<'_>, file: &str, reason: &str, signals:
             ));
             has_warned = true;
         }
+
         select! {
             recv(chunks) -> chunk => parts.pending.accept(chunk.ok()),
             recv(signals) -> _ => {

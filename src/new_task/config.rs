@@ -103,6 +103,7 @@ impl ResultsConfig {
             let text = format!("the name of the results `{name}` is too long");
             return Err(Fault::new(Kind::Config, text));
         };
+
         Ok(ResultsQueue {
             results: name.clone(),
             name: queue,

@@ -40,6 +40,7 @@ impl List {
         if matches!(config.reporter.positions, Positions::Unused) {
             config.reporter.positions = Positions::Announced;
         }
+
         let Mode::Bulk(files) = &config.mode else {
             return Err(Fault::new(Kind::Config, "no list is given"));
         };
@@ -49,6 +50,7 @@ impl List {
             config.send.backlog_timeout = Duration::MAX;
             config.send.is_backlog_implied = true;
         }
+
         if let Some(prompt) = files.source.terminal_prompt() {
             report.note(&prompt);
         }
@@ -66,12 +68,14 @@ impl List {
             return Ok(None);
         };
         self.read.absorb(chunk);
+
         for text in mem::take(&mut self.read.corrections) {
             report.warn(text);
         }
         for text in mem::take(&mut self.read.warnings) {
             report.warn_always(&text);
         }
+
         Ok(Some(mem::take(&mut self.read.records)))
     }
 
@@ -114,18 +118,23 @@ impl List {
         report: &mut Report,
         on_complete: impl FnOnce() -> Result<(), Fault> + Send,
     ) -> (u64, Result<(), Fault>) {
-        (self.config.send.queue, self.config.reporter.queue) = (queue.clone(), queue);
+        self.config.send.queue = queue.clone();
+        self.config.reporter.queue = queue;
         self.config.task.batch = Some(batch);
+
         let config = &self.config;
-        let (size, group_guard) = (self.input.size(), self.input.group_guard());
+        let size = self.input.size();
+        let group_guard = self.input.group_guard();
         let chunks = self.input.unread(self.read).read_in_background(Selection {
             filter: Some(filter),
             ..Selection::default()
         });
-        let (chunks, printer) = match (chunks, Printer::open(&config.printer, report)) {
+        let printer = Printer::open(&config.printer, report);
+        let (chunks, printer) = match (chunks, printer) {
             (Ok(chunks), Ok(printer)) => (chunks, printer),
             (Err(fault), _) | (_, Err(fault)) => return (0, Err(fault)),
         };
+
         let mut parts = Components {
             pending: Pending::list(chunks, size, &self.source, &config.task),
             recorder: Recorder::default(),
@@ -133,24 +142,31 @@ impl List {
             printer,
             reporter: Reporter::new(&config.reporter, report),
         };
+
         let outcome = send::open_history(&config.send, connector, &mut parts)
             .and_then(|()| send::publish(&config.send, &config.results, connector, &mut parts));
         drop(group_guard);
         parts.warn_about_input();
+
         let counts = parts.recorder.counts();
-        let refused = match counts.failed + parts.pending.too_large() {
-            0 => Ok(()),
-            count => {
-                let text = format!("{} could not be sent", counted(count, "task"));
-                Err(Fault::new(Kind::NotAccepted, text))
-            }
-        };
+        let refused = check_refused(counts.failed + parts.pending.too_large());
+
         let fault = outcome.clone().err();
         let outcome = outcome.and(parts.pending.check()).and(refused);
         let complete = || outcome.and_then(|()| on_complete());
         let (outcome, ()) =
             concurrently(complete, || send::close_history(&mut parts, fault.as_ref()));
+
         // The count includes unconfirmed tasks, because a task may run before its confirm arrives.
         (counts.sent, outcome)
     }
+}
+
+/// Fails if `count`, the number of tasks that were refused or too large, is not zero.
+fn check_refused(count: u64) -> Result<(), Fault> {
+    if count == 0 {
+        return Ok(());
+    }
+    let text = format!("{} could not be sent", counted(count, "task"));
+    Err(Fault::new(Kind::NotAccepted, text))
 }

@@ -86,6 +86,36 @@ impl Halt {
             Trigger::Done => counts.total(),
         }
     }
+
+    /// Parses the form `MODE,TRIGGER=COUNT`, without checking the range of the count.
+    fn parse(text: &str) -> Option<Self> {
+        let (mode, rest) = text.split_once(',')?;
+        let (trigger, count) = rest.split_once('=')?;
+
+        let mode = match mode {
+            "soon" => HaltMode::Soon,
+            "now" => HaltMode::Now,
+            _ => return None,
+        };
+        let trigger = match trigger {
+            "fail" => Trigger::Fail,
+            "success" => Trigger::Success,
+            "done" => Trigger::Done,
+            _ => return None,
+        };
+
+        let number = count.strip_suffix('%').unwrap_or(count);
+        if number.starts_with('+') {
+            return None;
+        }
+
+        Some(Self {
+            mode,
+            trigger,
+            count: number.parse().ok()?,
+            is_percentage: number != count,
+        })
+    }
 }
 
 impl FromStr for Halt {
@@ -99,27 +129,8 @@ impl FromStr for Halt {
             "2" => "now,fail=1",
             text => text,
         };
-        let halt = || {
-            let (mode, rest) = text.split_once(',')?;
-            let (trigger, count) = rest.split_once('=')?;
-            let number = count.strip_suffix('%').unwrap_or(count);
-            Some(Self {
-                mode: match mode {
-                    "soon" => HaltMode::Soon,
-                    "now" => HaltMode::Now,
-                    _ => return None,
-                },
-                trigger: match trigger {
-                    "fail" => Trigger::Fail,
-                    "success" => Trigger::Success,
-                    "done" => Trigger::Done,
-                    _ => return None,
-                },
-                count: number.parse().ok().filter(|_| !number.starts_with('+'))?,
-                is_percentage: number != count,
-            })
-        };
-        match halt() {
+
+        match Self::parse(text) {
             Some(halt) if halt.is_percentage && !(1..=100).contains(&halt.count) => {
                 Err("the percentage must be from 1 to 100".to_owned())
             }

@@ -27,7 +27,12 @@ pub fn for_each(words: &[OsString]) -> Option<String> {
 /// Returns a warning if the `directory` of `--output-dir` seems to contain a placeholder.
 pub fn for_output_dir(directory: &Path) -> Option<&'static str> {
     let name = directory.to_string_lossy();
-    name.split_once('{')?.1.contains('}').then_some(
+    let (_, after_brace) = name.split_once('{')?;
+    if !after_brace.contains('}') {
+        return None;
+    }
+
+    Some(
         "--output-dir takes no placeholders, so all results go to a directory with exactly that \
          name; the files are named by task number, \
          and --joblog shows which task has which number",
@@ -43,6 +48,7 @@ pub fn for_message(words: &[OsString]) -> Option<String> {
         word.to_string_lossy()
             .starts_with(['\u{2013}', '\u{2014}', '\u{2212}'])
     };
+
     match words {
         [] if stdin_may_have_data() => Some(format!("sending `Hello World!`; {STDIN_HINT}")),
         [dash] if dash == "-" => Some(format!("sending `-` as it is; {STDIN_HINT}")),

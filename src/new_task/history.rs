@@ -49,12 +49,14 @@ impl BatchHistory {
         // Make the history writer disconnect whenever it has nothing to write. It writes rarely, and a broker that
         // limits connections may otherwise refuse the connection that publishes the tasks.
         writer.release_connection();
+
         let batch = Batch {
             id: input.recorded_batch(),
             pipe: input.pipe(),
             ..Batch::default()
         };
         writer.set_batch(batch.clone());
+
         Ok(Self {
             writer,
             batch,
@@ -78,11 +80,13 @@ impl BatchHistory {
         if counts.confirmed == 0 {
             return;
         }
+
         if (counts.sent, counts.confirmed) != (self.batch.published, self.batch.confirmed) {
             self.batch.published = counts.sent;
             self.batch.confirmed = counts.confirmed;
             self.writer.set_batch(self.batch.clone());
         }
+
         let has_ended = input.is_finished() && !self.is_broken(input);
         if has_ended && counts.sent == counts.confirmed + counts.failed {
             self.is_finished = true;
@@ -113,6 +117,7 @@ impl BatchHistory {
             }
             return Ok(());
         }
+
         if !self.is_finished && (fault.is_some() || self.is_broken(input)) {
             // Sending stopped before the end of the list, so store a notice about that for `worker wait`. Do so before
             // writing the final history record, because `worker wait` may return as soon as it sees that record.
@@ -121,6 +126,7 @@ impl BatchHistory {
             self.batch.cut_short = true;
             self.writer.set_batch(self.batch.clone());
         }
+
         self.update(counts, input);
         self.writer.close(CLOSE_TIMEOUT)
     }

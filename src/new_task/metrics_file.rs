@@ -32,13 +32,16 @@ pub fn write(
     elapsed: Duration,
     is_success: bool,
 ) -> Result<(), Fault> {
-    let written = text(path, queue, counts, elapsed, is_success).and_then(|text| {
-        let mut file = temporary_sibling(path)?;
-        file.write_all(text.as_bytes())?;
-        file.persist(path).map_err(|error| error.error)
-    });
-    let written = written.map_err(|error| write_error("--metrics-file", path, &error));
-    written.map(drop)
+    text(path, queue, counts, elapsed, is_success)
+        .and_then(|text| replace(path, &text))
+        .map_err(|error| write_error("--metrics-file", path, &error))
+}
+
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = temporary_sibling(path)?;
+    file.write_all(text.as_bytes())?;
+    file.persist(path).map_err(|error| error.error)?;
+    Ok(())
 }
 
 fn text(
@@ -50,28 +53,35 @@ fn text(
 ) -> io::Result<String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = now.unwrap_or_default().as_secs_f64();
-    let success = is_success.then_some(now).or_else(|| last_success(path));
-    let registry = Registry::new();
+    let success = if is_success {
+        Some(now)
+    } else {
+        last_success(path)
+    };
+
+    // The values are in the order of `GAUGES`.
     let values = [
-        counts.sent,
-        counts.confirmed,
-        counts.failed,
-        counts.not_sent,
+        Some(counts.sent as f64),
+        Some(counts.confirmed as f64),
+        Some(counts.failed as f64),
+        Some(counts.not_sent as f64),
+        Some(elapsed.as_secs_f64()),
+        Some(now),
+        success,
     ];
-    let values = values.map(|count| Some(count as f64));
-    let values = values
-        .into_iter()
-        .chain([Some(elapsed.as_secs_f64()), Some(now), success]);
+
+    let registry = Registry::new();
     for ((name, help), value) in GAUGES.into_iter().zip(values) {
         let Some(value) = value else { continue };
         let options = Opts::new(name, help).namespace("new_task");
-        let gauge = Gauge::with_opts(options.const_label("queue", queue));
-        let registered = gauge.and_then(|gauge| {
-            gauge.set(value);
-            registry.register(Box::new(gauge))
-        });
-        registered.map_err(io::Error::other)?;
+        let gauge =
+            Gauge::with_opts(options.const_label("queue", queue)).map_err(io::Error::other)?;
+        gauge.set(value);
+        registry
+            .register(Box::new(gauge))
+            .map_err(io::Error::other)?;
     }
+
     let text = TextEncoder::new().encode_to_string(&registry.gather());
     text.map_err(io::Error::other)
 }
@@ -99,6 +109,7 @@ pub fn check(path: &Path) -> Result<(), Fault> {
 fn temporary_sibling(path: &Path) -> io::Result<NamedTempFile> {
     let directory = directory_of(path);
     fs::metadata(directory)?;
+
     // The mode is 0666, less the umask, because `node_exporter` reads the file as another user.
     let made = tempfile::Builder::new()
         .prefix(".new_task.")

@@ -44,9 +44,11 @@ use config::Mode;
 pub fn run(args: &NewTaskArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     args.check_files()?;
     args.warn(report);
+
     let config = args.config();
     let connection_name = format!("new_task {}", report.worker_id());
     let connector = |when_interrupted| args.connector(connection_name.clone(), when_interrupted);
+
     let code = match &config.mode {
         Mode::Single(body) => single::run(&config, body, &connector, report),
         Mode::Bulk(files) => bulk::run(&config, files, &connector, report),

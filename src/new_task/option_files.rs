@@ -22,6 +22,7 @@ struct FileId {
 pub fn check_distinct(read: &[FileOption<'_>], written: &[FileOption<'_>]) -> Result<(), Fault> {
     let identify = |(option, path): &FileOption<'_>| Some((*option, id(path.as_deref()?)?));
     let mut others: Vec<_> = read.iter().filter_map(identify).collect();
+
     for (option, id) in written.iter().filter_map(identify) {
         if let Some((other, _)) = others.iter().find(|(_, other)| *other == id) {
             let text = format!("{option} names the same file as {other}; use another one");
@@ -40,8 +41,9 @@ fn id(path: &Path) -> Option<FileId> {
     } else {
         path
     };
+
     match fs::metadata(path) {
-        Ok(found) => (found.is_file()).then(|| FileId {
+        Ok(found) if found.is_file() => Some(FileId {
             device: found.dev(),
             inode: found.ino(),
             new_name: None,
@@ -52,6 +54,7 @@ fn id(path: &Path) -> Option<FileId> {
             if let Ok(to) = fs::read_link(path) {
                 return id(&directory.join(to));
             }
+
             let found = fs::metadata(directory).ok()?;
             Some(FileId {
                 device: found.dev(),
@@ -59,7 +62,7 @@ fn id(path: &Path) -> Option<FileId> {
                 new_name: Some(path.file_name()?.to_owned()),
             })
         }
-        Err(_) => None,
+        Ok(_) | Err(_) => None,
     }
 }
 

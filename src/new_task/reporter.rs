@@ -122,6 +122,7 @@ impl<'a> Reporter<'a> {
             Positions::MayBeUsed => Self::warn,
             Positions::Used => Self::warn_always,
         };
+
         let lines = counted(count, "empty line");
         let text = format!(
             "skipped {lines}, so groups and results may not line up with the list; --keep-empty \
@@ -156,6 +157,7 @@ impl<'a> Reporter<'a> {
                 ids.len()
             )),
         }
+
         for id in ids {
             let fields = || json!({ "id": id, "outcome": "unanswered" });
             self.report.json_event("result", fields);
@@ -167,6 +169,7 @@ impl<'a> Reporter<'a> {
     pub fn collect_hint(&self, name: &ResultsName, remaining: u64) {
         let results = counted(remaining, "result");
         let are = if remaining == 1 { "is" } else { "are" };
+
         let name = quoted(name.as_str().as_bytes());
         let mut command = self
             .config
@@ -181,6 +184,7 @@ impl<'a> Reporter<'a> {
                 let _ = write!(command, " {option} {}", quoted(path.as_os_str().as_bytes()));
             }
         }
+
         let then = if self.config.waits && self.config.joblog.is_some() {
             " (after that, --resume sends the rest of the list)"
         } else {
@@ -205,10 +209,8 @@ impl<'a> Reporter<'a> {
     /// Prints a note that `count` tasks were in the queue before this list, and that the queue has no worker.
     pub fn leftovers(&self, count: u32) {
         let queue = &self.config.queue.name;
-        let (tasks, purge) = (
-            counted(count.into(), "waiting task"),
-            queue.hint("worker", "purge --yes"),
-        );
+        let tasks = counted(count.into(), "waiting task");
+        let purge = queue.hint("worker", "purge --yes");
         self.note(&format!(
             "queue `{queue}` already has {tasks}, and no worker. To continue an earlier job, start \
              its worker without sending again; to start over, run `{purge}` before sending"
@@ -255,6 +257,7 @@ impl<'a> Reporter<'a> {
     pub fn stall(&self, stall: Stall) {
         const CONSEQUENCE: &str = "they have expired (--ttl) or were purged (worker purge), and \
                                    only Ctrl+C or --wait-timeout ends this wait";
+
         let name = &self.config.queue.name;
         match stall {
             Stall::NoWorker => self.note(&format!(
@@ -290,6 +293,7 @@ impl<'a> Reporter<'a> {
             skipped,
             unanswered,
         } = summary.counts;
+
         let mut line = format!("sent {sent}, confirmed {confirmed}, failed {failed}");
         let mut fields = json!({
             "sent": sent,
@@ -297,6 +301,7 @@ impl<'a> Reporter<'a> {
             "failed": failed,
             "not_sent": not_sent,
         });
+
         if not_sent > 0 {
             let _ = write!(line, ", not sent {not_sent}");
         }
@@ -304,6 +309,7 @@ impl<'a> Reporter<'a> {
             let _ = write!(line, ", skipped {skipped}");
             fields["skipped"] = json!(skipped);
         }
+
         if self.config.waits {
             let ResultCounts { done, failed } = summary.results;
             let _ = write!(
@@ -314,6 +320,7 @@ impl<'a> Reporter<'a> {
             fields["outcomes_failed"] = json!(failed);
             fields["outcomes_unanswered"] = json!(unanswered);
         }
+
         if let Some(unsent) = &summary.unsent {
             let _ = write!(line, "; {unsent}");
         }
@@ -321,6 +328,7 @@ impl<'a> Reporter<'a> {
         if let Some(batch) = &summary.batch {
             fields["batch"] = json!(batch);
         }
+
         self.summary(&line, fields);
     }
 

@@ -63,12 +63,14 @@ impl SentLog {
         report: &Report,
     ) -> Result<(Self, SentBodies), Fault> {
         let file = open_regular(path).map_err(|error| unusable(path, &error))?;
+
         if flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
             let path = path.display();
             report.note(&format!(
                 "another new_task is using {path}; waiting (--skip-sent)"
             ));
         }
+
         let (loaded, file) =
             interruptible(when_interrupted, move || Ok((lock_and_load(&file), file)))?;
         let (bodies, unterminated) = loaded.map_err(|error| unusable(path, &error))?;
@@ -79,6 +81,7 @@ impl SentLog {
                 path.display()
             ));
         }
+
         let log = Self {
             path: path.to_owned(),
             file: BufWriter::new(file),
@@ -126,6 +129,7 @@ fn open_regular(path: &Path) -> io::Result<File> {
 /// marked as incomplete in the file, and is returned separately, escaped for display.
 fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
     retry_on_intr(|| flock(file, FlockOperation::LockExclusive))?;
+
     let mut bodies = SentBodies::default();
     let mut input = BufReader::new(file);
     let mut line = Vec::new();
@@ -139,15 +143,18 @@ fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
                 return Err(io::Error::other(text));
             }
         };
+
         // An editor may have added carriage returns and a byte order mark.
         let entry = line.strip_suffix(b"\r").unwrap_or(&line);
         if number == 1 {
             // Fail if the file is UTF-16, which only a byte order mark on its first line can show.
             strip_bom(entry).map_err(io::Error::other)?;
         }
+
         bodies.fingerprints.try_reserve(1)?;
         bodies.insert(without_boms(entry));
     }
+
     let rest = without_boms(&line);
     if rest.is_empty() {
         return Ok((bodies, None));
@@ -163,6 +170,7 @@ fn encode(body: &[u8]) -> Vec<u8> {
         // This body starts like a byte order mark. A leading backslash keeps it from being removed on reading.
         entry.push(b'\\');
     }
+
     for &byte in body {
         match byte {
             b'\\' | b'\n' | b'\r' | b'\t' => entry.extend(byte.escape_ascii()),

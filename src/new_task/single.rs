@@ -23,6 +23,7 @@ pub fn run(
     let when_interrupted = on_signal(SignalEscalation::FIRST, || {})?;
     let body = body(source, &when_interrupted, report)?;
     let connector = make_connector(when_interrupted)?;
+
     let mut parts = Components {
         pending: Pending::single(body, &config.task),
         recorder: Recorder::default(),
@@ -33,9 +34,11 @@ pub fn run(
     if config.results.waits() {
         parts.reporter.show_bar();
     }
+
     let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
     let counts = parts.recorder.counts();
     let status = parts.recorder.last_status();
+
     if let Err(fault) = outcome {
         // An interruption is not an error if the task's confirm arrived together with the signal,
         // and no result is expected.
@@ -44,13 +47,16 @@ pub fn run(
             return Err(fault);
         }
     }
+
     if let Err(fault) = report.result() {
         let text = format!("the task was sent and confirmed, but {fault}");
         return Err(Fault::new(fault.kind, text));
     }
+
     if counts.unanswered > 0 {
         return Ok(ExitCode::NOT_ACCEPTED);
     }
+
     Ok(status.map_or(ExitCode::DONE, ExitCode))
 }
 
@@ -68,6 +74,7 @@ fn body(
             if let Some(warning) = hints::for_message(words) {
                 report.warn(&warning);
             }
+
             if words.is_empty() {
                 return Ok(b"Hello World!".to_vec());
             }

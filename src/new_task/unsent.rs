@@ -60,6 +60,7 @@ impl Unsent {
     pub fn summary(&self) -> Option<String> {
         let written = self.written;
         let file = self.file();
+
         let all = match self.lost {
             _ if written == 0 => return None,
             0 => format!("the {written}"),

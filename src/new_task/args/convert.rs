@@ -24,12 +24,14 @@ impl NewTaskArgs {
             ("--body-file", &self.body_file),
         ];
         read.extend(self.common.files());
+
         let written = [
             ("--skip-sent", &self.skip_sent),
             ("--unsent", &self.unsent),
             ("--joblog", &self.joblog),
             ("--metrics-file", &self.metrics_file),
         ];
+
         option_files::check_distinct(&read, &written)
     }
 
@@ -38,12 +40,15 @@ impl NewTaskArgs {
         if self.collect.is_none() {
             self.common.check_history_variable(report);
         }
+
         if let Some(warning) = hints::for_each(&self.each) {
             report.warn(&warning);
         }
+
         if let Some(warning) = self.output_dir.as_deref().and_then(hints::for_output_dir) {
             report.warn_always(warning);
         }
+
         let wants_results = self.wait || self.results.is_some();
         if self.ttl.is_some() && wants_results && self.wait_timeout.is_none() {
             let option = if self.wait { "--wait" } else { "--collect" };
@@ -81,6 +86,7 @@ impl NewTaskArgs {
             is_backlog_implied: false,
             records_history: self.common.records_history(),
         };
+
         Config {
             mode,
             task: self.task_options(&send),
@@ -106,6 +112,7 @@ impl NewTaskArgs {
                 Mode::Collect(name)
             };
         }
+
         if let Some(source) = self.list_source() {
             return Mode::Bulk(BulkConfig {
                 source,
@@ -120,6 +127,7 @@ impl NewTaskArgs {
                 metrics_file: self.metrics_file.clone(),
             });
         }
+
         Mode::Single(match &self.body_file {
             Some(path) => BodySource::File(path.clone()),
             None => BodySource::Words(self.words.clone()),
@@ -142,9 +150,11 @@ impl NewTaskArgs {
             let lists = self.combined.clone();
             return Some(ListSource::Combined { lists, separator });
         }
+
         if let Some(path) = self.file.clone() {
             return Some(ListSource::Lines { path, separator });
         }
+
         if let Some(path) = self.csv.clone() {
             let options = CsvOptions {
                 separator: self.csv_separator,
@@ -158,13 +168,18 @@ impl NewTaskArgs {
             };
             return Some(ListSource::Csv { path, options });
         }
+
+        if self.each.is_empty() {
+            return None;
+        }
         let words = self.each.clone();
-        (!words.is_empty()).then_some(ListSource::Words { words, separator })
+        Some(ListSource::Words { words, separator })
     }
 
     fn task_options(&self, send: &SendConfig) -> TaskOptions {
         let mut headers = self.headers.clone();
         headers.extend(trace_headers(&headers, |name| std::env::var(name).ok()));
+
         TaskOptions {
             batch: None,
             run: None,
@@ -205,6 +220,7 @@ impl NewTaskArgs {
         } else {
             LogMode::Overwrite
         };
+
         PrinterConfig {
             format: ResultFormat {
                 tag: self.tag,

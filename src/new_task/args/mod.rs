@@ -272,13 +272,14 @@ struct ColumnNames(Vec<String>);
 
 fn csv_columns(text: &str) -> Result<ColumnNames, &'static str> {
     let names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
+
     let mut seen = HashSet::new();
-    if names
-        .iter()
-        .any(|name| name.is_empty() || !seen.insert(name))
-    {
-        return Err("it must be distinct names, separated by commas");
+    for name in &names {
+        if name.is_empty() || !seen.insert(name) {
+            return Err("it must be distinct names, separated by commas");
+        }
     }
+
     Ok(ColumnNames(names))
 }
 
@@ -291,10 +292,12 @@ fn delay(text: &str) -> Result<Duration, String> {
 /// needs a permanent queue on the broker, so unrounded delays from a script could create thousands of queues.
 fn rounded_up(time: Duration) -> Duration {
     let milliseconds = time.as_nanos().div_ceil(1_000_000);
+
     let mut unit = 1;
     while milliseconds.div_ceil(unit) >= 1000 {
         unit *= 10;
     }
+
     let milliseconds = milliseconds.div_ceil(unit) * unit;
     Duration::from_millis(u64::try_from(milliseconds).unwrap_or(u64::MAX))
 }
@@ -322,11 +325,11 @@ impl CommandLine for NewTaskArgs {
     }
 
     fn mistake(&self) -> Option<String> {
-        let is_useless = self.common.log_format == LogFormat::Json && self.tag;
-        is_useless.then(|| {
-            "--tag applies to text output; with --log-format json, each event has the task's ID"
-                .to_owned()
-        })
+        if self.common.log_format == LogFormat::Json && self.tag {
+            let text = "--tag applies to text output; with --log-format json, each event has the task's ID";
+            return Some(text.to_owned());
+        }
+        None
     }
 }
 

@@ -90,6 +90,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         if self.printer.printed().is_empty() {
             return outcome;
         }
+
         // Record the printed results in the broker, so that the next collector does not print them again.
         let append = |mut connection: Connection| {
             journal::append(&mut connection, &self.config.queue, self.printer.printed())?;
@@ -104,6 +105,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         let this = RefCell::new(self);
         let retrying = |fault: &Fault| this.borrow().reporter.retrying(fault);
         let collect = |connection| this.borrow_mut().run_connection(connection, connector);
+
         while let Some(lost) = connector.connect_with(None, collect, retrying)? {
             retrying(&lost);
         }
@@ -119,10 +121,12 @@ impl<'a, 'r> Collector<'a, 'r> {
     ) -> Result<Option<Fault>, Fault> {
         let started = Instant::now();
         self.reporter.connected(connection.address());
+
         let Err(fault) = self.collect(&mut connection, connector) else {
             let _ = connection.close();
             return Ok(None);
         };
+
         let fault = connection.diagnose(fault);
         let has_worked = self.last_delivery > started || started.elapsed() > MIN_UPTIME;
         if fault.is_transient() && has_worked {
@@ -136,6 +140,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         // Discard the acknowledgements that are still pending from the previous connection, because they are not valid
         // on this connection. The broker will redeliver those results.
         drop(self.printer.take_acks());
+
         let mut prefetch = PREFETCH;
         let mut consuming = self.consume(connection, &channel, prefetch)?;
         let mut delivered = 0;
@@ -143,6 +148,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         // Whether all results had been collected when the journal (the broker's record of collected results) was last
         // read. If so, the loop exits after one more check for deliveries that were still in transit.
         let mut is_finished = false;
+
         loop {
             let is_complete = self.state.is_complete();
             let is_idle = self.is_settled() && !is_complete;
@@ -165,10 +171,12 @@ impl<'a, 'r> Collector<'a, 'r> {
                 ConsumerEvent::Ended(fault) => return Err(fault),
                 ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {}
             }
+
             if !self.is_settled() {
                 self.settle(connection, &channel)?;
                 continue;
             }
+
             let now = Instant::now();
             if is_interrupted(&connector.options.when_interrupted) {
                 return Err(Fault::new(Kind::Interrupted, "interrupted"));
@@ -177,18 +185,17 @@ impl<'a, 'r> Collector<'a, 'r> {
                 break;
             }
             wait_deadline(self.last_delivery, self.config.wait_timeout, now)?;
+
             if self.reporter.has_bar() {
                 self.reporter.draw_collecting(self.state.progress());
             }
+
             if is_complete || last_read + JOURNAL_POLL_INTERVAL <= now {
-                let (ready, state) = journal::read(connection, &self.config.queue)?;
-                last_read = Instant::now();
-                self.state.merge(&state);
-                self.drop_collected();
-                self.print_due()?;
-                is_finished = ready == 0 && self.state.is_complete() && self.is_settled();
+                let is_drained = self.refresh(connection, &mut last_read)?;
+                is_finished = is_drained && self.state.is_complete() && self.is_settled();
                 self.check_for_stall(connection, connector, now);
             }
+
             let capacity = usize::from(prefetch.get());
             if delivered >= capacity && self.printer.held() >= capacity {
                 // No further result can arrive, because the unacknowledged results that `--keep-order` holds back fill
@@ -202,11 +209,34 @@ impl<'a, 'r> Collector<'a, 'r> {
                 delivered = 0;
             }
         }
+
         drop(consuming);
-        // Errors are ignored: deletion fails while another collector is consuming, and the queues expire anyway.
-        let deleted = channel.delete_unused(&self.config.queue.name);
-        let _ = deleted.and_then(|()| channel.delete_unused(&self.config.queue.state().name));
+        self.delete_queues(&channel);
         Ok(())
+    }
+
+    /// Rereads the journal, sets `last_read`, and catches up with what other collectors have done. Returns whether the
+    /// results queue has no message left to deliver.
+    fn refresh(
+        &mut self,
+        connection: &mut Connection,
+        last_read: &mut Instant,
+    ) -> Result<bool, Fault> {
+        let (ready, state) = journal::read(connection, &self.config.queue)?;
+        *last_read = Instant::now();
+
+        self.state.merge(&state);
+        self.drop_collected();
+        self.print_due()?;
+        Ok(ready == 0)
+    }
+
+    /// Deletes the results queue and then its journal. Errors are ignored: deletion fails while another collector is
+    /// consuming, and the queues expire anyway.
+    fn delete_queues(&self, channel: &Channel) {
+        if channel.delete_unused(&self.config.queue.name).is_ok() {
+            let _ = channel.delete_unused(&self.config.queue.state().name);
+        }
     }
 
     fn consume<'c>(
@@ -221,6 +251,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             ack_mode: AckMode::Manual,
             timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
+
         let consuming = channel.consume(connection, &queue.name, options);
         consuming.map_err(|fault| match fault.reply() {
             Some(reply) if is_missing(reply, &queue.name) => {
@@ -242,6 +273,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         if due.is_none_or(|due| due > now) || self.remaining() == 0 {
             return;
         }
+
         let queue = self.config.work_queue.as_str();
         let reply = connection
             .channel()
@@ -269,6 +301,7 @@ impl<'a, 'r> Collector<'a, 'r> {
     fn receive(&mut self, delivery: Delivery) -> Result<(), Fault> {
         self.last_delivery = Instant::now();
         let token = delivery.token;
+
         let key = delivery.properties.correlation_id();
         let Some(key) = key.and_then(ResultKey::parse) else {
             self.reporter
@@ -276,9 +309,11 @@ impl<'a, 'r> Collector<'a, 'r> {
             self.printer.discard(token);
             return Ok(());
         };
+
         let mut result = TaskResult::new(key, delivery);
         result.number = self.state.number(key);
         result.body.get_or_insert_default();
+
         let is_done = result.is_success();
         if self.state.has(key, is_done) {
             self.printer.discard(token);
@@ -290,6 +325,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         } else if self.printer.merge_duplicate(key, token) {
             return Ok(());
         }
+
         if is_done {
             self.done += 1;
         } else {
@@ -320,6 +356,7 @@ impl<'a, 'r> Collector<'a, 'r> {
                 None if self.state.is_complete() => ResultKey::LAST,
                 None => return Ok(()),
             };
+
             let held = self.printer.held();
             self.printer.print_until(due, self.reporter)?;
             if self.printer.held() == held {

@@ -23,6 +23,7 @@ pub fn run(
     let connector = make_connector(on_signal(SignalEscalation::FIRST, || {})?)?;
     let queue = config.results.queue(&config.send.queue, name)?;
     let index = IndexWriter::new(&connector, &config.send.queue);
+
     let (_, state) = read_journal(&connector, &queue, report).inspect_err(|fault| {
         // If the results queue is missing, perhaps because it has expired, also clean up the index (the queue that
         // lists the names of stored results). The index is deleted if no other results remain.
@@ -30,9 +31,11 @@ pub fn run(
             index.prune_results();
         }
     })?;
+
     let printer = Printer::open(&config.printer, report)?;
     let mut reporter = Reporter::new(&config.reporter, report);
     reporter.show_bar();
+
     let settings = CollectorConfig {
         queue,
         work_queue: config.send.queue.name.clone(),
@@ -40,16 +43,19 @@ pub fn run(
     };
     let mut collector = Collector::new(settings, state, printer, &mut reporter);
     let outcome = collector.run(&connector);
+
     let counts = collector.counts();
     let remaining = collector.remaining();
     reporter.clear_bar();
     reporter.collect_summary(counts);
+
     if let Err(fault) = outcome {
         if fault.kind == Kind::Interrupted {
             reporter.collect_hint(name, remaining);
         }
         return Err(fault);
     }
+
     index.prune_results();
     report.result()?;
     Ok(match counts.failed {
@@ -67,6 +73,7 @@ pub fn print_status(
 ) -> Result<ExitCode, Fault> {
     let connector = make_connector(on_signal(SignalEscalation::FIRST, || {})?)?;
     let queue = config.results.queue(&config.send.queue, name)?;
+
     let (ready, state) = read_journal(&connector, &queue, report)?;
     status::print(ready, &state, name, report)
 }

@@ -18,6 +18,7 @@ pub fn print(
     // `ready` can be too high, because it includes results that a killed collector printed but did not acknowledge.
     let ready = u64::from(ready).min(counts.waiting);
     let waiting = counts.waiting - ready;
+
     report.event(
         "results",
         || {
@@ -42,6 +43,7 @@ pub fn print(
             })
         },
     );
+
     report.flush();
     report.result()?;
     Ok(ExitCode::DONE)

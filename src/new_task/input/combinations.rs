@@ -35,6 +35,7 @@ impl Combinations {
     /// Creates the iterator. Returns `None` if there would be more than [`MAX_COMBINATIONS`] combinations.
     pub fn new(lists: Vec<(Link, Values)>) -> Option<Self> {
         let is_empty = lists.iter().any(|(_, values)| values.is_empty());
+
         let mut factors: Vec<Factor> = Vec::new();
         for (link, values) in lists {
             match (link, factors.last_mut()) {
@@ -52,9 +53,14 @@ impl Combinations {
                 }
             }
         }
+
         let lengths = factors.iter().map(|factor| factor.length as u64);
         let total = lengths.fold(u64::from(!is_empty), u64::saturating_mul);
-        (total <= MAX_COMBINATIONS).then_some(Self {
+        if total > MAX_COMBINATIONS {
+            return None;
+        }
+
+        Some(Self {
             factors,
             next: 0,
             total,
@@ -67,8 +73,9 @@ impl Combinations {
 
     /// Whether `:::+` pairs lists of different lengths, so that the last values of the longer list are never used.
     pub fn drops_values(&self) -> bool {
-        let drops = |factor: &Factor| factor.lists.iter().any(|it| it.len() > factor.length);
-        self.factors.iter().any(drops)
+        self.factors
+            .iter()
+            .any(|factor| factor.lists.iter().any(|list| list.len() > factor.length))
     }
 }
 
@@ -79,9 +86,11 @@ impl Iterator for Combinations {
         if self.next == self.total {
             return None;
         }
+
         // The position is read as a mixed-radix number, in which each digit is an index into one factor.
         let mut position = usize::try_from(self.next).ok()?;
         self.next += 1;
+
         let mut values = Vec::new();
         for factor in self.factors.iter().rev() {
             let index = position % factor.length;
@@ -89,6 +98,7 @@ impl Iterator for Combinations {
             let lists = factor.lists.iter().rev();
             values.extend(lists.map(|list| &list[index % list.len()][..]));
         }
+
         Some(join_values(values.into_iter().rev()))
     }
 }
@@ -101,7 +111,12 @@ mod tests {
     /// Each character of a text is a value.
     fn combine(lists: &[(Link, &str)]) -> Option<Combinations> {
         let values = |text: &str| text.bytes().map(|byte| vec![byte]).collect();
-        Combinations::new(lists.iter().map(|(link, it)| (*link, values(it))).collect())
+        Combinations::new(
+            lists
+                .iter()
+                .map(|(link, text)| (*link, values(text)))
+                .collect(),
+        )
     }
 
     #[test]

@@ -43,32 +43,35 @@ pub(super) fn open(
     for (index, list) in lists.iter().enumerate() {
         // A list that is paired with another keeps its empty lines. Skipping one would give all
         // later lines the wrong partner.
-        let mut links = lists.iter().skip(index).take(2).map(|it| it.link);
+        let mut links = lists.iter().skip(index).take(2).map(|list| list.link);
         let is_paired = links.any(|link| link != Link::Product);
         let empty = if is_paired { EmptyRecords::Keep } else { empty };
+
         let values = match &list.source {
             ValueSource::Words(words) => {
                 let words = words.iter().cloned();
                 words.map(OsString::into_encoded_bytes).collect()
             }
-            ValueSource::File(path) => {
-                load(path, separator, empty, &mut remarks).map_err(|it| read_error(path, it))?
-            }
+            ValueSource::File(path) => load(path, separator, empty, &mut remarks)
+                .map_err(|error| read_error(path, error))?,
         };
         loaded.push((list.link, values));
     }
+
     let combinations = Combinations::new(loaded).ok_or_else(|| {
         let millions = MAX_COMBINATIONS / 1_000_000;
         let text =
             format!("the lists have more than {millions} million combinations; split the job");
         Fault::new(Kind::Config, text)
     })?;
+
     let total = combinations.total();
     if total == 0 {
         remarks.warnings.push(EMPTY_LIST.to_owned());
     } else if combinations.drops_values() {
         remarks.warnings.push(DROPS_VALUES.to_owned());
     }
+
     let chunks = iter::once(remarks).chain(chunks(combinations));
     Ok((Box::new(chunks.map(Ok)), total))
 }
@@ -80,7 +83,9 @@ fn load(
     remarks: &mut Chunk,
 ) -> io::Result<Values> {
     let mut reader = LineReader::new(open_list_file(path)?, separator, empty);
-    let (mut values, mut bytes) = (Values::new(), 0);
+    let mut values = Values::new();
+    let mut bytes = 0;
+
     while let Some(chunk) = reader.next_chunk()? {
         bytes += chunk.bytes;
         values.extend(chunk.records.into_iter().map(|record| record.body));
@@ -91,6 +96,7 @@ fn load(
                 MAX_BYTES >> 20
             )));
         }
+
         remarks.empty += chunk.empty;
         remarks.warnings.extend(chunk.warnings);
         remarks.corrections.extend(chunk.corrections);
@@ -101,7 +107,8 @@ fn load(
 fn chunks(combinations: Combinations) -> impl Iterator<Item = Chunk> {
     let mut numbered = (1..).zip(combinations);
     iter::from_fn(move || {
-        let (mut chunk, mut size) = (Chunk::default(), 0);
+        let mut chunk = Chunk::default();
+        let mut size = 0;
         while size < READ_SIZE {
             let Some((number, body)) = numbered.next() else {
                 break;
@@ -111,6 +118,7 @@ fn chunks(combinations: Combinations) -> impl Iterator<Item = Chunk> {
             let end = b"\0";
             chunk.records.push_back(ListRecord::new(number, body, end));
         }
-        (chunk.bytes > 0).then_some(chunk)
+
+        if chunk.bytes == 0 { None } else { Some(chunk) }
     })
 }

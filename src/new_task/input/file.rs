@@ -31,8 +31,11 @@ pub(super) fn open_list_file(path: &Path) -> io::Result<File> {
 /// Reads a whole file as the body of one task. Fails with [`Kind::NotAccepted`] if the file is too large.
 pub fn read_body(path: &Path) -> Result<Vec<u8>, Fault> {
     let mut body = Vec::new();
-    let read = open(path).and_then(|file| file.take(MAX_LINE as u64 + 1).read_to_end(&mut body));
-    if read.map_err(|error| read_error(path, error))? > MAX_LINE {
+    let size = open(path)
+        .and_then(|file| file.take(MAX_LINE as u64 + 1).read_to_end(&mut body))
+        .map_err(|error| read_error(path, error))?;
+
+    if size > MAX_LINE {
         return Err(too_large(&format!("the body in {}", display_name(path))));
     }
     Ok(body)

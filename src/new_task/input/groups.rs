@@ -62,6 +62,7 @@ impl Groups {
                 }
             }
         })?;
+
         Ok(Self {
             input,
             size,
@@ -79,14 +80,17 @@ impl Groups {
             if self.body.len() + body.len() >= MAX_GROUP_BYTES {
                 chunk.records.extend(self.take_group());
             }
+
             self.body.extend(body);
             // Append only the last byte of the line's terminator, so that CRLF becomes LF.
             self.body.extend(end.last());
             self.records += 1;
+
             if self.records == self.size.get() {
                 chunk.records.extend(self.take_group());
             }
         }
+
         self.number += chunk.too_large;
         chunk.held = self.records;
         chunk
@@ -96,6 +100,7 @@ impl Groups {
         if std::mem::take(&mut self.records) == 0 {
             return None;
         }
+
         self.number += 1;
         Some(ListRecord::new(
             self.number,
@@ -109,19 +114,21 @@ impl Iterator for Groups {
     type Item = io::Result<Chunk>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let received = match self.stop.as_ref().filter(|_| self.records > 0) {
-            Some(stop) => select! {
+        let received = match &self.stop {
+            Some(stop) if self.records > 0 => select! {
                 recv(self.input) -> chunk => chunk.ok(),
                 recv(stop) -> _ => None,
                 default(MAX_SILENCE) => None,
             },
-            None => self.input.recv().ok(),
+            _ => self.input.recv().ok(),
         };
+
         match received {
             Some(Ok(chunk)) => return Some(Ok(self.regroup(chunk))),
             Some(Err(error)) => self.error = Some(error),
             None => {}
         }
+
         let Some(group) = self.take_group() else {
             return self.error.take().map(Err);
         };

@@ -60,10 +60,12 @@ impl<R: Read> LineReader<R> {
         if std::mem::take(&mut self.is_skipping) {
             chunk.bytes += self.skip_record()?;
         }
+
         loop {
             let mut body = Vec::new();
             let end = bounded_line::read(&mut self.input, self.separator, self.max, &mut body)?;
             chunk.bytes += body.len() as u64;
+
             match end {
                 LineEnd::Separator => {
                     body.pop();
@@ -76,7 +78,8 @@ impl<R: Read> LineReader<R> {
                     if !body.is_empty() {
                         self.push(&mut chunk, body, end)?;
                     }
-                    return Ok((chunk != Chunk::default()).then_some(chunk));
+                    let is_empty = chunk == Chunk::default();
+                    return Ok(if is_empty { None } else { Some(chunk) });
                 }
                 LineEnd::TooLong => {
                     self.count += 1;
@@ -88,6 +91,7 @@ impl<R: Read> LineReader<R> {
                     return Ok(Some(chunk));
                 }
             }
+
             if memchr(self.separator, self.input.buffer()).is_none() {
                 return Ok(Some(chunk));
             }
@@ -98,6 +102,7 @@ impl<R: Read> LineReader<R> {
     fn skip_record(&mut self) -> io::Result<u64> {
         let mut rest = self.input.by_ref().take(MAX_SKIPPED - self.max as u64);
         let skipped = rest.skip_until(self.separator)?;
+
         if rest.limit() == 0 {
             let text = format!(
                 "task {} does not end within {} GiB",
@@ -115,28 +120,32 @@ impl<R: Read> LineReader<R> {
         chunk: &mut Chunk,
         mut body: Vec<u8>,
     ) -> io::Result<(Vec<u8>, &'static [u8])> {
-        let mut end: &'static [u8] = b"\0";
-        if self.separator == b'\n' {
-            end = b"\n";
-            if std::mem::take(&mut self.at_start) {
-                // Fail if the input is UTF-16, which only a byte order mark on its first line can show.
-                strip_bom(&body).map_err(io::Error::other)?;
-            }
-            let text = without_boms(&body);
-            if text.len() < body.len() {
-                body = text.to_vec();
-                if !std::mem::replace(&mut self.has_removed_bom, true) {
-                    chunk.corrections.push(BOM_IGNORED);
-                }
-            }
-            if body.last() == Some(&b'\r') {
-                body.pop();
-                end = b"\r\n";
-            }
-            chunk
-                .warnings
-                .extend(self.doubts.check(self.count + 1, &body));
+        if self.separator != b'\n' {
+            return Ok((body, b"\0"));
         }
+
+        if std::mem::take(&mut self.at_start) {
+            // Fail if the input is UTF-16, which only a byte order mark on its first line can show.
+            strip_bom(&body).map_err(io::Error::other)?;
+        }
+        let text = without_boms(&body);
+        if text.len() < body.len() {
+            body = text.to_vec();
+            if !self.has_removed_bom {
+                self.has_removed_bom = true;
+                chunk.corrections.push(BOM_IGNORED);
+            }
+        }
+
+        let mut end: &'static [u8] = b"\n";
+        if body.last() == Some(&b'\r') {
+            body.pop();
+            end = b"\r\n";
+        }
+
+        chunk
+            .warnings
+            .extend(self.doubts.check(self.count + 1, &body));
         Ok((body, end))
     }
 
@@ -150,6 +159,7 @@ impl<R: Read> LineReader<R> {
                 return Err(io::Error::other(text));
             }
         }
+
         if body.is_empty() && self.empty == EmptyRecords::Skip {
             chunk.empty += 1;
         } else {

@@ -70,15 +70,20 @@ impl ListSource {
 
     /// Returns the instructions to show if the user has to type the list.
     pub fn terminal_prompt(&self) -> Option<String> {
+        let is_typed = file::is_stdin(self.path()) && io::stdin().is_terminal();
+        if !is_typed {
+            return None;
+        }
+
         let format = match self {
             Self::Lines { separator: 0, .. } => "each terminated by NUL",
             Self::Lines { .. } | Self::Words { .. } | Self::Combined { .. } => "one per line",
             Self::Csv { options, .. } if options.columns.is_some() => "as CSV",
             Self::Csv { .. } => "as CSV with a header",
         };
-        let is_typed = file::is_stdin(self.path()) && io::stdin().is_terminal();
-        is_typed
-            .then(|| format!("reading tasks from the terminal, {format}; Ctrl+D ends the input"))
+        Some(format!(
+            "reading tasks from the terminal, {format}; Ctrl+D ends the input"
+        ))
     }
 }
 
@@ -120,10 +125,13 @@ impl TaskList {
         let path = source.path().to_owned();
         let (mut reader, size) =
             open_reader(source, empty).map_err(|error| read_error(&path, error))?;
+
         let (guard, stop) = GroupGuard::new();
         if let Some(group) = group {
-            reader = Box::new(Groups::start(reader, group, (size == 0).then_some(stop))?);
+            let stop = if size == 0 { Some(stop) } else { None };
+            reader = Box::new(Groups::start(reader, group, stop)?);
         }
+
         Ok(Self {
             path,
             reader: Box::new(reader.fuse()),
@@ -134,7 +142,11 @@ impl TaskList {
     }
 
     pub fn size(&self) -> Option<u64> {
-        (self.size > 0).then_some(self.size)
+        if self.size == 0 {
+            None
+        } else {
+            Some(self.size)
+        }
     }
 
     /// Returns a guard for the caller to hold while it sends tasks. Once the guard is dropped, `--group` stops waiting
@@ -175,11 +187,13 @@ impl TaskList {
     ) -> io::Result<()> {
         let preloaded = self.preload(selection)?;
         self.group_guard = None;
+
         let count = preloaded
             .iter()
             .map(|chunk| chunk.records.len() as u64)
             .sum();
         let total = selection.needs_total.then_some(count);
+
         let rest = iter::from_fn(|| self.next_chunk(selection).transpose());
         for chunk in preloaded.into_iter().map(Ok).chain(rest) {
             if sender.send(Ok(Chunk { total, ..chunk? })).is_err() {
@@ -193,6 +207,7 @@ impl TaskList {
     /// compared with the job log, or the whole list if its tasks must be counted.
     fn preload(&mut self, selection: &mut Selection) -> io::Result<Vec<Chunk>> {
         let last = selection.logged.as_ref().map_or(0, LoggedTasks::last);
+
         let mut chunks = Vec::new();
         while selection.needs_total || self.records_read < last {
             let Some(chunk) = self.next_chunk(selection)? else {
@@ -200,6 +215,7 @@ impl TaskList {
             };
             chunks.push(chunk);
         }
+
         let count = self.records_read;
         if count < last {
             let reason = format!("the log has task {last}, but the list ends at task {count}");
@@ -213,6 +229,7 @@ impl TaskList {
             return Ok(None);
         };
         self.records_read += chunk.records.len() as u64 + chunk.too_large;
+
         if let Some(logged) = &selection.logged {
             logged.skip_logged(&mut chunk)?;
         }
@@ -222,6 +239,7 @@ impl TaskList {
         if let Some(filter) = &mut selection.filter {
             filter(&mut chunk.records).map_err(io::Error::other)?;
         }
+
         Ok(Some(chunk))
     }
 }
@@ -245,6 +263,7 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
                 let text = format!("`{}` has several lines; add --null", escape(word));
                 return Err(io::Error::other(Fault::new(Kind::Config, text)));
             }
+
             let mut text = words.join(separator);
             text.push(*separator);
             let size = text.len() as u64;

@@ -83,9 +83,10 @@ impl Pending {
     /// Returns the channel that delivers more input. Returns `None` while records are buffered, or
     /// after the input has ended.
     pub fn chunks(&self) -> Option<&Chunks> {
-        self.chunks
-            .as_ref()
-            .filter(|_| self.received.records.is_empty())
+        if !self.received.records.is_empty() {
+            return None;
+        }
+        self.chunks.as_ref()
     }
 
     /// Handles an item that was received from [`Pending::chunks`]. `None` means that the input has ended.
@@ -127,6 +128,7 @@ impl Pending {
             end,
             same_output_as,
         } = self.next_record()?;
+
         if self.keeps_numbers {
             self.template.skip_to(number);
         }
@@ -137,6 +139,7 @@ impl Pending {
                 .properties
                 .with_header(headers::SAME_OUTPUT_AS, owner.to_string());
         }
+
         Some(PendingTask { number, task, end })
     }
 
@@ -188,7 +191,10 @@ impl Pending {
 
     /// Returns the batch ID, unless the user chose the task's ID.
     pub fn batch(&self) -> Option<String> {
-        self.generates_ids.then(|| self.template.batch())
+        if !self.generates_ids {
+            return None;
+        }
+        Some(self.template.batch())
     }
 
     /// Returns the batch ID for history records. Unlike `batch`, this returns an ID even if the

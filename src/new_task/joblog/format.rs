@@ -44,6 +44,7 @@ pub fn format_line(result: &TaskResult) -> String {
         .started
         .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
     let body = result.body.as_deref();
+
     format_row(&Row {
         number: result.number,
         host: result.host.as_deref(),
@@ -78,9 +79,11 @@ pub fn parse_line(line: &[u8]) -> Option<Line<'_>> {
     let [seq, host, _, _, _, _, exit_code, signal, command] = columns[..] else {
         return None;
     };
+
     // The exit code is parsed as signed, because GNU parallel writes -1 for a job that it killed.
     let exit_code: i64 = number(exit_code)?;
     let signal: i64 = number(signal)?;
+
     Some(Line {
         number: number(seq).filter(|number| *number > 0)?,
         has_failed: (exit_code, signal) != (0, 0),
@@ -105,6 +108,7 @@ pub fn command(body: &TaskBody) -> String {
     let pieces = body.bytes.split(|byte| *byte == b'\\').map(escape);
     let pieces: Vec<String> = pieces.collect();
     let mut command = pieces.join("\\\\");
+
     if !body.is_whole() {
         // This suffix cannot be mistaken for part of a body, whose backslashes are doubled.
         let _ = write!(command, "\\… ({} bytes)", body.size);

@@ -5,12 +5,12 @@ mod format;
 pub use format::{Row, command};
 
 use super::bounded_line::{self, LineEnd, MAX_LINE, without_boms};
-use super::input::Chunk;
+use super::input::{Chunk, ListRecord};
 use super::results::TaskResult;
 use crate::base::{BOM, Fault, Kind, read_bounded, strip_bom};
 use crate::output::Report;
 use crate::task::{self, TaskBody};
-use format::{HEADER, format_line, format_row, parse_line};
+use format::{HEADER, Line, format_line, format_row, parse_line};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};
@@ -65,26 +65,53 @@ impl LoggedTasks {
     ///
     /// Fails with [`Kind::Config`] if the log belongs to another list.
     pub fn skip_logged(&self, chunk: &mut Chunk) -> io::Result<()> {
+        for record in &chunk.records {
+            self.check_matches(record)?;
+        }
+
         let before = chunk.records.len();
-        let mut other = None;
         chunk.records.retain(|record| {
-            let Some(logged) = self.tasks.get(&record.number) else {
-                return true;
-            };
-            let matches = |body| logged.command_hash == self.hash(command(&body).as_bytes());
-            // Also compare the truncated body, because a log written by `--collect` has only the start of a long body.
-            let body = &record.body;
-            if !matches(TaskBody::whole(body.clone())) && !matches(TaskBody::repeated(body)) {
-                other.get_or_insert((record.number, task::line(body)));
-            }
-            !logged.is_skipped
+            let logged = self.tasks.get(&record.number);
+            logged.is_none_or(|logged| !logged.is_skipped)
         });
         chunk.skipped += (before - chunk.records.len()) as u64;
-        other.map_or(Ok(()), |(number, body)| {
-            let why =
-                format!("task {number} differs between the log and the list, which has `{body}`");
-            Err(list_mismatch(&why))
-        })
+        Ok(())
+    }
+
+    /// Fails if the job log has another task under the number of `record`.
+    fn check_matches(&self, record: &ListRecord) -> io::Result<()> {
+        let ListRecord { number, body, .. } = record;
+        let Some(logged) = self.tasks.get(number) else {
+            return Ok(());
+        };
+
+        // Also compare the truncated body, because a log written by `--collect` has only the start of a long body.
+        let matches = |body| logged.command_hash == self.hash(command(&body).as_bytes());
+        if matches(TaskBody::whole(body.clone())) || matches(TaskBody::repeated(body)) {
+            return Ok(());
+        }
+
+        let body = task::line(body);
+        let why = format!("task {number} differs between the log and the list, which has `{body}`");
+        Err(list_mismatch(&why))
+    }
+
+    /// Adds the task that the job log has on line `line_number`. If several lines have the same sequence number, the
+    /// last one decides whether the task is skipped.
+    fn insert(&mut self, line: &Line<'_>, line_number: u64, resend: Resend) -> io::Result<()> {
+        let seq = line.number;
+        let command_hash = self.hash(&line.command);
+        let task = LoggedTask {
+            command_hash,
+            is_skipped: !line.has_failed || resend == Resend::Nothing,
+        };
+
+        let before = self.tasks.insert(seq, task);
+        if before.is_some_and(|before| before.command_hash != command_hash) {
+            let why = format!("line {line_number} repeats Seq {seq} with a different task");
+            return Err(invalid_log(why));
+        }
+        Ok(())
     }
 
     /// Hashes the `Command` column of a job log line, ignoring leading byte order marks. Releases up to 0.3.0 did not
@@ -128,12 +155,14 @@ impl JobLog {
             LogMode::Continue if !is_pipe => Some(Resend::Undecided),
             LogMode::Append | LogMode::Continue | LogMode::Overwrite => None,
         };
+
         let mut log = Self::open_file(path, resend)?;
         if log.was_truncated {
             let path = path.display();
             let text = format!("the last line of {path} is incomplete and is ignored");
             report.note(&text);
         }
+
         if mode == LogMode::Append {
             log.logged = None;
         }
@@ -153,21 +182,18 @@ impl JobLog {
         let file = OpenOptions::new().append(true).create(true).open(path);
         let found = file.and_then(|file| Ok((file.metadata()?, file)));
         let (metadata, file) = found.map_err(|error| write_error(path, &error))?;
+
         let read = |resend| {
             if !metadata.is_file() {
                 return Err(invalid_log("it is not a regular file"));
             }
             read(BufReader::new(File::open(path)?), resend)
         };
-        let found = resend.map(read).transpose().map_err(|error| {
-            let path = path.display();
-            if error.kind() == io::ErrorKind::InvalidData {
-                let text = format!("cannot append to {path}: {error} (--joblog)");
-                return Fault::new(Kind::Config, text);
-            }
-            let text = format!("cannot read the log {path}: {error}");
-            Fault::new(Kind::InputOutput, text)
-        })?;
+        let found = resend
+            .map(read)
+            .transpose()
+            .map_err(|error| read_error(path, &error))?;
+
         let end = found.as_ref().map_or(0, |(_, end)| *end);
         let mut log = Self {
             path: path.to_owned(),
@@ -175,6 +201,7 @@ impl JobLog {
             was_truncated: resend.is_some() && end < metadata.len(),
             logged: found.map(|(logged, _)| logged),
         };
+
         if end < metadata.len() {
             let cut = log.file.set_len(end);
             cut.map_err(|error| write_error(path, &error))?;
@@ -209,6 +236,7 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
     let mut logged = LoggedTasks::default();
     let mut end = 0;
     let mut line = Vec::new();
+
     // Limit the first line to the length of a job log's header, because another kind of file may
     // have lines of any length.
     let most = (BOM.len() + HEADER.len() + 1) as u64;
@@ -221,6 +249,7 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
         }
         return Err(invalid_log("its first line is not a job log header"));
     }
+
     for number in 2_u64.. {
         end += line.len() as u64;
         line.clear();
@@ -230,12 +259,14 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
                 MAX_LINE >> 20
             )));
         }
+
         let Some((b'\n', text)) = line.split_last() else {
             break;
         };
         if text.trim_ascii().is_empty() {
             continue;
         }
+
         // Accept CRLF line ends. This cannot damage a task's body, in which a carriage return is always escaped.
         let text = text.strip_suffix(b"\r").unwrap_or(text);
         let Some(task) = parse_line(text) else {
@@ -243,30 +274,29 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
                 "line {number} does not match the header's columns"
             )));
         };
-        if resend == Resend::Undecided {
-            continue;
-        }
-        // If several lines have the same sequence number, the last one decides whether the task is skipped.
-        let seq = task.number;
-        let command_hash = logged.hash(&task.command);
-        let is_skipped = !task.has_failed || resend == Resend::Nothing;
-        let before = logged.tasks.insert(
-            seq,
-            LoggedTask {
-                command_hash,
-                is_skipped,
-            },
-        );
-        if before.is_some_and(|before| before.command_hash != command_hash) {
-            let why = format!("line {number} repeats Seq {seq} with a different task");
-            return Err(invalid_log(why));
+
+        if resend != Resend::Undecided {
+            logged.insert(&task, number, resend)?;
         }
     }
+
     Ok((logged, end))
 }
 
 fn invalid_log(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
+}
+
+/// Returns the error for a job log that cannot be read, or for a file that is not a job log.
+fn read_error(path: &Path, error: &io::Error) -> Fault {
+    let path = path.display();
+    if error.kind() == io::ErrorKind::InvalidData {
+        let text = format!("cannot append to {path}: {error} (--joblog)");
+        return Fault::new(Kind::Config, text);
+    }
+
+    let text = format!("cannot read the log {path}: {error}");
+    Fault::new(Kind::InputOutput, text)
 }
 
 fn write_error(path: &Path, error: &io::Error) -> Fault {

@@ -50,16 +50,19 @@ pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, S
         );
         return Err(Fault::new(Kind::Queue, text));
     };
+
     let name = queue.state().name;
     // Readers take turns under a lock, because the messages that one reader holds are invisible to another.
     let lock_name = Auxiliary::ResultsLock.name(&name);
     let channel = lock(connection, &lock_name)?;
     let (state, tokens) = messages(&channel, connection, &name)?;
+
     if tokens.len() > COMPACTION_THRESHOLD && append(connection, queue, &state).is_ok() {
         // Remove the old journal messages, because their merged content has just been appended as one message. A lost
         // ack is harmless, since merging the old messages again changes nothing.
         let _ = channel.ack_all(tokens);
     }
+
     // Closing the channel requeues the messages before the lock is released.
     drop(channel);
     connection.channel()?.delete_nowait(&lock_name)?;
@@ -74,6 +77,7 @@ fn messages(
     let ready = channel.count(queue)?.ready as usize;
     let options = ConsumeOptions::new(Prefetch::Unlimited);
     let mut consuming = channel.consume(connection, queue, options)?;
+
     let mut state = State::default();
     let mut tokens = Vec::new();
     while tokens.len() < ready {
@@ -86,12 +90,14 @@ fn messages(
                 return Err(Fault::new(Kind::Lost, text));
             }
         };
+
         // Malformed messages are ignored, and removed by the next compaction.
         if let Some(update) = State::parse(&delivery.body) {
             state.merge(&update);
         }
         tokens.push(delivery.token);
     }
+
     // Cancel the consumer. Any journal messages beyond the `ready` that were counted are requeued for the next read.
     let _ = consuming.cancel();
     Ok((state, tokens))
@@ -122,13 +128,14 @@ fn declare_queues(
     let mut found = Found::Results;
     let mut has_new_quorum_queue = false;
     let must_exist = work.is_some_and(|work| work.declare == Declare::No);
-    if let Some(work) = work.filter(|_| !must_exist) {
-        if inspect(connection, work.name.as_str())?.is_none() {
+    if let Some(work) = work {
+        if !must_exist && inspect(connection, work.name.as_str())?.is_none() {
             found = Found::Leftovers;
             let (_, made) = work.open(connection)?;
             has_new_quorum_queue = made.queue_type != Some(QueueType::Classic);
         }
     }
+
     for queue in [queue.clone(), queue.state()] {
         if inspect(connection, &queue.name)?.is_some() {
             continue;
@@ -140,25 +147,39 @@ fn declare_queues(
             );
             return Err(Fault::new(Kind::Queue, text));
         }
+
         found = Found::Nothing;
         has_new_quorum_queue |= queue.queue_type == QueueType::Quorum;
-        let what = match queue.queue_type {
-            QueueType::Quorum => DeclareMode::Declare(queue.arguments()),
-            QueueType::Classic => DeclareMode::Create(queue.arguments()),
-        };
-        let queue = queue.name;
-        let request = DeclareRequest { queue, what };
-        let channel = connection.channel()?;
-        let (declared, _) = match index {
-            Some(index) => index.put(&request, channel, connection.version(), drop),
-            None => request.put(channel, connection.version()),
-        };
-        declared?;
+        declare_queue(connection, queue, index)?;
     }
+
     if has_new_quorum_queue {
         thread::sleep(NEW_QUEUE_SYNC_TIME);
     }
     Ok(found)
+}
+
+/// Declares a results queue or its journal, through `index` if there is one.
+fn declare_queue(
+    connection: &mut Connection,
+    queue: ResultsQueue,
+    index: Option<&IndexWriter>,
+) -> Result<(), Fault> {
+    let what = match queue.queue_type {
+        QueueType::Quorum => DeclareMode::Declare(queue.arguments()),
+        QueueType::Classic => DeclareMode::Create(queue.arguments()),
+    };
+    let request = DeclareRequest {
+        queue: queue.name,
+        what,
+    };
+
+    let channel = connection.channel()?;
+    let (declared, _) = match index {
+        Some(index) => index.put(&request, channel, connection.version(), drop),
+        None => request.put(channel, connection.version()),
+    };
+    declared.map(drop)
 }
 
 /// Appends `update` to the journal queue of the result set over a new connection, after declaring any missing queues.
@@ -176,9 +197,13 @@ pub fn record(
         let _ = connection.close();
         Ok(found)
     };
+
     let found = connector.connect_with(None, record, retrying)?;
-    if let Some(index) = index.filter(|_| found != Found::Results) {
-        index.record_results(&queue.results);
+
+    if found != Found::Results {
+        if let Some(index) = index {
+            index.record_results(&queue.results);
+        }
     }
     Ok(found)
 }
@@ -193,6 +218,7 @@ pub fn for_cleanup(connector: &Connector) -> Connector {
     } else {
         JOURNAL_TIMEOUT
     });
+
     connector.options.when_interrupted = never();
     connector
 }
@@ -214,5 +240,6 @@ pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> R
              `--collect {name}` will print their results but never exit"
         ),
     };
+
     Err(Fault::new(Kind::NotAccepted, text))
 }

@@ -83,6 +83,7 @@ impl NumberSet {
             if start == 0 || start > end || end > MAX_NUMBER {
                 return None;
             }
+
             numbers.0.insert(start..=end);
         }
         Some(numbers)

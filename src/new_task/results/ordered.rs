@@ -63,6 +63,7 @@ impl ReorderBuffer {
             result.stdout = Vec::new();
             Some(spilled)
         };
+
         self.held.insert(result.key, Held { result, output });
         Ok(())
     }
@@ -77,6 +78,7 @@ impl ReorderBuffer {
                 file
             }
         };
+
         let offset = self.end;
         file.write_all_at(output, offset)?;
         self.end += output.len() as u64;
@@ -93,6 +95,7 @@ impl ReorderBuffer {
         let Some(first) = first.filter(|first| *first.key() <= last) else {
             return Ok(None);
         };
+
         let Held { mut result, output } = first.remove();
         if let Some(Spilled { file, offset, size }) = output {
             result.stdout = vec![0; size];
@@ -117,11 +120,18 @@ impl ReorderBuffer {
         &mut self,
         collected: impl Fn(ResultKey, bool) -> bool,
     ) -> Vec<(ResultKey, Option<AckToken>)> {
-        let held = self.held.values().map(|held| &held.result);
-        let duplicates = held.filter(|result| collected(result.key, result.is_success()));
-        let duplicates: Vec<_> = duplicates.map(|result| result.key).collect();
-        let duplicates = duplicates.into_iter();
-        duplicates.map(|key| (key, self.remove(key))).collect()
+        let collected_keys: Vec<_> = self
+            .held
+            .values()
+            .map(|held| &held.result)
+            .filter(|result| collected(result.key, result.is_success()))
+            .map(|result| result.key)
+            .collect();
+
+        collected_keys
+            .into_iter()
+            .map(|key| (key, self.remove(key)))
+            .collect()
     }
 
     /// Removes the buffered result `key`, if there is one, and returns its ack token.

@@ -43,6 +43,7 @@ impl Printer {
         if let Some(path) = &config.format.output_dir {
             fs::create_dir_all(path).map_err(|error| write_error("--output-dir", path, &error))?;
         }
+
         let open_log = |path| JobLog::open(path, config.log_mode, report);
         Ok(Self {
             format: config.format.clone(),
@@ -89,9 +90,11 @@ impl Printer {
                  restart it with `-- COMMAND`"
             ));
         }
+
         if result.is_success() && !self.needs_bodies() {
             result.body = None;
         }
+
         if self.keep_order {
             self.buffer.hold(result)
         } else {
@@ -118,6 +121,7 @@ impl Printer {
         if let Some(fault) = &self.fault {
             return Err(fault.clone());
         }
+
         self.printed.collected(result.key, result.is_success());
         self.acks.extend(result.token);
         Ok(())

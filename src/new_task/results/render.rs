@@ -29,29 +29,34 @@ impl ResultFormat {
         if let Some(directory) = &self.output_dir {
             write_files(directory, result)?;
         }
+
         if report.is_json() {
             report.json_event("result", || self.fields(result));
             report.flush();
         } else {
             if self.output_dir.is_none() {
-                let body = result.body.as_deref();
-                let tag = || body.map(TaskBody::line).unwrap_or_default();
-                let tag = self.tag.then(tag);
-                // A failure to write stderr cannot be reported anywhere.
-                let _ = write_tagged(
-                    io::stderr().lock(),
-                    result.stderr.as_bytes(),
-                    tag.as_deref(),
-                );
-                if let Err(error) =
-                    write_tagged(io::stdout().lock(), &result.stdout, tag.as_deref())
-                {
-                    report.output_failed(&error);
-                }
+                self.write_text(result, report);
             }
             warn_if_failed(result, report);
         }
         report.result()
+    }
+
+    /// Copies the task's stderr and stdout to those of this process.
+    fn write_text(&self, result: &TaskResult, report: &mut Report) {
+        let tag = if self.tag {
+            let body = result.body.as_deref();
+            Some(body.map(TaskBody::line).unwrap_or_default())
+        } else {
+            None
+        };
+        let tag = tag.as_deref();
+
+        // A failure to write stderr cannot be reported anywhere.
+        let _ = write_tagged(io::stderr().lock(), result.stderr.as_bytes(), tag);
+        if let Err(error) = write_tagged(io::stdout().lock(), &result.stdout, tag) {
+            report.output_failed(&error);
+        }
     }
 
     fn fields(&self, result: &TaskResult) -> Fields {
@@ -61,6 +66,7 @@ impl ResultFormat {
             insert_body(&mut fields, &body.bytes);
             fields["body_size"] = json!(body.size);
         }
+
         for (name, value) in [
             ("exit_code", json!(result.exit_code)),
             ("signal", json!(result.signal)),
@@ -73,6 +79,7 @@ impl ResultFormat {
                 fields[name] = value;
             }
         }
+
         if self.output_dir.is_none() {
             insert_bytes(&mut fields, "stdout", &result.stdout);
             fields["stderr"] = json!(result.stderr);
@@ -88,6 +95,7 @@ fn warn_if_failed(result: &TaskResult, report: &Report) {
         let name: String = body.line().chars().take(NAME_MAX).collect();
         id = format!("{id} (`{name}`)");
     }
+
     if result.outcome != "done" {
         let host = result.host.as_deref().unwrap_or("a worker");
         let why = result.error.as_deref().unwrap_or("it failed");
@@ -98,6 +106,7 @@ fn warn_if_failed(result: &TaskResult, report: &Report) {
             escape(why.as_bytes())
         ));
     }
+
     if result.is_truncated {
         report.warn_always(&format!(
             "the output of task {id} is truncated: it was too large for a message"
@@ -109,6 +118,7 @@ fn warn_if_failed(result: &TaskResult, report: &Report) {
 fn write_files(directory: &Path, result: &TaskResult) -> Result<(), Fault> {
     let path = directory.join(result.number.to_string());
     fs::write(&path, &result.stdout).map_err(|error| write_error("--output-dir", &path, &error))?;
+
     let path = path.with_extension("err");
     let written = if result.stderr.is_empty() {
         // This task printed nothing on stderr, so remove any `.err` file that an earlier run has left.
@@ -129,6 +139,7 @@ fn write_tagged(mut out: impl Write, text: &[u8], tag: Option<&str>) -> io::Resu
         out.write_all(text)?;
         return out.flush();
     };
+
     let mut out = BufWriter::new(out);
     let mut tagger = Tagger::new(tag);
     tagger.write(text, &mut out)?;

@@ -32,9 +32,11 @@ impl ResultKey {
         let (run, number) = text.split_once('/')?;
         let run = Uuid::try_parse(run).ok()?;
         let number = number.parse().ok()?;
-        (1..=MAX_NUMBER)
-            .contains(&number)
-            .then_some(Self { run, number })
+
+        if !(1..=MAX_NUMBER).contains(&number) {
+            return None;
+        }
+        Some(Self { run, number })
     }
 }
 
@@ -153,15 +155,27 @@ impl State {
     /// `new_task` calls with the same `--results` name. If an earlier call is still sending, its number of tasks is
     /// unknown, so an arbitrary unique number is returned.
     pub fn number(&self, key: ResultKey) -> u64 {
-        let before = self.runs.range(..key.run).map(|(_, run)| run);
-        let sent = before
-            .filter(|run| run.is_registered)
-            .map(|run| run.is_closed.then(|| run.sent.last()));
-        // The offset for this call's task numbers if the earlier calls' tasks cannot be counted: random bits of the
-        // call's ID, shifted above the 40 bits of a task number so that numbers do not collide.
-        let other = || key.run.as_u64_pair().1 << 40;
-        let before = sent.sum::<Option<u64>>().unwrap_or_else(other);
-        before.saturating_add(key.number)
+        let offset = self.sent_before(key.run).unwrap_or_else(|| {
+            // Use random bits of the call's ID, shifted above the 40 bits of a task number so that numbers do not
+            // collide.
+            key.run.as_u64_pair().1 << 40
+        });
+        offset.saturating_add(key.number)
+    }
+
+    /// Returns how many task numbers the `new_task` calls before `run` have used, or `None` if any is still sending.
+    fn sent_before(&self, run: Uuid) -> Option<u64> {
+        let mut sent = 0;
+        for (_, earlier) in self.runs.range(..run) {
+            if !earlier.is_registered {
+                continue;
+            }
+            if !earlier.is_closed {
+                return None;
+            }
+            sent += earlier.sent.last();
+        }
+        Some(sent)
     }
 
     pub fn progress(&self) -> Progress {
@@ -190,6 +204,7 @@ impl State {
             });
             (id.to_string(), entry)
         });
+
         let runs: Map<_, _> = runs.collect();
         json!({ "runs": runs }).to_string().into_bytes()
     }
@@ -204,9 +219,11 @@ impl State {
                 Some(text) => NumberSet::parse(text.as_str()?),
             };
             let is = |name: &str| entry.get(name).and_then(Value::as_bool).unwrap_or(false);
+
             let done = numbers("done")?;
             let mut collected = numbers("failed")?;
             collected.merge(&done);
+
             let run = Run {
                 is_registered: is("begun"),
                 is_closed: is("closed"),

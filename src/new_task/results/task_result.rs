@@ -48,6 +48,7 @@ impl TaskResult {
         let time = |name: &str| Some(Duration::from_millis(header(name)?.parse().ok()?));
         let elapsed = time("task-duration-ms");
         let started = time("task-started-at").and_then(|since| UNIX_EPOCH.checked_add(since));
+
         Self {
             key,
             number: key.number,

@@ -68,10 +68,12 @@ impl Stall {
         connector.options.expected_queue = None;
         let interrupt = connector.options.when_interrupted.clone();
         let queue = queue.clone();
+
         let timeout = PAUSE_TIMEOUT + connector.options.route.time_for(PAUSE_ROUND_TRIPS);
         let pause = run_with_timeout(timeout, &interrupt, move || {
             pause_state(OptionalConnection::default().get(&connector)?, &queue)
         });
+
         match pause {
             Some(Ok(Some(_))) => Self::Paused,
             Some(Err(_)) | None if self == Self::NoWorker => Self::NoWorkerOrPaused,
@@ -94,6 +96,7 @@ impl StallWatch {
         if self.is_disabled {
             return None;
         }
+
         let earliest = last_progress + FIRST_POLL_DELAY;
         Some(
             self.last_poll
@@ -110,6 +113,7 @@ impl StallWatch {
         now: Instant,
     ) -> Option<Stall> {
         self.last_poll = Some(now);
+
         let counts = match reply {
             Ok(counts) => counts,
             // A deleted queue has lost its tasks, like a purged one.
@@ -121,6 +125,7 @@ impl StallWatch {
                 return None;
             }
         };
+
         let stall = match (counts.ready, counts.consumers) {
             (0, 0) => Stall::QueueEmpty { has_workers: false },
             (_, 0) => Stall::NoWorker,
@@ -129,6 +134,7 @@ impl StallWatch {
             }
             _ => return None,
         };
+
         if self.reported.contains(&stall) {
             return None;
         }

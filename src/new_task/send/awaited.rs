@@ -116,6 +116,7 @@ impl AwaitedResults {
             Some(queue) => (queue.name.clone(), self.key(task.number).text()),
             None => (DIRECT_REPLY_TO.to_owned(), task.number.to_string()),
         };
+
         let properties = std::mem::take(&mut task.task.properties);
         task.task.properties = properties.with_reply_to(to).with_correlation_id(key);
     }
@@ -160,10 +161,12 @@ impl AwaitedResults {
             }
             return None;
         };
+
         awaited.is_confirmed = true;
         if !awaited.has_lost_route || self.queue.is_some() {
             return None;
         }
+
         self.awaited
             .remove(&number)
             .map(|awaited| awaited.id.into_string())
@@ -180,6 +183,7 @@ impl AwaitedResults {
     pub fn receive(&mut self, delivery: Delivery) -> Result<TaskResult, Unexpected> {
         let key = delivery.properties.correlation_id();
         let key = key.and_then(|key| self.parse(key)).unwrap_or_default();
+
         let Some(awaited) = self.awaited.remove(&key.number) else {
             return Err(Unexpected {
                 key,
@@ -187,6 +191,7 @@ impl AwaitedResults {
             });
         };
         self.not_awaited.insert(key.number);
+
         let mut result = TaskResult::new(key, delivery);
         result.id = awaited.id.into_string();
         result.body = awaited.body.or(result.body);
@@ -211,8 +216,11 @@ impl AwaitedResults {
     /// Returns the numbers of all tasks that reached the queue, with or without a result.
     fn sent(&self) -> NumberSet {
         let mut sent = self.not_awaited.clone();
-        let confirmed = self.awaited.iter().filter(|(_, task)| task.is_confirmed);
-        confirmed.for_each(|(number, _)| sent.insert(*number));
+        for (number, task) in &self.awaited {
+            if task.is_confirmed {
+                sent.insert(*number);
+            }
+        }
         sent
     }
 }

@@ -57,6 +57,7 @@ impl Backlog {
         now: Instant,
     ) -> Result<Option<u32>, Fault> {
         self.next_poll = now + POLL_INTERVAL;
+
         let is_missing = |fault: &Fault| fault.reply().is_some_and(|reply| reply.code == 404);
         let ready = match found {
             Ok(found) => found.ready,
@@ -65,18 +66,29 @@ impl Backlog {
             Err(fault) if queue.declare == Declare::Yes && is_missing(&fault) => 0,
             Err(fault) => return Err(fault),
         };
+
         self.room = self.max.saturating_sub(ready);
         if self.room > 0 {
             self.full_since = None;
             return Ok(None);
         }
+
         let has_just_filled = self.full_since.is_none();
         let waited = now - *self.full_since.get_or_insert(now);
         let left = self.timeout.saturating_sub(waited);
         self.next_poll = now + left.min(POLL_INTERVAL);
-        if !left.is_zero() {
-            return Ok(has_just_filled.then_some(ready));
+
+        if left.is_zero() {
+            Err(self.timed_out(ready, queue))
+        } else if has_just_filled {
+            Ok(Some(ready))
+        } else {
+            Ok(None)
         }
+    }
+
+    /// Returns the error for a queue that still has `ready` waiting tasks when the backlog timeout expires.
+    fn timed_out(&self, ready: u32, queue: &WorkQueue) -> Fault {
         let max = self.max;
         let queue = &queue.name;
         let waited = match self.timeout {
@@ -86,10 +98,11 @@ impl Backlog {
                 format_duration(timeout)
             ),
         };
+
         let text = format!(
             "{ready} tasks are waiting in queue `{queue}`, and --max-backlog is {max}; {waited}"
         );
-        Err(Fault::new(Kind::NotAccepted, text))
+        Fault::new(Kind::NotAccepted, text)
     }
 }
 

@@ -69,8 +69,10 @@ pub fn publish(
     let awaited = prepare_results(config, results, connector, &parts.reporter)?;
     let mut core = Core::new(core_config(config, results, connector), Instant::now());
     core.prepare(&config.destination);
+
     let mut sender = Sender::new(config, results, connector, awaited, parts);
     let (mut core, mut outcome) = Driver::new(connector.clone(), core, &mut sender).run();
+
     let unfinished = core.take_unfinished();
     // If a task's result arrived before its confirm, the publisher has not reported the task as
     // confirmed yet. Handle those outcomes here.
@@ -79,8 +81,10 @@ pub fn publish(
             outcome = outcome.and(sender.on_outcome(late));
         }
     }
+
     let awaited = sender.into_awaited();
     let flushed = parts.recorder.flush();
+    let is_reachable = !outcome.as_ref().is_err_and(Fault::is_transient);
     let connector = journal::for_cleanup(connector);
     let closed = match awaited.queue() {
         // Without a results queue, the results that `--keep-order` holds back exist nowhere else, so print them now.
@@ -88,21 +92,17 @@ pub fn publish(
             .printer
             .print_until(ResultKey::LAST, &mut parts.reporter),
         Some(queue) if results.waits() => {
-            let is_reachable = !outcome.as_ref().is_err_and(Fault::is_transient);
-            leave_for_collect(
-                config,
-                &awaited,
-                queue,
-                is_reachable.then_some(&connector),
-                parts,
-            );
+            let connector = if is_reachable { Some(&connector) } else { None };
+            leave_for_collect(config, &awaited, queue, connector, parts);
             Ok(())
         }
         Some(queue) => journal::close_run(&connector, queue, &awaited.closing_update()),
     };
+
     let Err(fault) = outcome.and(flushed).and(closed) else {
         return Ok(());
     };
+
     let fault = explain_unfinished(fault, &unfinished, config);
     parts.reporter.clear_bar();
     for (_, pending, _) in &unfinished {
@@ -133,6 +133,7 @@ fn prepare_results(
                 Some(work),
                 retrying,
             )?;
+
             if found == journal::Found::Leftovers {
                 reporter.warn_always(&format!(
                     "results named `{name}` remain from an earlier job \
@@ -165,16 +166,21 @@ fn leave_for_collect(
     if remaining == 0 {
         return;
     }
+
     let unanswered = awaited.unanswered();
     parts.recorder.unanswered(unanswered);
-    let is_recorded = connector
-        .is_some_and(|connector| journal::record(connector, queue, &state, None, |_| {}).is_ok());
+    let is_recorded = match connector {
+        Some(connector) => journal::record(connector, queue, &state, None, |_| {}).is_ok(),
+        None => false,
+    };
+
     parts.reporter.collect_hint(&queue.results, remaining);
     if !config.is_list && unanswered > 0 {
         if let Some(batch) = parts.pending.batch() {
             parts.reporter.cancel_hint("this task", &batch);
         }
     }
+
     if !is_recorded {
         parts.reporter.warn(
             "the number of results could not be recorded, so --collect will not exit by itself",
@@ -195,6 +201,7 @@ fn explain_unfinished(
         count => format!("{count} tasks"),
     };
     let were = if unfinished.len() == 1 { "was" } else { "were" };
+
     let text = match fault.kind {
         Kind::Interrupted if may_be_queued => format!(
             "interrupted before the broker had confirmed; {tasks} may or may not be in the queue"
@@ -216,6 +223,7 @@ fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connect
         (true, 0..=1) => Duration::MAX,
         (true, _) => STALL_TIMEOUT,
     };
+
     // Only tasks with a priority need the thorough declaration, which spends one or two round trips
     // on finding out whether the queue supports priorities.
     let care = if config.has_priority {
@@ -223,6 +231,7 @@ fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connect
     } else {
         Thoroughness::Quick
     };
+
     Config {
         work: config.queue.clone(),
         declared_by: DeclaredBy::Publisher(care),

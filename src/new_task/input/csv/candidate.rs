@@ -65,7 +65,12 @@ impl Candidate {
             return Ok(());
         };
         let line = header.line;
-        let doubtful_title = self.title.first().filter(|_| !self.has_evident_title());
+
+        let doubtful_title = if self.has_evident_title() {
+            None
+        } else {
+            self.title.first()
+        };
         if let Some(rival) = doubtful_title.or_else(|| later_header(header, below)) {
             let cause = format!(
                 "the header could be this line or line {}; choose with --csv-header N, which \
@@ -74,6 +79,7 @@ impl Candidate {
             );
             return Err(malformed(line, cause));
         }
+
         if header.values().all(Cell::is_number) {
             let cause = format!(
                 "expected column names, found numbers; if the header is missing, use --csv-columns \
@@ -92,6 +98,7 @@ impl Candidate {
         let is_label = |row: &SampleRow| {
             !matches!(row.cells[..], [Cell::Empty | Cell::Number | Cell::Year, ..])
         };
+
         if let Some(first) = self.title.first() {
             let doubt = if is_sparse(below) {
                 "although it may be a row of data with a remark beside it, \
@@ -128,6 +135,7 @@ impl Candidate {
         let [header, first, rest @ ..] = &self.table[..] else {
             return None;
         };
+
         let is_name = |cell| matches!(cell, Cell::Text | Cell::Path);
         let has_names = first.values().all(is_name) && first.value_count() >= header.value_count();
         let has_numbers = !rest.is_empty() && rest.iter().all(SampleRow::has_number);
@@ -139,6 +147,7 @@ impl Candidate {
         let [first, rest @ ..] = &self.table[..] else {
             return false;
         };
+
         let is_above_data = |column: usize| {
             let is_data = |cell: &Cell| cell.is_number() || *cell == Cell::Path;
             first.cells[column] == Cell::Text
@@ -146,6 +155,7 @@ impl Candidate {
                     .iter()
                     .all(|row| row.cells.get(column).is_some_and(is_data))
         };
+
         !rest.is_empty()
             && first.values().all(|cell| cell == Cell::Text)
             && (0..first.cells.len()).any(is_above_data)
@@ -173,6 +183,7 @@ impl Candidate {
         else {
             return false;
         };
+
         let is_padded = title.cells.len() > 2 && title.cells.len() == header.cells.len();
         let is_prose = self
             .title
@@ -180,12 +191,14 @@ impl Candidate {
             .all(|row| row.has_phrase || row.has_number());
         let is_sentence = title.has_phrase && is_prose && !header.is_spaced && !header.has_number();
         let is_table = 2 * self.score() > self.table.len() && (!below.is_empty() || is_padded);
+
         // If the supposed header and the row next to it both start with a path, or both with a number,
         // the header is probably a data row. Two rows that start with plain words prove nothing.
         let neighbour = below.first().unwrap_or(above);
         let is_value = matches!(header.cells[..], [Cell::Path | Cell::Number, ..])
             && header.cells.first() == neighbour.cells.first();
         let is_remark = is_value && is_sparse(below);
+
         is_table && !is_remark && (header.follows_blank || is_padded || is_sentence)
     }
 }
@@ -208,6 +221,7 @@ fn find_header(rows: &[SampleRow]) -> usize {
         }
         widest = widest.max(row.value_count());
     }
+
     let has_unnamed_index = |index: usize| {
         let next = rows.get(index + 1).map(|row| &row.cells[..]);
         matches!(rows[index].cells[..], [Cell::Empty, _]) && matches!(next, Some([Cell::Number, _]))
@@ -226,6 +240,7 @@ fn later_header<'a>(header: &SampleRow, below: &'a [SampleRow]) -> Option<&'a Sa
         .position(|row| row.follows_blank)?;
     let row = &below[gap];
     let next = below.get(gap + 1)?;
+
     let has_names = !row.has_number() && row.value_count() >= header.value_count();
     let is_title_like =
         header.has_phrase || header.value_count() == 1 || header.is_spaced && !row.is_spaced;

@@ -13,12 +13,14 @@ pub fn to_utf8(mut input: impl Read + Send + 'static) -> io::Result<Box<dyn Read
         .by_ref()
         .take(BOM.len() as u64)
         .read_to_end(&mut start)?;
+
     let code_unit: fn([u8; 2]) -> u16 = match start[..] {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,
         _ if start == BOM => return Ok(Box::new(input)),
         _ => return Ok(Box::new(Cursor::new(start).chain(input))),
     };
+
     Ok(Box::new(Utf16 {
         input: BufReader::new(input),
         code_unit,
@@ -48,6 +50,7 @@ impl<R> Utf16<R> {
             units.pop();
         }
         self.undecoded.drain(..2 * units.len());
+
         let mut text = Vec::with_capacity(units.len());
         for character in char::decode_utf16(units) {
             match character {
@@ -66,6 +69,7 @@ impl<R: Read> Read for Utf16<R> {
             let count = bytes.len();
             self.undecoded.extend_from_slice(bytes);
             self.input.consume(count);
+
             if count > 0 {
                 self.decoded = Cursor::new(self.decode());
             } else if self.undecoded.is_empty() {

@@ -28,6 +28,7 @@ impl Header {
                 return Err(malformed(row.line, "the input ends before its header"));
             }
         }
+
         if let Some(columns) = &options.columns {
             return Ok(Self {
                 names: columns.iter().collect(),
@@ -35,17 +36,15 @@ impl Header {
                 line: has_header.then_some(row.line),
             });
         }
+
         row.fields.trim();
         let mut seen = HashSet::new();
-        if let Some(name) = row.values().find(|name| !seen.insert(*name)) {
-            let cause = format!(
-                "the header has two columns named `{}`; if the header is missing, use --csv-columns \
-                 NAMES; to replace it, add --csv-header {}",
-                task::line(name.as_bytes()),
-                row.line
-            );
-            return Err(malformed(row.line, cause));
+        for name in row.values() {
+            if !seen.insert(name) {
+                return Err(duplicate_name(name, row.line));
+            }
         }
+
         // Chooses the JSON key of a column. An unnamed first column gets a generated key, because pandas and R write
         // such headers. Other unnamed columns suggest that the wrong line was taken as the header, so they get a key
         // only if the user chose the line with `--csv-header`.
@@ -72,13 +71,15 @@ impl Header {
     /// then counts as the header and is not sent, although it may be data.
     pub fn replacement_warning(&self, options: &CsvOptions) -> Option<String> {
         let (chosen, line) = options.header_line.zip(self.line)?;
-        (options.columns.is_some() && line != chosen).then(|| {
-            format!(
-                "line {chosen} is blank, so line {line} counts as the header \
-                 and is replaced by --csv-columns; to send line {line} as a \
-                 task, leave out --csv-header"
-            )
-        })
+        if options.columns.is_none() || line == chosen {
+            return None;
+        }
+
+        Some(format!(
+            "line {chosen} is blank, so line {line} counts as the header \
+             and is replaced by --csv-columns; to send line {line} as a \
+             task, leave out --csv-header"
+        ))
     }
 
     /// Fails if `row` has a value in a column without a name, repeats the header, or starts another file.
@@ -86,20 +87,9 @@ impl Header {
         let width = self.names.len();
         let mut columns = self.keys.iter().zip(&row.fields);
         let unnamed = columns.position(|(key, value)| key.is_none() && !value.is_empty());
+
         let cause = if row.fields.iter().skip(width).any(|value| !value.is_empty()) {
-            let (source, header) = match self.line {
-                Some(line) => (
-                    format!("the header on line {line}"),
-                    format!("--csv-header {line} "),
-                ),
-                None => ("--csv-columns".to_owned(), String::new()),
-            };
-            format!(
-                "{} fields, but {source} has {width}; quote values that contain the separator, \
-                 choose another --csv-separator or --csv-header, or name all columns with \
-                 {header}--csv-columns NAMES",
-                row.fields.len()
-            )
+            self.describe_surplus(row)
         } else if let Some((index, line)) = unnamed.zip(self.line) {
             format!(
                 "column {} has a value, but no name in the header on line {line}; name it, or \
@@ -117,7 +107,27 @@ impl Header {
         } else {
             return Ok(());
         };
+
         Err(malformed(row.line, cause))
+    }
+
+    /// Returns the cause of the error for a `row` that has values after the last column.
+    fn describe_surplus(&self, row: &Row) -> String {
+        let width = self.names.len();
+        let (source, header) = match self.line {
+            Some(line) => (
+                format!("the header on line {line}"),
+                format!("--csv-header {line} "),
+            ),
+            None => ("--csv-columns".to_owned(), String::new()),
+        };
+
+        format!(
+            "{} fields, but {source} has {width}; quote values that contain the separator, \
+             choose another --csv-separator or --csv-header, or name all columns with \
+             {header}--csv-columns NAMES",
+            row.fields.len()
+        )
     }
 
     pub fn is_repeated_by(&self, row: &Row) -> bool {
@@ -135,8 +145,9 @@ impl Header {
     pub fn is_found_in(&self, row: &Row) -> bool {
         let letters = |text: &str| {
             text.to_lowercase()
-                .replace(|c: char| !c.is_alphanumeric(), "")
+                .replace(|character: char| !character.is_alphanumeric(), "")
         };
+
         let values: HashSet<String> = row.values().map(letters).collect();
         let found = self
             .names
@@ -175,6 +186,7 @@ impl Header {
         let names = &self.names;
         let size = names.as_slice().len() + row.fields.as_slice().len() + PUNCTUATION * names.len();
         let mut body = Vec::with_capacity(size + 1);
+
         let values = row.fields.iter().chain(std::iter::repeat(""));
         let entries = names
             .iter()
@@ -184,6 +196,16 @@ impl Header {
         serde_json::Serializer::new(&mut body).collect_map(entries)?;
         Ok(body)
     }
+}
+
+/// Returns the error for a header on `line` that has two columns called `name`.
+fn duplicate_name(name: &str, line: u64) -> io::Error {
+    let cause = format!(
+        "the header has two columns named `{}`; if the header is missing, use --csv-columns \
+         NAMES; to replace it, add --csv-header {line}",
+        task::line(name.as_bytes())
+    );
+    malformed(line, cause)
 }
 
 /// Returns the key for the unnamed column at `index`: `column1` for the first, unless that name is taken.

@@ -22,6 +22,13 @@ pub struct CsvOptions {
     pub quotes: Quotes,
 }
 
+impl CsvOptions {
+    /// Whether the header has to be found, because the user has given neither its line nor the column names.
+    fn seeks_header(&self) -> bool {
+        self.header_line.is_none() && self.columns.is_none()
+    }
+}
+
 /// The detected format of a CSV file, and any doubts about it.
 pub struct Layout {
     pub separator: u8,
@@ -38,6 +45,52 @@ pub struct Layout {
     pub warnings: Vec<String>,
 }
 
+impl Layout {
+    /// Handles input that starts like JSON: fails, or only warns if the user has named line 1 as the header.
+    fn check_for_json(&mut self, sample: &[u8], options: &CsvOptions) -> io::Result<()> {
+        let Some(advice) = json_advice(sample) else {
+            return Ok(());
+        };
+
+        let cause = format!("this looks like JSON; {advice}");
+        if options.seeks_header() {
+            let cause = format!("{cause}, or give --csv-header LINE if it is CSV");
+            return Err(malformed(1, cause));
+        }
+        if self.first_line == 1 && options.columns.is_none() {
+            self.warnings.push(cause);
+        }
+        Ok(())
+    }
+
+    /// Takes the separator and the header from `table`, the chosen reading of the sample, with any doubts about them.
+    fn adopt(&mut self, table: &Candidate, options: &CsvOptions) -> io::Result<()> {
+        self.separator = table.separator;
+
+        let mut first_row_may_be_header = false;
+        if options.seeks_header() {
+            table.check_header()?;
+            self.first_line = table.header_line().unwrap_or(self.first_line);
+            self.header_doubt = table.header_doubt();
+
+            if let Some(line) = table.names_above_numbers() {
+                first_row_may_be_header = true;
+                self.warnings.push(format!(
+                    "line {line} could be the header, but is sent as a task (--csv-header)"
+                ));
+            }
+        } else if options.header_line.is_none() {
+            self.starts_with_words = table.starts_with_words();
+            first_row_may_be_header = self.starts_with_words;
+        }
+
+        if !first_row_may_be_header {
+            self.number_columns = table.number_columns();
+        }
+        Ok(())
+    }
+}
+
 /// Detects the separator and header line of a CSV file. The bytes read from `input` are appended to
 /// `consumed`, so that the caller can parse them again.
 pub fn detect(
@@ -45,7 +98,6 @@ pub fn detect(
     options: &CsvOptions,
     consumed: &mut Vec<u8>,
 ) -> io::Result<Layout> {
-    let seeks_header = options.header_line.is_none() && options.columns.is_none();
     let mut layout = Layout {
         separator: options.separator.unwrap_or(SEPARATORS[0]),
         first_line: options.header_line.unwrap_or(1),
@@ -54,30 +106,23 @@ pub fn detect(
         number_columns: Vec::new(),
         warnings: Vec::new(),
     };
-    if options.separator.is_some() && !seeks_header {
+    if options.separator.is_some() && !options.seeks_header() {
         return Ok(layout);
     }
+
     let lines = SAMPLE_LINES.saturating_add(options.header_line.unwrap_or(0));
     let sample = read_lines(input, lines, consumed)?;
-    if let Some(advice) = json_advice(sample) {
-        let cause = format!("this looks like JSON; {advice}");
-        if seeks_header {
-            return Err(malformed(
-                1,
-                format!("{cause}, or give --csv-header LINE if it is CSV"),
-            ));
-        } else if layout.first_line == 1 && options.columns.is_none() {
-            layout.warnings.push(cause);
-        }
-    }
+    layout.check_for_json(sample, options)?;
+
     let declared = declared_separator(sample);
     if declared.is_some() && options.header_line.is_none() {
         layout.first_line = 2;
     }
+
     let first_line = layout.first_line;
     let parse = |separator| {
         let rows = sample_rows(sample, separator, options.quotes, first_line);
-        if seeks_header {
+        if options.seeks_header() {
             Candidate::with_likeliest_header(separator, rows)
         } else {
             Candidate::new(separator, rows)
@@ -87,24 +132,8 @@ pub fn detect(
         Some(separator) => parse(separator),
         None => best_candidate(parse, &mut layout.warnings)?,
     };
-    layout.separator = table.separator;
-    if seeks_header {
-        table.check_header()?;
-        layout.first_line = table.header_line().unwrap_or(first_line);
-        layout.header_doubt = table.header_doubt();
-        layout
-            .warnings
-            .extend(table.names_above_numbers().map(|line| {
-                format!("line {line} could be the header, but is sent as a task (--csv-header)")
-            }));
-    } else if options.header_line.is_none() {
-        layout.starts_with_words = table.starts_with_words();
-    }
-    let may_be_header =
-        layout.starts_with_words || seeks_header && table.names_above_numbers().is_some();
-    if !may_be_header {
-        layout.number_columns = table.number_columns();
-    }
+
+    layout.adopt(&table, options)?;
     Ok(layout)
 }
 
@@ -127,8 +156,10 @@ fn declared_separator(sample: &[u8]) -> Option<u8> {
     let unquoted = line
         .strip_prefix(b"\"")
         .and_then(|rest| rest.strip_suffix(b"\""));
+
     let (prefix, rest) = unquoted.unwrap_or(line).split_at_checked(4)?;
     let separator = *rest.first()?;
+
     let is_valid = separator == b'\t' || separator.is_ascii_punctuation() && separator != b'"';
     let is_alone = rest.iter().all(|byte| *byte == separator);
     (prefix.eq_ignore_ascii_case(b"sep=") && is_valid && is_alone).then_some(separator)
@@ -145,6 +176,7 @@ fn best_candidate(
     let Some(line) = best.header_line() else {
         return Ok(best);
     };
+
     let ambiguity = |rival: &Candidate| {
         let cause = format!(
             "the separator could be `{}` or `{}`; choose with --csv-separator",
@@ -153,6 +185,7 @@ fn best_candidate(
         );
         malformed(line, cause)
     };
+
     let splits_header = |other: &Candidate| other.score() > 0 && other.header_line() <= Some(line);
     // Whether the separator `other` is as plausible as the best separator, which is so if their scores are equal. If
     // the best is the comma, which also occurs in text and numbers, it is enough that `other` splits the header or a
@@ -160,9 +193,12 @@ fn best_candidate(
     let is_rival = |other: &&Candidate| {
         other.score() == best.score() || best.separator == b',' && splits_header(other)
     };
-    if let Some(rival) = others.iter().find(is_rival).filter(|_| best.score() > 0) {
-        return Err(ambiguity(rival));
+    if best.score() > 0 {
+        if let Some(rival) = others.iter().find(is_rival) {
+            return Err(ambiguity(rival));
+        }
     }
+
     // Check whether `|` could be the separator. It is never chosen automatically, because it is common within values.
     // If it fits, warn, or fail if the chosen separator does not split the header properly.
     let pipe = parse(b'|');

@@ -63,14 +63,18 @@ impl CsvReader {
         let mut input = decode::to_utf8(input)?;
         let mut consumed = Vec::new();
         let layout = layout::detect(&mut input, options, &mut consumed)?;
+
         let input: Box<dyn Read + Send> = Box::new(Cursor::new(consumed).chain(input));
         let mut rows = Rows::new(input, layout.separator, options.quotes, layout.first_line);
         let header = Header::read(&mut rows, options)?;
-        let doubt = header.describe().zip(layout.header_doubt);
-        let mut warnings =
-            Vec::from_iter(doubt.map(|(header, doubt)| format!("{header}, {doubt}")));
+
+        let mut warnings = Vec::new();
+        if let Some((header, doubt)) = header.describe().zip(layout.header_doubt) {
+            warnings.push(format!("{header}, {doubt}"));
+        }
         warnings.extend(layout.warnings);
         warnings.extend(header.replacement_warning(options));
+
         Ok(Self {
             rows,
             header,
@@ -119,15 +123,19 @@ impl CsvReader {
                     .records
                     .push_back(ListRecord::new(self.count, body, b"\n"));
             }
+
             if size >= READ_SIZE || !self.rows.has_buffered_line() {
                 return Ok(());
             }
         }
+
         self.is_finished = true;
-        if let Some(header) = self.header.describe().filter(|_| self.count == 0) {
-            self.warnings.push(format!(
-                "{header}, but no row follows; if the file has no header, use --csv-columns NAMES"
-            ));
+        if self.count == 0 {
+            if let Some(header) = self.header.describe() {
+                self.warnings.push(format!(
+"{header}, but no row follows; if the file has no header, use --csv-columns NAMES"
+));
+            }
         }
         Ok(())
     }
@@ -138,6 +146,15 @@ impl CsvReader {
         let is_merged =
             |value: &str| value.contains('\n') && value.contains(char::from(self.separator));
         !b",;".contains(&self.separator) && self.row.values().any(is_merged)
+    }
+
+    /// Whether the current row starts with a label such as `Total:`.
+    fn is_labelled_as_total(&self) -> bool {
+        const LABELS: [&str; 4] = ["total", "totals", "subtotal", "grand total"];
+
+        let first = self.row.values().next().unwrap_or_default();
+        let first = first.trim_end_matches(':');
+        LABELS.iter().any(|label| first.eq_ignore_ascii_case(label))
     }
 
     /// Whether the current row looks like a row of units: each value is a symbol, is in brackets,
@@ -162,6 +179,7 @@ impl CsvReader {
                 self.header.surplus_advice()
             ));
         }
+
         if self.starts_with_words || self.header.is_found_in(&self.row) {
             self.reported.push(REPEATS_HEADER);
             self.warnings.push(format!(
@@ -177,15 +195,10 @@ impl CsvReader {
         if self.first_surplus.is_none() {
             self.check_first_row();
         }
-        let first = self
-            .row
-            .values()
-            .next()
-            .unwrap_or_default()
-            .trim_end_matches(':');
-        let is_total = |label: &&str| first.eq_ignore_ascii_case(label);
+
         let surplus = self.header.surplus(&self.row);
         let first_surplus = *self.first_surplus.get_or_insert(surplus);
+
         let mut advice = String::new();
         let doubt = if self.may_have_merged_rows() {
             advice = format!("; {QUOTES_ADVICE}");
@@ -199,16 +212,14 @@ impl CsvReader {
             "has fewer fields than the header; missing values are sent as empty"
         } else if self.header.is_echoed_by(&self.row) {
             REPEATS_HEADER
-        } else if ["total", "totals", "subtotal", "grand total"]
-            .iter()
-            .any(is_total)
-        {
+        } else if self.is_labelled_as_total() {
             "looks like a row of totals, but is sent as a task"
         } else if self.count == 1 && self.has_only_units() {
             "looks like a row of units, but is sent as a task"
         } else {
             return;
         };
+
         if !self.reported.contains(&doubt) {
             self.reported.push(doubt);
             self.warnings
@@ -224,12 +235,14 @@ impl Iterator for CsvReader {
         if self.is_finished {
             return self.error.take().map(Err);
         }
+
         let start = self.rows.position();
         let mut chunk = Chunk::default();
         if let Err(error) = self.fill(&mut chunk) {
             self.error = Some(error);
             self.is_finished = true;
         }
+
         chunk.bytes = self.rows.position() - start;
         chunk.warnings = std::mem::take(&mut self.warnings);
         Some(Ok(chunk))

@@ -76,6 +76,7 @@ impl<R: Read> Rows<R> {
             follows_cr: false,
             consumed: 0,
         };
+
         Self(
             ReaderBuilder::new()
                 .delimiter(separator)
@@ -92,6 +93,7 @@ impl<R: Read> Rows<R> {
         row.line = self.0.get_ref().row_line;
         row.is_spaced = self.0.get_ref().row.is_spaced;
         row.starts_file = self.0.get_ref().row.starts_file;
+
         outcome.map_err(|error| match error.into_kind() {
             csv::ErrorKind::Io(error) => error,
             _ => malformed(
@@ -140,6 +142,7 @@ impl<R: Read> Filter<R> {
             };
             self.input.consume(1);
             self.consumed += 1;
+
             let follows_cr = std::mem::replace(&mut self.follows_cr, byte == b'\r');
             match byte {
                 b'\n' if follows_cr => {}
@@ -167,9 +170,11 @@ impl<R: Read> Filter<R> {
     /// Reads and checks the next row into `self.row`, which stays empty at the end of the input.
     fn scan_row(&mut self) -> io::Result<()> {
         while self.line < self.first_line && self.next_byte()?.is_some() {}
+
         self.row.clear();
         self.delivered = 0;
         self.row_line = self.line;
+
         let limit = self.consumed + MAX_ROW as u64;
         while self.row.state != State::Complete {
             let byte = match self.next_byte()? {
@@ -180,6 +185,7 @@ impl<R: Read> Filter<R> {
                 }
                 None => b'\n',
             };
+
             self.row
                 .push(byte)
                 .map_err(|cause| self.quoting_error(cause))?;
@@ -191,6 +197,7 @@ impl<R: Read> Filter<R> {
                 return Err(self.quoting_error(&cause));
             }
         }
+
         if self.row.fields > MAX_FIELDS {
             let cause = format!("the row has more than {MAX_FIELDS} fields");
             return Err(malformed(self.row_line, cause));
@@ -204,6 +211,7 @@ impl<R: Read> Read for Filter<R> {
         if self.delivered == self.row.text.len() {
             self.scan_row()?;
         }
+
         let count = (&self.row.text[self.delivered..]).read(output)?;
         self.delivered += count;
         Ok(count)
@@ -285,6 +293,7 @@ impl RowScanner {
                 return Err("text follows a closing quote; inside quotes, write a quote as \"\"");
             }
         };
+
         self.text.push(byte);
         if self.text == BOM {
             self.clear();

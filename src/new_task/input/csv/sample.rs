@@ -22,6 +22,7 @@ pub fn read_lines<'a>(
             Err(error) => return Err(error),
         };
         buffer.extend_from_slice(block);
+
         for offset in memchr2_iter(b'\n', b'\r', block) {
             let end = start + offset;
             lines += u64::from(!buffer[..=end].ends_with(b"\r\n"));
@@ -51,11 +52,13 @@ impl Cell {
     pub fn of(value: &str) -> Self {
         const MISSING: [&str; 6] = ["NA", "N/A", "#N/A", "NaN", "null", "None"];
         const MAX_EXTENSION: usize = 5;
+
         let has_extension = value.rsplit_once('.').is_some_and(|(_, extension)| {
             (1..=MAX_EXTENSION).contains(&extension.len())
                 && extension.bytes().all(|byte| byte.is_ascii_alphanumeric())
         });
-        let has_digit = value.contains(|c: char| c.is_ascii_digit());
+        let has_digit = value.contains(|character: char| character.is_ascii_digit());
+
         if value.is_empty() {
             Self::Empty
         } else if MISSING.iter().any(|word| word.eq_ignore_ascii_case(value)) {
@@ -135,6 +138,7 @@ pub fn sample_rows(
     let mut rows = Vec::new();
     let mut row = Row::default();
     let mut follows_blank = false;
+
     while reader.read(&mut row).unwrap_or(false) {
         if !row.is_blank() {
             rows.push(SampleRow::new(&row, follows_blank));

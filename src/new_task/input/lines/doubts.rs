@@ -31,10 +31,12 @@ impl Doubts {
                 return Some(warning);
             }
         }
+
         let doubt = hidden_line_end(line).or_else(|| hidden_space(line))?;
         if self.reported.contains(&doubt) {
             return None;
         }
+
         self.reported.push(doubt);
         Some(format!("task {number} of the list {doubt}"))
     }
@@ -46,7 +48,8 @@ fn hidden_line_end(line: &[u8]) -> Option<&'static str> {
     memchr3_iter(b'\0', b'\r', BOM[0], line).find_map(|at| match line[at] {
         b'\0' => Some(NUL),
         b'\r' => Some(CARRIAGE_RETURN),
-        _ => line[at..].starts_with(BOM).then_some(INNER_BOM),
+        _ if line[at..].starts_with(BOM) => Some(INNER_BOM),
+        _ => None,
     })
 }
 
@@ -54,9 +57,12 @@ fn hidden_line_end(line: &[u8]) -> Option<&'static str> {
 /// accepted, because it marks an empty last column.
 fn hidden_space(line: &[u8]) -> Option<&'static str> {
     if !line.is_empty() && line.trim_ascii_end().is_empty() {
-        return Some(BLANK);
+        Some(BLANK)
+    } else if line.ends_with(b" ") || line.ends_with(NO_BREAK_SPACE) {
+        Some(TRAILING_SPACE)
+    } else {
+        None
     }
-    (line.ends_with(b" ") || line.ends_with(NO_BREAK_SPACE)).then_some(TRAILING_SPACE)
 }
 
 /// Returns a warning if `first_line` opens a JSON document of several lines.

@@ -1,6 +1,7 @@
 //! Records the outcome of each published task, and reports the state of the connection.
 
 use super::Sender;
+use crate::amqp::BrokerVersion;
 use crate::base::Fault;
 use crate::new_task::input::PendingTask;
 use crate::publisher::core::{Core, Notice, PublishOutcome, Scope};
@@ -15,6 +16,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
             } => {
                 self.looks_for_leftovers = false;
                 let recorded = self.parts.recorder.confirmed(&payload);
+
                 if !self.config.is_list {
                     self.parts.reporter.sent(&payload.task);
                 }
@@ -32,6 +34,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                 self.awaited.forget(number);
                 self.parts.recorder.failed(&payload);
                 self.parts.reporter.failed(&payload.task, &fault);
+
                 if scope == Scope::Destination || !self.config.is_list {
                     return Err(fault);
                 }
@@ -50,15 +53,8 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
         let reporter = &self.parts.reporter;
         match event {
             ConnectionEvent::Connected { address, version } => {
-                let warning = version_warning(version, &self.config.queue.name);
-                match warning.filter(|_| !self.outage.has_connected()) {
-                    Some(text) if self.config.destination == Destination::Work => {
-                        reporter.warn(&text);
-                    }
-                    // Print the warning about the broker's version even with `--quiet`, because it says that delays may
-                    // not work, and these tasks have a delay.
-                    Some(text) => reporter.warn_always(&text),
-                    None => {}
+                if !self.outage.has_connected() {
+                    self.warn_about_version(version);
                 }
                 self.outage.connected();
                 reporter.connected(address);
@@ -71,19 +67,21 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
             ConnectionEvent::LimitReached(_) => {}
             ConnectionEvent::Unindexed(text) => reporter.warn(text),
             ConnectionEvent::QueueFound(queue, counts) => {
-                let is_first = queue == self.config.queue.name.as_str()
-                    && std::mem::take(&mut self.looks_for_leftovers);
-                if is_first && counts.ready > 0 && counts.consumers == 0 {
-                    reporter.leftovers(counts.ready);
+                if self.looks_for_leftovers && queue == self.config.queue.name.as_str() {
+                    self.looks_for_leftovers = false;
+                    if counts.ready > 0 && counts.consumers == 0 {
+                        reporter.leftovers(counts.ready);
+                    }
                 }
             }
             ConnectionEvent::QueueDeclared {
                 queue_type,
                 version,
             } => {
-                let note = priority_note(&self.config.queue, queue_type, version);
-                if let Some(note) = note.filter(|_| self.config.has_priority) {
-                    reporter.warn(&note);
+                if self.config.has_priority {
+                    if let Some(note) = priority_note(&self.config.queue, queue_type, version) {
+                        reporter.warn(&note);
+                    }
                 }
             }
         }
@@ -94,5 +92,20 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
             return Ok(());
         }
         Err(fault)
+    }
+}
+
+impl Sender<'_, '_> {
+    fn warn_about_version(&self, version: BrokerVersion) {
+        let Some(text) = version_warning(version, &self.config.queue.name) else {
+            return;
+        };
+
+        if self.config.destination == Destination::Work {
+            self.parts.reporter.warn(&text);
+        } else {
+            // Warn even with `--quiet`, because the text says that delays may not work, and these tasks have a delay.
+            self.parts.reporter.warn_always(&text);
+        }
     }
 }

@@ -98,13 +98,17 @@ impl<'a, 'r> Sender<'a, 'r> {
     /// limit, because tasks that were sent still run after a halt. `--keep-order` also limits the results that are not
     /// yet printed, because they pile up in the broker.
     fn is_too_far_ahead(&self) -> bool {
-        let may_halt = self.results.halt.mode != HaltMode::Never;
-        let limit = self.results.ahead.map(|limit| limit.get() as usize);
-        let limit = limit.or(may_halt.then_some(HALT_AHEAD));
+        let limit = match self.results.ahead {
+            Some(limit) => Some(limit.get() as usize),
+            None if self.results.halt.mode != HaltMode::Never => Some(HALT_AHEAD),
+            None => None,
+        };
+        if limit.is_some_and(|limit| self.awaited.len() >= limit) {
+            return true;
+        }
+
         let unprinted = self.awaited.len() + self.parts.printer.held();
-        limit.is_some_and(|limit| self.awaited.len() >= limit)
-            || self.parts.printer.keeps_order()
-                && unprinted >= ORDERED_AHEAD.max(limit.unwrap_or(0))
+        self.parts.printer.keeps_order() && unprinted >= ORDERED_AHEAD.max(limit.unwrap_or(0))
     }
 
     /// Whether the sender has nothing to do until a result arrives.
@@ -120,13 +124,18 @@ impl<'a, 'r> Sender<'a, 'r> {
                 self.parts.reporter.cancel_hint("these tasks", &batch);
             }
         }
+
         self.parts.recorder.sent();
         if let Some(backlog) = &mut self.backlog {
             backlog.admit();
         }
+
         if self.results.waits() {
-            let needs_body = self.parts.printer.needs_bodies();
-            let body = needs_body.then(|| TaskBody::whole(pending.task.body.to_vec()));
+            let body = if self.parts.printer.needs_bodies() {
+                Some(TaskBody::whole(pending.task.body.to_vec()))
+            } else {
+                None
+            };
             self.awaited.expect(pending, body);
         }
         if self.results.are_requested() {
@@ -137,6 +146,7 @@ impl<'a, 'r> Sender<'a, 'r> {
     fn draw_progress(&mut self) {
         let parts = &mut *self.parts;
         let counts = parts.recorder.counts();
+
         if !self.config.is_list {
             parts.reporter.draw_waiting_for_one();
         } else if self.results.waits() && parts.pending.is_finished() {
@@ -175,7 +185,10 @@ impl MessageSource for Sender<'_, '_> {
 
     fn inbox(&self) -> Option<&Receiver<Self::Item>> {
         let pending = &self.parts.pending;
-        pending.chunks().filter(|_| !pending.is_halted())
+        if pending.is_halted() {
+            return None;
+        }
+        pending.chunks()
     }
 
     fn accept(&mut self, item: Option<Self::Item>, core: &mut Core<PendingTask>, now: Instant) {
@@ -186,6 +199,7 @@ impl MessageSource for Sender<'_, '_> {
     fn feed(&mut self, core: &mut Core<PendingTask>, now: Instant) {
         self.parts.pending.refill();
         self.parts.warn_about_input();
+
         if !self.parts.pending.has_task() {
             return self.input_is_idle(core, now);
         }
@@ -193,6 +207,7 @@ impl MessageSource for Sender<'_, '_> {
         if self.waits_for_backlog() || self.is_too_far_ahead() || !core.has_room(destination, now) {
             return;
         }
+
         let Some(mut payload) = self.parts.pending.next_task() else {
             return;
         };
@@ -215,11 +230,13 @@ impl MessageSource for Sender<'_, '_> {
             history.update(self.parts.recorder.counts(), &self.parts.pending);
         }
         self.last_progress = core.progress();
+
         let mut redraw = None;
         if self.parts.reporter.has_bar() {
             self.draw_progress();
             redraw = Some(now + TICK);
         }
+
         if !self.waits_for_results(core) {
             return Ok(redraw);
         }

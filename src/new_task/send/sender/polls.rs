@@ -17,11 +17,15 @@ impl QueuePoller<PendingTask> for Sender<'_, '_> {
             // would then be lost, together with any results that are sent directly to it.
             return None;
         }
+
         if self.waits_for_backlog() {
             // The queue's length does not include unconfirmed tasks, so the poll waits until all are confirmed.
-            let backlog = self.backlog.as_ref().filter(|_| core.unfinished() == 0);
-            return backlog.map(Backlog::next_poll);
+            if core.unfinished() > 0 {
+                return None;
+            }
+            return self.backlog.as_ref().map(Backlog::next_poll);
         }
+
         if self.config.destination == Destination::Work && self.waits_for_results(core) {
             return self.stall_watch.next_poll(core.progress());
         }
@@ -30,23 +34,37 @@ impl QueuePoller<PendingTask> for Sender<'_, '_> {
 
     fn on_poll(&mut self, reply: Result<Declared, Fault>, now: Instant) -> Result<(), Fault> {
         let is_for_backlog = self.waits_for_backlog();
-        if let Some(backlog) = self.backlog.as_mut().filter(|_| is_for_backlog) {
-            if let Some(ready) = backlog.on_poll(reply, &self.config.queue, now)? {
-                let name = &self.config.queue.name;
-                if !self.config.is_backlog_implied {
-                    self.parts.reporter.note(&format!(
-                        "{ready} tasks are waiting in queue `{name}`; pausing (--max-backlog)"
-                    ));
-                } else if !std::mem::replace(&mut self.has_noted_backlog, true) {
-                    self.parts.reporter.note(&format!(
-                        "{ready} inputs are waiting; more inputs are read only as the waiting inputs run"
-                    ));
+        match &mut self.backlog {
+            Some(backlog) if is_for_backlog => {
+                if let Some(ready) = backlog.on_poll(reply, &self.config.queue, now)? {
+                    self.note_backlog(ready);
                 }
             }
-        } else if let Some(stall) = self.stall_watch.on_poll(reply, self.last_progress, now) {
-            let stall = stall.check_for_pause(self.connector, &self.config.queue.name);
-            self.parts.reporter.stall(stall);
+            _ => {
+                if let Some(stall) = self.stall_watch.on_poll(reply, self.last_progress, now) {
+                    let stall = stall.check_for_pause(self.connector, &self.config.queue.name);
+                    self.parts.reporter.stall(stall);
+                }
+            }
         }
         Ok(())
+    }
+}
+
+impl Sender<'_, '_> {
+    /// Prints a note that sending pauses because `ready` tasks are waiting. A limit that the user has not set is
+    /// mentioned only once.
+    fn note_backlog(&mut self, ready: u32) {
+        let name = &self.config.queue.name;
+        if !self.config.is_backlog_implied {
+            self.parts.reporter.note(&format!(
+                "{ready} tasks are waiting in queue `{name}`; pausing (--max-backlog)"
+            ));
+        } else if !self.has_noted_backlog {
+            self.has_noted_backlog = true;
+            self.parts.reporter.note(&format!(
+                "{ready} inputs are waiting; more inputs are read only as the waiting inputs run"
+            ));
+        }
     }
 }

@@ -83,6 +83,7 @@ impl Sender<'_, '_> {
         self.parts
             .printer
             .accept(result, &mut self.parts.reporter)?;
+
         self.print_due()?;
         self.halt_if_due();
         Ok(())
@@ -113,9 +114,11 @@ impl Sender<'_, '_> {
         if pending.is_halted() || !halt.is_due(results, pending.total()) {
             return;
         }
+
         let outstanding = self.awaited.len() as u64;
         let is_early = !pending.is_finished() || outstanding > 0;
         pending.halt();
+
         if is_early {
             let reason = halt.reason(results, "task");
             let next = match halt.mode {
