@@ -103,6 +103,7 @@ impl ConnectionState {
         if self.phase == ConnectionPhase::Open && uptime >= STABLE_AFTER {
             self.lost_since = None;
         }
+
         self.phase = ConnectionPhase::Closed;
         self.channel = ConnectionPhase::Closed;
         self.blocked = None;

@@ -45,6 +45,7 @@ impl<P: Content> Core<P> {
     pub(super) fn next_to_declare(&self, now: Instant) -> Option<usize> {
         let routes = &self.routes.list;
         let is_sequential = self.config.declared_by != DeclaredBy::Consumer;
+
         // Declare no queue while the broker blocks the connection, because the request would get no reply. The block is
         // heeded only while a channel is open, because the news that it has ended arrives only through a channel.
         let is_blocked = self.is_blocked() && self.connection.channel == ConnectionPhase::Open;
@@ -54,6 +55,7 @@ impl<P: Content> Core<P> {
         {
             return None;
         }
+
         let eligible = if is_sequential && !routes[WORK_ROUTE].is_ready() {
             1
         } else {
@@ -72,6 +74,7 @@ impl<P: Content> Core<P> {
         let care = self.care;
         let config = &self.config;
         let route = &mut self.routes[index];
+
         let mut replies = route.replies.iter().cloned();
         let mut request = |request| match replies.next() {
             Some(reply) => reply.map_err(Stop::Refused),
@@ -80,6 +83,7 @@ impl<P: Content> Core<P> {
         let result = route
             .actual
             .ensure(&config.work, config.queue_type, care, &mut request);
+
         match result {
             Ok(known) => self.on_declared(index, &known, now),
             Err(Stop::Refused(fault)) => self.on_declare_failed(index, &fault, now),
@@ -99,6 +103,7 @@ impl<P: Content> Core<P> {
         let Some(index) = (0..self.routes.list.len()).find(is_requested) else {
             return;
         };
+
         self.routes[index].replies.push(reply);
         self.ensure(index, now);
     }
@@ -111,6 +116,7 @@ impl<P: Content> Core<P> {
         } else {
             QueueState::Found
         };
+
         for dependent in self.dependents(index) {
             let route = &mut self.routes[dependent];
             if route.is_undeclared() {
@@ -124,9 +130,11 @@ impl<P: Content> Core<P> {
                 route.throttle.pause_until(now + NEW_QUEUE_SYNC_TIME);
             }
         }
+
         if let Some(queue_type) = known.queue_type {
             self.outbox.push_back(Action::QueueTypeDetected(queue_type));
         }
+
         if self.connection.channel == ConnectionPhase::Open {
             self.declare_found(index);
         }
@@ -153,11 +161,13 @@ impl<P: Content> Core<P> {
         if !is_missing {
             self.care = Thoroughness::Thorough;
         }
+
         for route in &mut self.routes.list {
             if route.state == QueueState::Found {
                 route.state = QueueState::Unknown;
             }
         }
+
         if is_missing {
             self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
         }
@@ -175,6 +185,7 @@ impl<P: Content> Core<P> {
         route.state = QueueState::Unknown;
         let is_result = matches!(route.actual, Destination::Results(_));
         let is_mismatch = is_mismatch(fault, &route.queue);
+
         if self.is_work_queue_missing(fault) && config.work.declare == Declare::Yes {
             // The error says that the work queue is missing, so declare it again. A request for any queue can get this
             // error, because the connection's first channel also checks that the work queue exists.
@@ -206,7 +217,10 @@ impl<P: Content> Core<P> {
         let entries = self
             .routes
             .take_if(|entry| dependents.contains(&entry.route));
-        dependents.for_each(|dependent| self.routes[dependent].declare_wanted = false);
+        for dependent in dependents {
+            self.routes[dependent].declare_wanted = false;
+        }
+
         if entries.is_empty() && self.config.declared_by != DeclaredBy::Consumer {
             // Report the failed declaration by giving up. No message is waiting that could be reported as refused
             // instead, and no later message could be published without the queue.

@@ -64,15 +64,18 @@ impl<T> InFlight<T> {
             tag if tag >= next => return,
             tag => tag,
         };
+
         let end = tag.checked_sub(self.first_tag).map(usize::try_from);
         let Some(Ok(end)) = end else { return };
         let start = if multiple { 0 } else { end };
+
         for item in self.items.range_mut(start..=end) {
             if let Some(item) = item.take() {
                 self.unsettled -= 1;
                 on_settled(item);
             }
         }
+
         while self.items.front().is_some_and(Option::is_none) {
             self.items.pop_front();
             self.first_tag += 1;
@@ -118,9 +121,11 @@ impl<P: Content> InFlight<Entry<P>> {
                 )
             })
             .collect();
+
         if candidates.iter().any(|entry| entry.payload.id() == id) {
             candidates.retain(|entry| entry.payload.id() == id);
         }
+
         let mut withdrawn = Vec::new();
         for entry in candidates {
             if entry.state == EntryState::Withdrawing {

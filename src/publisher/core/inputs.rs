@@ -17,6 +17,7 @@ impl<P: Content> Core<P> {
         if !matches!(input, Input::Message(_)) {
             self.checked_at = None;
         }
+
         match input {
             Input::Message(message) => self.on_message(message),
             Input::Withdraw(number) => self.withdraw(number),
@@ -86,9 +87,11 @@ impl<P: Content> Core<P> {
             suspicion: None,
             payload,
         };
+
         if self.limits.is_unreachable(&entry.to) {
             return self.confirm(entry);
         }
+
         match self.limits.violation(&entry.payload) {
             Some(fault) => self.refuse(entry, fault, Scope::Message),
             None => self.routes[entry.route].waiting.push_back(entry),
@@ -101,6 +104,7 @@ impl<P: Content> Core<P> {
             Some(entry) => Some(entry.sent),
             None => self.withdraw_in_flight(number),
         };
+
         if let Some(sent) = sent {
             self.outbox.push_back(withdrawn(number, sent));
         }
@@ -112,6 +116,7 @@ impl<P: Content> Core<P> {
     fn withdraw_in_flight(&mut self, number: u64) -> Option<Sent> {
         let is_blocked = self.connection.blocked.is_some();
         let entry = self.in_flight.find_mut(number)?;
+
         let (state, sent) = match entry.state {
             EntryState::ResultReceived => return None,
             // The broker returned the latest publish as unroutable, so the message can be in its queue only from an
@@ -131,6 +136,7 @@ impl<P: Content> Core<P> {
         if let Some(entry) = self.in_flight.find_mut(number) {
             entry.state = EntryState::ResultReceived;
         }
+
         for entry in self.routes.take_if(|entry| entry.number == number) {
             self.confirm(entry);
         }
@@ -142,6 +148,7 @@ impl<P: Content> Core<P> {
             // first channel with 404.
             self.routes[WORK_ROUTE].replies.push(Ok(()));
         }
+
         self.connection.on_opened(now);
         if let Some(since) = self.disconnected_since.take() {
             self.progress += now.saturating_duration_since(since);
@@ -152,6 +159,7 @@ impl<P: Content> Core<P> {
         // Publish the unconfirmed messages again, because the previous channel's confirms will never arrive.
         let unconfirmed = self.take_in_flight(Sent::Perhaps);
         self.routes.requeue(unconfirmed);
+
         self.connection.channel = ConnectionPhase::Open;
         for index in 0..self.routes.list.len() {
             self.declare_found(index);
@@ -171,6 +179,7 @@ impl<P: Content> Core<P> {
     pub(super) fn on_settled(&mut self, tag: u64, multiple: bool, confirm: Confirm, now: Instant) {
         let first_tag_before = self.in_flight.first_tag();
         let len_before = self.in_flight.len();
+
         let routes = &mut self.routes;
         let outbox = &mut self.outbox;
         let mut republish = Vec::new();
@@ -179,6 +188,7 @@ impl<P: Content> Core<P> {
         self.in_flight.settle(tag, multiple, |mut entry| {
             // The broker has acked or nacked this message, so it is no longer suspected of closing the channel.
             entry.suspicion = None;
+
             let route = &mut routes[entry.route];
             route.throttle.window.remove(entry.payload.body_len());
             let is_accepted = match (confirm, entry.state) {
@@ -192,6 +202,7 @@ impl<P: Content> Core<P> {
                 // was sent to a `reply_to` address, because the client at that address can no longer receive it.
                 _ => matches!(entry.to, Destination::Reply(_)),
             };
+
             if is_accepted {
                 any_accepted = true;
                 route.on_confirm();
@@ -203,6 +214,7 @@ impl<P: Content> Core<P> {
                 republish.push(entry);
             }
         });
+
         if self.in_flight.len() < len_before {
             self.connection.unexplained_losses = 0;
         }
@@ -216,6 +228,7 @@ impl<P: Content> Core<P> {
             self.progress = now;
             self.connection.on_confirm();
         }
+
         self.routes.requeue(republish);
         self.on_unroutable(unroutable);
     }
@@ -224,26 +237,27 @@ impl<P: Content> Core<P> {
     /// if the work queue is missing and may not be declared.
     fn on_unroutable(&mut self, entries: Vec<Entry<P>>) {
         let Some(first) = entries.first() else { return };
+
         let work = &self.config.work;
         let route = &self.routes[first.route];
         let is_permanent = first.route == WORK_ROUTE
             && work.declare == Declare::No
             && self.config.declared_by != DeclaredBy::Consumer;
-        let fault = route
-            .throttle
-            .refusal()
-            .filter(|_| is_permanent)
-            .map(|refusal| {
+
+        let fault = match route.throttle.refusal() {
+            Some(refusal) if is_permanent => {
                 let text = refusals::describe(refusal, &route.queue, work.declare);
                 Fault::new(Kind::NotAccepted, text)
-            });
-        let Some(fault) = fault else {
-            let republish = entries.into_iter().map(|entry| Entry {
-                state: EntryState::Pending,
-                ..entry
-            });
-            return self.routes.requeue(republish.collect());
+            }
+            _ => {
+                let republish = entries.into_iter().map(|entry| Entry {
+                    state: EntryState::Pending,
+                    ..entry
+                });
+                return self.routes.requeue(republish.collect());
+            }
         };
+
         for entry in entries {
             self.refuse(entry, fault.clone(), Scope::Destination);
         }
@@ -262,6 +276,7 @@ impl<P: Content> Core<P> {
             // The client that was waiting for this result is gone, so there is no point in retrying.
             return;
         }
+
         // Several routes can match, because two different delays may use the same delay queue.
         let routes = 0..self.routes.list.len();
         let mut routes: Vec<_> = routes
@@ -270,9 +285,11 @@ impl<P: Content> Core<P> {
         if routes.is_empty() {
             routes.push(WORK_ROUTE);
         }
+
         for (number, sent) in self.in_flight.mark_returned(&routes, id) {
             self.outbox.push_back(withdrawn(number, sent));
         }
+
         for index in routes {
             let route = &mut self.routes[index];
             let is_result = matches!(route.actual, Destination::Results(_));
@@ -285,6 +302,7 @@ impl<P: Content> Core<P> {
                     initial_state(&route.actual, &self.config)
                 };
             }
+
             if !is_result {
                 let reason = reason.to_owned();
                 route.throttle.on_refusal(Refusal::Unroutable(reason), now);

@@ -33,8 +33,12 @@ impl Limits {
         if len > max {
             return Some(header_too_large(len, max));
         }
+
         let (max, fault) = self.body_max.as_ref()?;
-        (payload.body_len() > *max).then(|| fault.clone())
+        if payload.body_len() > *max {
+            return Some(fault.clone());
+        }
+        None
     }
 
     /// Records the negotiated maximum frame size.
@@ -62,9 +66,11 @@ impl Limits {
 
     /// Records the body size limit if `fault` reports one, and returns whether it does.
     pub(super) fn record_body_limit(&mut self, fault: &Fault) -> bool {
-        let max = parse_body_limit(fault);
-        self.body_max = max.map(|max| (max, fault.clone())).or(self.body_max.take());
-        max.is_some()
+        let Some(max) = parse_body_limit(fault) else {
+            return false;
+        };
+        self.body_max = Some((max, fault.clone()));
+        true
     }
 }
 

@@ -118,16 +118,19 @@ impl<P: Content> Core<P> {
         let Some(index) = self.routes.position(to) else {
             return false;
         };
+
         let is_busy = !self.connection.may_publish(self.in_flight.len())
             || self.is_isolating(now)
             || self.is_draining(now);
         let is_empty = self.unfinished() == 0;
         let route = &mut self.routes[index];
+
         if is_empty && route.is_undeclared() {
             // The queue cannot be declared at present, but let the caller hand over one message anyway. The failure is
             // reported, and eventually times out, only while a message is waiting.
             return true;
         }
+
         // If the queue is not known to exist, schedule its declaration, since nothing else would after the broker has
         // refused a message. Do so even if publishing is impossible now (`is_busy`), because the cause may be a closed
         // channel that would otherwise never be reopened.
@@ -170,6 +173,7 @@ impl<P: Content> Core<P> {
         let mut entries = self.take_in_flight(Sent::Perhaps);
         entries.extend(self.routes.take_if(|_| true));
         entries.sort_unstable_by_key(|entry| entry.number);
+
         entries
             .into_iter()
             .map(|entry| (entry.number, entry.payload, entry.sent))

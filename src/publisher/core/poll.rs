@@ -19,29 +19,38 @@ impl<P: Content> Core<P> {
             self.check_timeouts(now);
             self.checked_at = Some(now);
         }
+
         if let Some(action) = self.outbox.pop_front() {
             return action;
         }
+
         if self.connection.phase == ConnectionPhase::Closed && self.is_connection_wanted() {
             self.connection.phase = ConnectionPhase::Opening;
             let pause = self.connection.next_delay();
             let work = &self.config.work.name;
-            let expected_queue = self.expects_work_queue().then(|| work.as_str().to_owned());
+            let expected_queue = if self.expects_work_queue() {
+                Some(work.as_str().to_owned())
+            } else {
+                None
+            };
             return Action::Connect {
                 pause,
                 expected_queue,
             };
         }
+
         while let Some(index) = self.next_to_declare(now) {
             self.ensure(index, now);
             if let Some(action) = self.outbox.pop_front() {
                 return action;
             }
         }
+
         if self.is_channel_wanted(now) {
             self.connection.channel = ConnectionPhase::Opening;
             return Action::OpenChannel;
         }
+
         match self.next_entry(now) {
             Some(entry) => self.publish(entry, now),
             None => Action::Wait(self.next_due(now)),
@@ -65,6 +74,7 @@ impl<P: Content> Core<P> {
                 {
                     return false;
                 }
+
                 let is_wanted = |route: &Route<P>| !route.waiting.is_empty() && route.is_ready();
                 let mut routes = self.routes.list.iter();
                 let has_pending_request = routes.clone().any(Route::is_requested);
@@ -83,6 +93,7 @@ impl<P: Content> Core<P> {
         {
             return None;
         }
+
         match self.routes.due_suspect(now) {
             Some(at) if self.in_flight.is_empty() => self.routes.suspects.remove(at),
             Some(_) => None,
@@ -109,17 +120,20 @@ impl<P: Content> Core<P> {
         route.throttle.window.add(bytes);
         let wire_bytes = FRAME_OVERHEAD + bytes + entry.payload.header_len() + route.queue.len();
         self.connection.record_queued(wire_bytes);
+
         if self.in_flight.is_empty() {
             self.connection.restart_stall_timer(now);
             if entry.number > self.highest_published {
                 self.progress = now;
             }
         }
+
         self.highest_published = self.highest_published.max(entry.number);
         self.in_flight.push(entry);
         let Some(entry) = self.in_flight.last() else {
             return Action::Wait(Some(now));
         };
+
         let queue = match &entry.to {
             Destination::Reply(address) | Destination::Results(address) => address,
             Destination::Work | Destination::Delay(_) | Destination::Dead(_) => &*route.queue,
@@ -136,10 +150,12 @@ impl<P: Content> Core<P> {
         if !self.connection.is_open() {
             return None;
         }
+
         let suspects = self.routes.suspects.iter();
         let suspects = suspects.map(|entry| entry.suspicion?.not_before);
         let channel = self.connection.channel_not_before;
         let channel = channel.filter(|_| self.connection.channel == ConnectionPhase::Closed);
+
         let routes = self.routes.list.iter();
         routes
             .map(|route| route.throttle.paused_until)

@@ -20,9 +20,11 @@ impl<P: Content> Core<P> {
         for mut entry in self.in_flight.take_all() {
             let window = &mut self.routes[entry.route].throttle.window;
             window.remove(entry.payload.body_len());
+
             if sent == Sent::Perhaps {
                 entry.sent = sent;
             }
+
             match entry.state {
                 EntryState::Pending | EntryState::Returned => {
                     entry.state = EntryState::Pending;
@@ -41,6 +43,7 @@ impl<P: Content> Core<P> {
     /// Handles the broker closing the publishing channel while the connection stays open.
     pub(super) fn on_channel_closed(&mut self, fault: &Fault, now: Instant) {
         self.connection.on_channel_closed(now);
+
         let is_isolated = self.in_flight.len() == 1;
         let is_size_error = self.limits.record_body_limit(fault);
         // The cause may be a queue declaration that was sent on this channel without waiting for the reply.
@@ -49,11 +52,13 @@ impl<P: Content> Core<P> {
         // Whether the unconfirmed messages certainly did not reach their queues. That is known in two cases: they were
         // published after a failed declaration, or there is only one message and it made the broker close the channel.
         let is_discarded = is_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
+
         let entries = self.take_in_flight(if is_discarded {
             Sent::No
         } else {
             Sent::Perhaps
         });
+
         let is_too_large = |entry: &Entry<P>| self.limits.violation(&entry.payload).is_some();
         if is_declaration {
             self.routes.requeue(entries);
@@ -84,6 +89,7 @@ impl<P: Content> Core<P> {
             // The loss has already been handled, because this state machine gave up the connection itself.
             return;
         }
+
         if blame(&fault) == Blame::Unrelated && !self.in_flight.is_empty() {
             self.connection.unexplained_losses += 1;
         }
@@ -96,6 +102,7 @@ impl<P: Content> Core<P> {
         let failing_for = self.connection.on_lost(now);
         self.limits.on_connection_lost();
         self.disconnected_since = Some(now);
+
         // Whether the lost connection counts as evidence against one particular message, which must be the only
         // unconfirmed message. Connections close for many reasons, so if `fault` could get that message refused, the
         // message must also have been published alone on purpose, to test it.
@@ -103,15 +110,16 @@ impl<P: Content> Core<P> {
             && (self.is_suspect_in_flight() || blame(&fault) == Blame::Unrelated);
         let entries = self.take_in_flight(Sent::Perhaps);
         let republished = entries.len();
-        self.routes
-            .list
-            .iter_mut()
-            .for_each(Route::on_connection_lost);
+
+        for route in &mut self.routes.list {
+            route.on_connection_lost();
+        }
         self.find_cause(entries, is_isolated, &fault, now);
         self.notify(Notice::Lost {
             fault: fault.clone(),
             republished,
         });
+
         let limit = self.config.retry_for;
         if limit.is_some_and(|limit| failing_for > limit.max(Duration::from_millis(1))) {
             self.outbox.push_back(Action::GiveUp(fault));
@@ -138,12 +146,14 @@ impl<P: Content> Core<P> {
         if blame == Blame::Unrelated && !is_suspicious {
             return self.routes.requeue(entries);
         }
+
         if !is_isolated || entries.len() != 1 {
             return self.routes.suspect(entries);
         }
         let Some(mut entry) = entries.pop() else {
             return;
         };
+
         // If the message went to a `reply_to` address, treat it as the certain cause of the close. RabbitMQ closes the
         // connection with 541 (internal error) if it cannot decode such an address or the address's node is gone.
         let is_reply = matches!(entry.to, Destination::Reply(_));
@@ -151,6 +161,7 @@ impl<P: Content> Core<P> {
             Blame::Possible if is_reply => Blame::Certain,
             blame => blame,
         };
+
         let suspicion = entry.suspicion.get_or_insert_default();
         let is_cause = suspicion.record_failure(blame, now);
         if is_cause {
@@ -171,12 +182,15 @@ impl<P: Content> Core<P> {
 
     /// Reports the outcome of `entry`, the message that was found to close the channel or connection with `fault`.
     fn refuse_cause(&mut self, entry: Entry<P>, fault: &Fault) {
-        if let (Destination::Reply(address), true) = (&entry.to, fault.is_transient()) {
-            // Remember the address, because every further result for it would close the connection again. No client can
-            // receive this result, so it counts as confirmed.
-            self.limits.mark_unreachable(address.clone());
-            return self.confirm(entry);
+        if let Destination::Reply(address) = &entry.to {
+            if fault.is_transient() {
+                // Remember the address, because every further result for it would close the connection again. No
+                // client can receive this result, so it counts as confirmed.
+                self.limits.mark_unreachable(address.clone());
+                return self.confirm(entry);
+            }
         }
+
         match fault.kind {
             // A missing permission affects every message to the destination.
             Kind::Refused => self.refuse(entry, fault.clone(), Scope::Destination),

@@ -84,6 +84,7 @@ pub(super) fn permanently_refused(fault: Fault) -> Fault {
     if fault.kind == Kind::NotAccepted {
         return fault;
     }
+
     let text = format!("the broker does not accept this task: {fault}");
     let refused = Fault::new(Kind::NotAccepted, text);
     match fault.reply() {

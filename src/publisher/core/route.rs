@@ -135,11 +135,15 @@ impl<P: Content> Routes<P> {
         if let Some(index) = self.position(to) {
             return index;
         }
+
         let route = route(to.clone(), config);
-        if let Some(free) = self.idle_results_route().filter(|_| is_results(to)) {
-            self.list[free] = route;
-            return free;
+        if is_results(to) {
+            if let Some(free) = self.idle_results_route() {
+                self.list[free] = route;
+                return free;
+            }
         }
+
         self.list.push(route);
         self.list.len() - 1
     }
@@ -174,6 +178,7 @@ impl<P: Content> Routes<P> {
         if work.declare == Declare::No {
             return false;
         }
+
         *delay += Duration::from_millis(1);
         route.queue = route.actual.queue(&work.name).into();
         route.state = QueueState::Unknown;
@@ -185,11 +190,12 @@ impl<P: Content> Routes<P> {
     pub(super) fn next(&mut self, now: Instant) -> Option<Entry<P>> {
         // Taking the first route that has room is fair: each route has its own limit on unconfirmed messages, so it
         // cannot starve the routes after it.
-        let mut open = self.list.iter_mut().filter(|route| route.is_open(now));
-        open.find_map(|route| {
-            let has_next = !route.waiting.is_empty() && route.throttle.window.has_room();
-            has_next.then(|| route.waiting.pop_front())?
-        })
+        for route in &mut self.list {
+            if route.is_open(now) && !route.waiting.is_empty() && route.throttle.window.has_room() {
+                return route.waiting.pop_front();
+            }
+        }
+        None
     }
 
     /// Returns the position in `suspects` of the next message that may be published again now. `suspects` holds the
@@ -208,12 +214,16 @@ impl<P: Content> Routes<P> {
     pub(super) fn requeue(&mut self, entries: Vec<Entry<P>>) {
         let mut touched = Vec::new();
         for entry in entries {
-            let route = entry.suspicion.is_none().then_some(entry.route);
+            let route = match entry.suspicion {
+                Some(_) => None,
+                None => Some(entry.route),
+            };
             self.queue(route).push_back(entry);
             if !touched.contains(&route) {
                 touched.push(route);
             }
         }
+
         for route in touched {
             let queue = self.queue(route).make_contiguous();
             queue.sort_unstable_by_key(|entry| entry.number);

@@ -39,8 +39,10 @@ impl Suspicion {
     pub(super) fn record_failure(&mut self, blame: Blame, now: Instant) -> bool {
         self.failures += 1;
         self.ambiguous_failures += u32::from(blame == Blame::Possible);
+
         let delay = MIN_BACKOFF.saturating_mul(2_u32.saturating_pow(self.failures - 1));
         self.not_before = Some(now + delay.min(MAX_BACKOFF));
+
         blame == Blame::Certain
             || (blame == Blame::Possible && self.ambiguous_failures >= MAX_AMBIGUOUS_FAILURES)
     }
@@ -70,6 +72,7 @@ pub(super) fn blame(fault: &Fault) -> Blame {
         // The broker's limits apply to the number of connections, channels or queues, never to a message.
         return Blame::Unrelated;
     }
+
     match fault.reply().map(|reply| reply.code) {
         // 505 (unexpected frame) is not the message's fault: it occurs when amiquip sends a reply between the frames of
         // a message.

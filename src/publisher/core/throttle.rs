@@ -87,17 +87,20 @@ impl Throttle {
     pub(super) fn on_refusal(&mut self, refusal: Refusal, now: Instant) {
         self.window.limit = WINDOW_AFTER_REFUSAL.min(self.window.max.messages);
         let since = *self.refused_since.get_or_insert(now);
+
         // Count an attempt only if publishing is not paused already, so that messages that were published together
         // count as one attempt.
         if self.is_open(now) {
             self.paused_until =
                 Some(now + MIN_BACKOFF * 2_u32.pow(self.attempts.min(MAX_DOUBLINGS)));
             self.attempts += 1;
+
             let may_help =
                 self.attempts.is_power_of_two() || self.attempts % ATTEMPTS_PER_CHANNEL == 0;
             let is_kept = now.saturating_duration_since(since) < self.keep_channel;
             self.wants_channel |= refusal == Refusal::Nack && may_help && !is_kept;
         }
+
         self.unreported = Some(refusal.clone());
         self.refusal = Some(refusal);
     }
@@ -108,6 +111,7 @@ impl Throttle {
         // Raise the limit on unconfirmed messages, which a refusal lowers, by one for each confirm. As in TCP's slow
         // start, the limit thus doubles with each round trip until it is back at its maximum.
         self.window.limit = self.window.max.messages.min(self.window.limit + 1);
+
         self.refusal = None;
         self.refused_since = None;
         self.attempts = 0;
@@ -123,6 +127,7 @@ impl Throttle {
         {
             return None;
         }
+
         let refusal = self.unreported.take()?;
         self.reported_at = Some(now);
         Some(refusal)

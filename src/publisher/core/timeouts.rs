@@ -38,11 +38,13 @@ impl<P: Content> Core<P> {
         if !self.connection.is_open() {
             return;
         }
+
         self.report_refusals(now);
         if self.deadline().is_none_or(|at| at > now) {
             self.grace_until = None;
             return;
         }
+
         let grace_end = *self.grace_until.get_or_insert(now + GRACE_PERIOD);
         if grace_end <= now {
             self.grace_until = None;
@@ -61,6 +63,7 @@ impl<P: Content> Core<P> {
             if waiting == 0 || route.throttle.window.used.messages > 0 {
                 continue;
             }
+
             if let Some(refusal) = route.throttle.take_due_notice(now) {
                 self.outbox.push_back(Action::Notify(Notice::Refused {
                     queue: route.queue.clone(),
@@ -85,15 +88,22 @@ impl<P: Content> Core<P> {
 
     /// Returns the next time at which timeouts must be checked.
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
-        let draining = self.is_draining(now);
-        let draining = draining.then(|| self.connection.stall_timer_start + DRAIN_TIMEOUT);
         let deadline = self.deadline().filter(|at| *at > now).or(self.grace_until);
-        deadline.into_iter().chain(draining).min()
+        if !self.is_draining(now) {
+            return deadline;
+        }
+
+        let drain_end = self.connection.stall_timer_start + DRAIN_TIMEOUT;
+        Some(deadline.map_or(drain_end, |deadline| deadline.min(drain_end)))
     }
 
     fn deadline(&self) -> Option<Instant> {
         let is_waiting = !self.in_flight.is_empty() || self.is_refused();
-        let confirm_deadline = self.confirm_deadline().filter(|_| is_waiting);
+        let confirm_deadline = if is_waiting {
+            self.confirm_deadline()
+        } else {
+            None
+        };
         confirm_deadline
             .into_iter()
             .chain(self.stall_deadline())
@@ -102,13 +112,17 @@ impl<P: Content> Core<P> {
 
     /// Returns the time at which the publisher reconnects unless the broker has confirmed the oldest message by then.
     fn stall_deadline(&self) -> Option<Instant> {
-        let oldest = self.in_flight.oldest();
-        let oldest = oldest.filter(|_| self.connection.blocked.is_none())?;
+        if self.is_blocked() {
+            return None;
+        }
+        let oldest = self.in_flight.oldest()?;
+
         let routes = self.routes.list.iter();
         let bytes: usize = routes.map(|route| route.throttle.window.used.bytes).sum();
         let buffered = u64::try_from(bytes.min(MAX_BUFFERED_BYTES)).unwrap_or(u64::MAX);
         let timeout =
             STALL_TIMEOUT + Duration::from_millis(buffered * 1000 / SLOW_LINK_BYTES_PER_SECOND);
+
         Some(self.connection.stall_timer_start + timeout * 2_u32.pow(self.doublings(oldest.route)))
     }
 
@@ -131,6 +145,7 @@ impl<P: Content> Core<P> {
             self.routes[index].stalls = self.doublings(index) + 1;
             self.routes.lengthen_delay(index, &self.config);
         }
+
         let since = self.connection.stall_timer_start;
         let fault = refusals::stalled(now.saturating_duration_since(since));
         self.outbox.push_back(Action::Disconnect);
@@ -158,6 +173,7 @@ impl<P: Content> Core<P> {
     fn effective_confirm_timeout(&self) -> Option<Timeout> {
         let limit = self.config.confirm_timeout?;
         let is_unavailable = self.routes.list.iter().any(Route::is_undeclared);
+
         match self.config.retry_for {
             None if is_unavailable => None,
             Some(longer) if is_unavailable && longer > limit => Some(Timeout {
@@ -176,6 +192,7 @@ impl<P: Content> Core<P> {
         let Some(timeout) = self.effective_confirm_timeout() else {
             return;
         };
+
         let declare = self.config.work.declare;
         let refusal = self.routes.list.iter().find_map(|route| {
             let refusal = route.throttle.refusal()?;
@@ -188,6 +205,7 @@ impl<P: Content> Core<P> {
             self.connection.blocked.as_deref(),
             refusal,
         );
+
         self.progress = now;
         self.outbox.push_back(Action::GiveUp(fault));
     }

@@ -33,37 +33,34 @@ impl<C: Client> Driver<'_, C> {
         if let Some(consumer) = &consumer {
             confirms.receive_replies_from(&consumer.consuming);
         }
+
         self.core.handle(Input::ChannelOpened, Instant::now());
         let mut exit = self.publish_loop(connection, channel, &mut confirms, &mut consumer);
+
         // Process the confirms and results that arrived before the loop ended, because they are still valid.
         let drained = self.drain_events(&mut confirms);
-        let before = connection.written();
         let is_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
-        let has_acked = is_usable && matches!(self.ack_results(channel, None), Ok(true));
-        if has_acked && (exit.is_err() || drained.is_err()) {
-            // The connection will be dropped without a close handshake, so wait until the acknowledgements have been
-            // written.
-            await_write(connection, before);
+        if is_usable {
+            let is_failing = exit.is_err() || drained.is_err();
+            let before = connection.written();
+            let has_acked = matches!(self.ack_results(channel, None), Ok(true));
+            if has_acked && is_failing {
+                // The connection will be dropped without a close handshake, so wait until the acknowledgements have
+                // been written.
+                await_write(connection, before);
+            }
         }
+
         if exit.is_err() && self.core.is_blocked() {
             // Abort, because a broker that blocks the connection would never reply to the closing of the channel.
             connection.abort();
         }
         drained?;
+
         if consumer.is_some() {
-            if let Ok(Exit::Broken(fault)) = &mut exit {
-                let cause = confirms.take_cause();
-                if let (None, Some(cause)) = (fault.reply(), cause) {
-                    *fault = cause;
-                }
-            }
-            let has_reason = matches!(&exit, Ok(Exit::Broken(fault)) if fault.reply().is_some());
-            if !has_reason && !matches!(exit, Ok(Exit::Done | Exit::Replaced)) {
-                // Abort the connection, because cancelling the consumer would otherwise wait for an unresponsive
-                // broker.
-                connection.abort();
-            }
+            prepare_to_cancel(&mut exit, &mut confirms, connection);
         }
+
         if matches!(exit, Ok(Exit::Done)) {
             self.delete_results(channel);
         }
@@ -82,6 +79,7 @@ impl<C: Client> Driver<'_, C> {
             if let Err(fault) = self.ack_results(channel, consumer.as_mut()) {
                 return Ok(Exit::Broken(fault));
             }
+
             let now = Instant::now();
             let held = self.client.result_sink().map_or(0, |sink| sink.held());
             if let Some(stuck) =
@@ -94,6 +92,7 @@ impl<C: Client> Driver<'_, C> {
                     None => return Ok(Exit::Replaced),
                 }
             }
+
             if self.is_interrupted() {
                 return Err(interrupted("interrupted"));
             }
@@ -105,6 +104,7 @@ impl<C: Client> Driver<'_, C> {
                 NextStep::OpenChannel => return Ok(Exit::Replaced),
                 NextStep::Wait(until) => until,
             };
+
             // Acknowledge again, because handling the outcomes of messages may have let the client output results that
             // it had held back.
             if let Err(fault) = self.ack_results(channel, consumer.as_mut()) {
@@ -113,9 +113,14 @@ impl<C: Client> Driver<'_, C> {
             if self.client.is_done(&mut self.core) {
                 return Ok(Exit::Done);
             }
+
             let poller = self.client.queue_poller();
             let poll_at = poller.and_then(|poller| poller.next_poll(&mut self.core));
-            let poll_at = poll_at.filter(|_| self.requests.may_poll(now));
+            let poll_at = if self.requests.may_poll(now) {
+                poll_at
+            } else {
+                None
+            };
             if poll_at.is_some_and(|at| at <= now) {
                 let queue = self.core.config().work.name.as_str().to_owned();
                 if let Some(reply) = self.requests.poll(connection, queue) {
@@ -123,6 +128,7 @@ impl<C: Client> Driver<'_, C> {
                 }
                 continue;
             }
+
             let until = until.into_iter().chain(poll_at).min();
             if let Some(exit) = self.wait_on_channel(confirms, until, now)? {
                 return Ok(exit);
@@ -141,6 +147,7 @@ impl<C: Client> Driver<'_, C> {
         let timeout = self.timeout(until, now)?;
         let nothing = never();
         let inbox = self.client.inbox().unwrap_or(&nothing);
+
         match confirms.wait(inbox, self.when_interrupted(), now + timeout) {
             ConfirmsEvent::Event(news) => self.handle_news(news),
             ConfirmsEvent::Reply(delivery) => self.handle_result(delivery)?,
@@ -169,6 +176,7 @@ impl<C: Client> Driver<'_, C> {
             };
             self.handle_news(news);
         }
+
         for _ in 0..MAX_EVENTS_PER_TURN {
             let Some(delivery) = confirms.try_reply() else {
                 break;
@@ -180,5 +188,26 @@ impl<C: Client> Driver<'_, C> {
 
     fn handle_news(&mut self, notice: PublishEvent) {
         self.core.handle(Input::Event(notice), Instant::now());
+    }
+}
+
+/// Prepares for cancelling the consumer of results, after the channel's loop has ended with `exit`. Puts the reason why
+/// the consumer ended into `exit` if that has no reply from the broker, and aborts a connection that may be dead.
+fn prepare_to_cancel(
+    exit: &mut Result<Exit, Fault>,
+    confirms: &mut Confirms<'_>,
+    connection: &mut Connection,
+) {
+    if let Ok(Exit::Broken(fault)) = exit {
+        let cause = confirms.take_cause();
+        if let (None, Some(cause)) = (fault.reply(), cause) {
+            *fault = cause;
+        }
+    }
+
+    let has_reason = matches!(exit, Ok(Exit::Broken(fault)) if fault.reply().is_some());
+    if !has_reason && !matches!(exit, Ok(Exit::Done | Exit::Replaced)) {
+        // Cancelling the consumer would otherwise wait for an unresponsive broker.
+        connection.abort();
     }
 }

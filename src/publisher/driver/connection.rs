@@ -18,6 +18,7 @@ impl<C: Client> Driver<'_, C> {
     pub(super) fn await_connection(&mut self) -> Result<Option<Connection>, Fault> {
         let no_attempt = never();
         let mut connecting = None;
+
         loop {
             let now = Instant::now();
             let until = match self.next(None, None, now)? {
@@ -32,8 +33,13 @@ impl<C: Client> Driver<'_, C> {
                     expected_queue,
                 } => {
                     let mut connector = self.connector.clone();
-                    connector.options.expected_queue = expected_queue
-                        .filter(|_| !self.has_seen_alarm && !self.client.wants_counts());
+                    let checks_on_connect = !self.has_seen_alarm && !self.client.wants_counts();
+                    connector.options.expected_queue = if checks_on_connect {
+                        expected_queue
+                    } else {
+                        None
+                    };
+
                     let has_no_deadline = self.client.tick(&mut self.core, now)?.is_none();
                     if self.client.inbox().is_none() && pause.is_zero() && has_no_deadline {
                         // Connect on this thread. There is no input or deadline to attend to meanwhile, so starting a
@@ -45,6 +51,7 @@ impl<C: Client> Driver<'_, C> {
                         }
                         continue;
                     }
+
                     match connector.connect_on_thread(self.last_address.clone(), pause) {
                         Ok(steps) => connecting = Some(steps),
                         Err(fault) => self.connect_failed(fault),
@@ -57,11 +64,13 @@ impl<C: Client> Driver<'_, C> {
                 | NextStep::OpenChannel
                 | NextStep::Failed(_) => continue,
             };
+
             if self.client.is_done(&mut self.core)
                 && (connecting.is_none() || self.last_address.is_some())
             {
                 return Ok(None);
             }
+
             let attempt = connecting.as_ref().unwrap_or(&no_attempt);
             match self.wait(attempt, until, now)? {
                 Some(Connecting::Retrying(fault)) => report_retry(self.client, &fault),
@@ -78,12 +87,14 @@ impl<C: Client> Driver<'_, C> {
     fn connected(&mut self, connection: Connection) -> Connection {
         // Discard the pending acknowledgements, because they belong to a channel of the previous connection.
         drop(self.take_acks());
+
         self.last_address = Some(connection.address().to_owned());
         self.version = connection.version();
         self.client.on_connection(ConnectionEvent::Connected {
             address: connection.address(),
             version: self.version,
         });
+
         self.core.set_frame_max(connection.frame_max());
         let checks_queue = connection.checks_queue;
         self.core
@@ -102,12 +113,14 @@ impl<C: Client> Driver<'_, C> {
             if self.is_interrupted() {
                 return Err(interrupted("interrupted"));
             }
+
             if !needs_channel {
                 if let Some(exit) = self.without_channel(connection)? {
                     return Ok(exit);
                 }
             }
             needs_channel = false;
+
             let channel = match connection.channel() {
                 Ok(channel) => channel,
                 Err(fault) => match self.channel_failed(connection, fault) {
@@ -115,6 +128,7 @@ impl<C: Client> Driver<'_, C> {
                     None => continue,
                 },
             };
+
             let exit = self.run_channel(connection, &channel)?;
             let fault = match exit {
                 Exit::Done => {
@@ -135,10 +149,12 @@ impl<C: Client> Driver<'_, C> {
                     return Ok(exit);
                 }
             };
+
             notify_results(self.client, ResultEvent::ChannelClosed)?;
             let Some(fault) = fault else {
                 continue;
             };
+
             let needs_declaration = fault.kind == Kind::Queue;
             if let Some(exit) = self.channel_failed(connection, fault) {
                 return Ok(exit);
@@ -162,6 +178,7 @@ impl<C: Client> Driver<'_, C> {
             let text = "the broker has blocked the connection";
             return Some(Exit::Blocked(Fault::new(Kind::Lost, text)));
         }
+
         match connection.channel_unless_blocked() {
             Ok(channel) => {
                 connection.spare = Some(channel);
@@ -181,9 +198,13 @@ impl<C: Client> Driver<'_, C> {
         if !is_alive && !has_reason {
             return Some(Exit::Broken(fault));
         }
+
         self.core
             .handle(Input::ChannelClosed(fault), Instant::now());
-        (!is_alive).then(|| Exit::Broken(Fault::new(Kind::Lost, "the connection broke")))
+        if is_alive {
+            return None;
+        }
+        Some(Exit::Broken(Fault::new(Kind::Lost, "the connection broke")))
     }
 
     /// Runs the event loop while the connection has no publishing channel. Returns `None` when it is time to open a
@@ -197,10 +218,12 @@ impl<C: Client> Driver<'_, C> {
                 NextStep::Wait(until) => until,
                 NextStep::Again | NextStep::Connect { .. } | NextStep::Failed(_) => continue,
             };
+
             if self.client.is_done(&mut self.core) {
                 let _ = connection.close();
                 return Ok(Some(Exit::Done));
             }
+
             let check = now + LIVENESS_INTERVAL;
             let until = until.map_or(check, |until| until.min(check));
             self.wait(&never::<()>(), Some(until), now)?;

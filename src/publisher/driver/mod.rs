@@ -143,6 +143,7 @@ impl<'a, C: Client> Driver<'a, C> {
                 }
                 Exit::Abandoned | Exit::Replaced => connection.abort(),
             }
+
             drop(connection);
             self.requests = Requests::new();
             notify_results(self.client, ResultEvent::ChannelClosed)?;
@@ -163,6 +164,7 @@ impl<'a, C: Client> Driver<'a, C> {
                 self.handle_reply(connection, reply)?;
             }
         }
+
         let mut burst = None;
         let mut count = 0;
         loop {
@@ -178,6 +180,7 @@ impl<'a, C: Client> Driver<'a, C> {
                         return Ok(NextStep::Failed(Fault::new(Kind::Lost, text)));
                     };
                     notify_results(self.client, ResultEvent::Publishing(number))?;
+
                     let task = payload.task();
                     let published = burst
                         .get_or_insert_with(|| channel.burst(self.write_timeout))
@@ -185,6 +188,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     if let Err(fault) = published {
                         return Ok(NextStep::Failed(fault));
                     }
+
                     count += 1;
                     if count == MAX_BURST {
                         return Ok(NextStep::Again);
@@ -212,24 +216,24 @@ impl<'a, C: Client> Driver<'a, C> {
                 }
                 Action::Disconnect => return Ok(NextStep::Disconnect),
                 Action::OpenChannel => return Ok(NextStep::OpenChannel),
-                Action::Request {
-                    number,
-                    request: ask,
-                } => {
+                Action::Request { number, request } => {
                     // Dropping `burst` lets the published messages be written before this thread blocks on the request.
                     drop(burst);
                     if let Some(connection) = connection {
                         let index = self.index();
-                        if let Some(reply) = self.requests.declare(connection, number, ask, index) {
+                        if let Some(reply) =
+                            self.requests.declare(connection, number, request, index)
+                        {
                             self.handle_reply(connection, reply)?;
                         }
                     }
                     return Ok(NextStep::Again);
                 }
                 Action::Declare { queue, arguments } => {
-                    let declared = open.map(|channel| channel.declare_nowait(&queue, &arguments));
-                    if let Some(Err(fault)) = declared {
-                        return Ok(NextStep::Failed(fault));
+                    if let Some(channel) = open {
+                        if let Err(fault) = channel.declare_nowait(&queue, &arguments) {
+                            return Ok(NextStep::Failed(fault));
+                        }
                     }
                 }
                 Action::QueueTypeDetected(queue_type) => {
@@ -268,6 +272,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     self.client
                         .on_connection(ConnectionEvent::QueueFound(queue, *counts));
                 }
+
                 let result = result.map(drop).map_err(|fault| self.declare_failed(fault));
                 self.core.handle(Input::Reply { number, result }, now);
             }
@@ -276,7 +281,8 @@ impl<'a, C: Client> Driver<'a, C> {
     }
 
     fn warn_unindexed(&mut self, text: &str) {
-        if !std::mem::replace(&mut self.has_warned_unindexed, true) {
+        if !self.has_warned_unindexed {
+            self.has_warned_unindexed = true;
             self.client.on_connection(ConnectionEvent::Unindexed(text));
         }
     }
@@ -311,12 +317,14 @@ impl<'a, C: Client> Driver<'a, C> {
         let nothing = never();
         let inbox = self.client.inbox().unwrap_or(&nothing);
         let when_interrupted = &self.connector.options.when_interrupted;
+
         let item = select! {
             recv(first) -> item => return Ok(item.ok()),
             recv(inbox) -> item => item.ok(),
             recv(when_interrupted) -> _ => return Err(interrupted("interrupted while connecting")),
             default(timeout) => return Ok(None),
         };
+
         self.client.accept(item, &mut self.core, Instant::now());
         Ok(None)
     }
@@ -324,11 +332,14 @@ impl<'a, C: Client> Driver<'a, C> {
     /// Lets the client do its periodic work, and returns how long the event loop may block before anything is due.
     fn timeout(&mut self, until: Option<Instant>, now: Instant) -> Result<Duration, Fault> {
         const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
+
         let tick = self.client.tick(&mut self.core, now)?;
-        let reply = self
-            .requests
-            .is_waiting()
-            .then(|| now + REPLY_POLL_INTERVAL);
+        let reply = if self.requests.is_waiting() {
+            Some(now + REPLY_POLL_INTERVAL)
+        } else {
+            None
+        };
+
         let until = until.into_iter().chain(tick).chain(reply).min();
         Ok(until.map_or(IDLE_TIMEOUT, |until| until.saturating_duration_since(now)))
     }

@@ -86,6 +86,7 @@ impl Requests {
             };
             Completion { reply, channel }
         });
+
         match started {
             Ok(()) => self.await_reply(connection),
             Err(fault) => Some(Reply::Declare {
@@ -103,13 +104,15 @@ impl Requests {
             let channel = channel.into_background();
             let counts = channel.count(&queue);
             Completion {
-                channel: counts.is_ok().then_some(channel),
+                channel: if counts.is_ok() { Some(channel) } else { None },
                 reply: Reply::Poll(counts),
             }
         });
+
         if let Err(fault) = started {
             return Some(Reply::Poll(Err(fault)));
         }
+
         self.poll_started = Some(Instant::now());
         self.await_reply(connection)
     }
@@ -141,6 +144,7 @@ impl Requests {
 
     fn complete(&mut self, connection: &mut Connection, completion: Completion) -> Reply {
         self.outstanding -= 1;
+
         if completion.channel.is_some() {
             connection.spare = completion.channel;
         }

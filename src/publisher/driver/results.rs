@@ -78,35 +78,33 @@ impl<C: Client> Driver<'_, C> {
                 );
             }
         };
-        let declared = self.declare_results_queue(&queue, connection, channel);
-        let fault =
-            match declared.and_then(|()| self.consume(&queue, connection, channel, PREFETCH)) {
-                Ok(consumer) => {
-                    self.results_queue_exists = true;
-                    return Ok(Continue(Some(consumer)));
-                }
-                Err(fault) => fault,
-            };
-        self.consumer_failed(&queue, fault).map(Break)
+
+        let started = self
+            .declare_results_queue(&queue, connection, channel)
+            .and_then(|()| self.consume(&queue, connection, channel, PREFETCH));
+        match started {
+            Ok(consumer) => {
+                self.results_queue_exists = true;
+                Ok(Continue(Some(consumer)))
+            }
+            Err(fault) => self.consumer_failed(&queue, fault).map(Break),
+        }
     }
 
     /// Decides how to continue after the results queue could not be declared or consumed.
     fn consumer_failed(&mut self, queue: &ResultsQueue, fault: Fault) -> Result<Exit, Fault> {
         if fault.limit() == Some(Limit::Queues) {
-            // The broker's limit on queues is reached. Deleting an auxiliary queue that is not essential may make room
-            // for another attempt.
-            let writer = self.index();
-            let mut warn = |text: String| self.warn_unindexed(&text);
-            let mut optional = OptionalQueue::DELETION_ORDER.into_iter();
-            if !optional.any(|queue| writer.make_room(queue, &mut warn)) {
+            if !self.make_room() {
                 notify_results(self.client, ResultEvent::QueueRefused(fault))?;
             }
             return Ok(Exit::Replaced);
         }
+
         let reply = fault.reply();
         let Some(reply) = reply.filter(|reply| refusal::names_queue(reply, &queue.name)) else {
             return Ok(Exit::Broken(fault));
         };
+
         if refusal::is_missing(reply, &queue.name) {
             self.results_queue_exists = false;
             notify_results(self.client, ResultEvent::QueueDeleted)?;
@@ -122,6 +120,20 @@ impl<C: Client> Driver<'_, C> {
         Ok(Exit::Replaced)
     }
 
+    /// Deletes an auxiliary queue that is not essential, so that the broker's limit on queues may allow another attempt.
+    /// Returns whether a queue was deleted.
+    fn make_room(&mut self) -> bool {
+        let writer = self.index();
+        let mut warn = |text: String| self.warn_unindexed(&text);
+
+        for queue in OptionalQueue::DELETION_ORDER {
+            if writer.make_room(queue, &mut warn) {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Declares the results queue. The first declaration does not wait for the reply, which is safe because the broker
     /// handles it before any later publish. Later calls use a passive declare, which fails if the queue was deleted.
     fn declare_results_queue(
@@ -133,6 +145,7 @@ impl<C: Client> Driver<'_, C> {
         if self.results_queue_exists {
             return channel.inspect(&queue.name).map(|_| ());
         }
+
         channel.declare_nowait(&queue.name, &queue.arguments())?;
         if may_lose_new_queue(connection.version()) {
             channel
@@ -180,15 +193,18 @@ impl<C: Client> Driver<'_, C> {
         let Ok(remaining) = before.consuming.cancel() else {
             return Ok(None);
         };
+
         for delivery in remaining {
             self.handle_result(delivery)?;
         }
+
         let channel = before.consuming.channel();
         let (Some(ResultSource::Queue(queue)), Some(prefetch)) =
             (self.result_source(), before.prefetch)
         else {
             return Ok(Some(before));
         };
+
         drop(before);
         let more = prefetch.saturating_mul(NonZeroU16::MIN.saturating_add(1));
         Ok(self.consume(&queue, connection, channel, more).ok())
@@ -209,6 +225,7 @@ impl<C: Client> Driver<'_, C> {
         let Some(sink) = self.client.result_sink() else {
             return Ok(());
         };
+
         let receipt = sink.receive(delivery);
         if let Some(number) = receipt.number {
             self.core
@@ -239,6 +256,7 @@ impl<C: Client> Driver<'_, C> {
         if written.is_empty() {
             return Ok(false);
         }
+
         if let Some(consumer) = consumer {
             consumer.acknowledged(&written);
         }
