@@ -10,7 +10,7 @@ use crate::base::{Fault, Kind, is_interrupted};
 use crate::new_task::counts::ResultCounts;
 use crate::new_task::reporter::Reporter;
 use crate::new_task::results::{
-    Printer, ResultKey, StallWatch, State, TaskResult, journal, wait_deadline,
+    JournalState, Printer, ResultKey, StallWatch, TaskResult, journal, wait_deadline,
 };
 use crate::output::progress::TICK;
 use crate::queues::{QueueName, ResultsQueue, consumer_timeout};
@@ -42,7 +42,7 @@ pub struct CollectorConfig {
 pub struct Collector<'a, 'r> {
     config: CollectorConfig,
     /// Which tasks were sent and which results were collected, by other processes or by this collector.
-    state: State,
+    state: JournalState,
     /// The number of successful results that this collector has received.
     done: u64,
     /// The failed results that this collector has received. A later success of the same task replaces its failure.
@@ -56,7 +56,7 @@ pub struct Collector<'a, 'r> {
 impl<'a, 'r> Collector<'a, 'r> {
     pub fn new(
         config: CollectorConfig,
-        state: State,
+        state: JournalState,
         printer: Printer,
         reporter: &'a mut Reporter<'r>,
     ) -> Self {

@@ -5,7 +5,7 @@ mod status;
 
 use super::config::{Config, MakeConnector};
 use super::reporter::Reporter;
-use super::results::{Printer, State, journal};
+use super::results::{JournalState, Printer, journal};
 use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
@@ -82,7 +82,7 @@ fn read_journal(
     connector: &Connector,
     queue: &ResultsQueue,
     report: &Report,
-) -> Result<(u32, State), Fault> {
+) -> Result<(u32, JournalState), Fault> {
     let read = |mut connection: Connection| journal::read(&mut connection, queue);
     let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
     connector.connect_with(None, read, retrying)

@@ -1,7 +1,7 @@
 //! Renders `--collect NAME --status`.
 
 use crate::base::{ExitCode, Fault};
-use crate::new_task::results::State;
+use crate::new_task::results::JournalState;
 use crate::output::Report;
 use crate::queues::ResultsName;
 use serde_json::json;
@@ -10,7 +10,7 @@ use serde_json::json;
 /// is the number of messages in the results queue.
 pub fn print(
     ready: u32,
-    state: &State,
+    state: &JournalState,
     name: &ResultsName,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {

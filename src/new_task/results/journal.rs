@@ -1,7 +1,7 @@
 //! The journal of a result set: a queue that records which tasks were sent and which results were
-//! collected. Each message is an update to the [`State`].
+//! collected. Each message is an update to the [`JournalState`].
 
-use super::state::State;
+use super::state::JournalState;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{
     AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
@@ -41,7 +41,10 @@ pub enum Found {
 /// locked meanwhile, and its messages are consumed together to avoid a round trip for each.
 ///
 /// Fails with [`Kind::Queue`] if the result set does not exist.
-pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, State), Fault> {
+pub fn read(
+    connection: &mut Connection,
+    queue: &ResultsQueue,
+) -> Result<(u32, JournalState), Fault> {
     let Some(found) = inspect_briefly(connection, &queue.name)? else {
         let text = format!(
             "there are no results `{}` (queue `{}`): they were never sent, were all collected, or have expired",
@@ -73,12 +76,12 @@ fn messages(
     channel: &Channel,
     connection: &Connection,
     queue: &str,
-) -> Result<(State, Vec<AckToken>), Fault> {
+) -> Result<(JournalState, Vec<AckToken>), Fault> {
     let ready = channel.count(queue)?.ready as usize;
     let options = ConsumeOptions::new(Prefetch::Unlimited);
     let mut consuming = channel.consume(connection, queue, options)?;
 
-    let mut state = State::default();
+    let mut state = JournalState::default();
     let mut tokens = Vec::new();
     while tokens.len() < ready {
         let delivery = match consuming.wait(&never::<()>(), JOURNAL_TIMEOUT) {
@@ -92,7 +95,7 @@ fn messages(
         };
 
         // Malformed messages are ignored, and removed by the next compaction.
-        if let Some(update) = State::parse(&delivery.body) {
+        if let Some(update) = JournalState::parse(&delivery.body) {
             state.merge(&update);
         }
         tokens.push(delivery.token);
@@ -108,7 +111,7 @@ fn messages(
 pub fn append(
     connection: &mut Connection,
     queue: &ResultsQueue,
-    update: &State,
+    update: &JournalState,
 ) -> Result<(), Fault> {
     let properties = Properties::persistent().with_content_type("application/json".to_owned());
     let state = queue.state().name;
@@ -186,7 +189,7 @@ fn declare_queue(
 pub fn record(
     connector: &Connector,
     queue: &ResultsQueue,
-    update: &State,
+    update: &JournalState,
     work: Option<&WorkQueue>,
     retrying: impl FnMut(&Fault),
 ) -> Result<Found, Fault> {
@@ -227,7 +230,11 @@ pub fn for_cleanup(connector: &Connector) -> Connector {
 /// `--collect` needs this record to know when it has all results.
 ///
 /// Fails with [`Kind::NotAccepted`] if the record cannot be written, or if the results were deleted meanwhile.
-pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> Result<(), Fault> {
+pub fn close_run(
+    connector: &Connector,
+    queue: &ResultsQueue,
+    sent: &JournalState,
+) -> Result<(), Fault> {
     let name = &queue.results;
     let text = match record(connector, queue, sent, None, |_| {}) {
         Ok(Found::Results | Found::Leftovers) => return Ok(()),

@@ -12,6 +12,6 @@ mod watch;
 pub use number_set::NumberSet;
 pub use printer::{Printer, PrinterConfig};
 pub use render::ResultFormat;
-pub use state::{Progress, ResultKey, State};
+pub use state::{JournalState, Progress, ResultKey};
 pub use task_result::TaskResult;
 pub use watch::{Stall, StallWatch, wait_deadline};

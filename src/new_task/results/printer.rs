@@ -2,7 +2,7 @@
 
 use super::ordered::ReorderBuffer;
 use super::render::ResultFormat;
-use super::state::{ResultKey, State};
+use super::state::{JournalState, ResultKey};
 use super::task_result::TaskResult;
 use crate::amqp::AckToken;
 use crate::base::Fault;
@@ -30,7 +30,7 @@ pub struct Printer {
     buffer: ReorderBuffer,
     log: Option<JobLog>,
     /// The results that were printed but are not yet recorded as collected in the broker.
-    printed: State,
+    printed: JournalState,
     acks: Vec<AckToken>,
     has_seen_simulated: bool,
     /// The first write error. No result is printed after it, because the output would have a gap but look complete.
@@ -50,7 +50,7 @@ impl Printer {
             keep_order: config.keep_order,
             buffer: ReorderBuffer::default(),
             log: config.joblog.as_deref().map(open_log).transpose()?,
-            printed: State::default(),
+            printed: JournalState::default(),
             acks: Vec::new(),
             has_seen_simulated: false,
             fault: None,
@@ -151,7 +151,7 @@ impl Printer {
     }
 
     /// Discards the held-back results (`--keep-order`) that `state` lists as already collected, and returns their keys.
-    pub fn discard_collected(&mut self, state: &State) -> Vec<ResultKey> {
+    pub fn discard_collected(&mut self, state: &JournalState) -> Vec<ResultKey> {
         let dropped = self
             .buffer
             .drop_collected(|key, is_done| state.has(key, is_done));
@@ -161,12 +161,12 @@ impl Printer {
     }
 
     /// Returns the results printed since [`Printer::clear_printed`], for the caller to record as collected.
-    pub fn printed(&self) -> &State {
+    pub fn printed(&self) -> &JournalState {
         &self.printed
     }
 
     pub fn clear_printed(&mut self) {
-        self.printed = State::default();
+        self.printed = JournalState::default();
     }
 
     pub fn pending_acks(&self) -> usize {

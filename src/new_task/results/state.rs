@@ -57,7 +57,7 @@ struct Run {
 
 /// Which tasks of a named result set were sent and which results were collected, or a partial update to that record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct State {
+pub struct JournalState {
     runs: BTreeMap<Uuid, Run>,
 }
 
@@ -93,7 +93,7 @@ impl Run {
     }
 }
 
-impl State {
+impl JournalState {
     /// Returns a state update which records that the `new_task` call `run` has started. If `sent`
     /// is given, the update also records that the call has finished and has sent those tasks.
     pub fn of(run: Uuid, sent: Option<NumberSet>) -> Self {

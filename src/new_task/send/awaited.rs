@@ -2,7 +2,7 @@
 
 use crate::amqp::{AckToken, DIRECT_REPLY_TO, Delivery};
 use crate::new_task::input::PendingTask;
-use crate::new_task::results::{NumberSet, ResultKey, State, TaskResult};
+use crate::new_task::results::{JournalState, NumberSet, ResultKey, TaskResult};
 use crate::queues::ResultsQueue;
 use crate::task::TaskBody;
 use std::collections::BTreeMap;
@@ -96,13 +96,13 @@ impl AwaitedResults {
     }
 
     /// Returns the record that tells `--collect` that this `new_task` call has started sending tasks.
-    pub fn opening_update(&self) -> State {
-        State::of(self.run, None)
+    pub fn opening_update(&self) -> JournalState {
+        JournalState::of(self.run, None)
     }
 
     /// Returns the record that tells `--collect` that this `new_task` call has finished, and which tasks it sent.
-    pub fn closing_update(&self) -> State {
-        State::of(self.run, Some(self.sent()))
+    pub fn closing_update(&self) -> JournalState {
+        JournalState::of(self.run, Some(self.sent()))
     }
 
     /// Returns the number of confirmed tasks whose results have not arrived yet.

@@ -15,7 +15,9 @@ use super::reporter::Reporter;
 use super::results::{ResultKey, journal};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind};
-use crate::publisher::core::{Action, Config, Core, DeclaredBy, STALL_TIMEOUT, Sent, Size};
+use crate::publisher::core::{
+    Config, Core, DeclaredBy, PublisherAction, STALL_TIMEOUT, Sent, Size,
+};
 use crate::publisher::{ConfirmHandler as _, Driver, WINDOW_BYTES};
 use crate::queues::{Declare, QueueType, ResultsName, ResultsQueue, Thoroughness};
 use awaited::AwaitedResults;
@@ -77,7 +79,7 @@ pub fn publish(
     // If a task's result arrived before its confirm, the publisher has not reported the task as
     // confirmed yet. Handle those outcomes here.
     while let Some(action) = core.next_output() {
-        if let Action::PublishOutcome(late) = action {
+        if let PublisherAction::PublishOutcome(late) = action {
             outcome = outcome.and(sender.on_outcome(late));
         }
     }

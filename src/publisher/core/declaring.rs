@@ -2,7 +2,7 @@
 
 use super::Core;
 use super::connection::ConnectionPhase;
-use super::io::{Action, Content, DeclaredBy, Scope};
+use super::io::{Content, DeclaredBy, PublisherAction, Scope};
 use super::route::{QueueState, Route, WORK_ROUTE};
 use super::throttle::Refusal;
 use crate::base::Fault;
@@ -91,7 +91,8 @@ impl<P: Content> Core<P> {
                 self.last_request += 1;
                 route.state = QueueState::Requested(self.last_request);
                 let number = self.last_request;
-                self.outbox.push_back(Action::Request { number, request });
+                self.outbox
+                    .push_back(PublisherAction::Request { number, request });
             }
         }
     }
@@ -132,7 +133,8 @@ impl<P: Content> Core<P> {
         }
 
         if let Some(queue_type) = known.queue_type {
-            self.outbox.push_back(Action::QueueTypeDetected(queue_type));
+            self.outbox
+                .push_back(PublisherAction::QueueTypeDetected(queue_type));
         }
 
         if self.connection.channel == ConnectionPhase::Open {
@@ -146,7 +148,7 @@ impl<P: Content> Core<P> {
         let route = &self.routes[index];
         let config = &self.config;
         if route.state == QueueState::Found {
-            self.outbox.push_back(Action::Declare {
+            self.outbox.push_back(PublisherAction::Declare {
                 queue: route.queue.to_string(),
                 arguments: route.actual.arguments(&config.work, config.queue_type),
             });
@@ -224,7 +226,8 @@ impl<P: Content> Core<P> {
         if entries.is_empty() && self.config.declared_by != DeclaredBy::Consumer {
             // Report the failed declaration by giving up. No message is waiting that could be reported as refused
             // instead, and no later message could be published without the queue.
-            self.outbox.push_back(Action::GiveUp(fault.clone()));
+            self.outbox
+                .push_back(PublisherAction::GiveUp(fault.clone()));
         }
         for entry in entries {
             self.refuse(entry, fault.clone(), Scope::Destination);

@@ -2,7 +2,7 @@
 
 use super::connection::ConnectionPhase;
 use super::entry::{Entry, EntryState};
-use super::io::{Action, Content, DeclaredBy, Input, Message, Notice, Scope, Sent};
+use super::io::{Content, DeclaredBy, Input, Message, Notice, PublisherAction, Scope, Sent};
 use super::route::{QueueState, WORK_ROUTE, initial_state};
 use super::throttle::Refusal;
 use super::{Core, confirmed, refusals, withdrawn};
@@ -28,7 +28,7 @@ impl<P: Content> Core<P> {
                 // Give up if the failure is permanent, or if `retry_for` is set, since that time has then been used up.
                 // Otherwise the next call of `poll` connects again.
                 if !fault.is_transient() || self.config.retry_for.is_some() {
-                    self.outbox.push_back(Action::GiveUp(fault));
+                    self.outbox.push_back(PublisherAction::GiveUp(fault));
                 }
             }
             Input::ChannelOpened => self.on_channel_opened(now),

@@ -1,4 +1,4 @@
-//! The interface of the publisher's state machine: [`Input`], [`Action`] and [`Config`].
+//! The interface of the publisher's state machine: [`Input`], [`PublisherAction`] and [`Config`].
 
 use super::throttle::{Refusal, Size};
 use crate::amqp::{Properties, PublishEvent, QueueArguments};
@@ -18,22 +18,23 @@ pub enum Input<P> {
     Withdraw(u64),
     /// The result of the task with this number arrived, which proves that the broker accepted it.
     ResultReceived(u64),
-    /// The connection that [`Action::Connect`] asked for is open.
+    /// The connection that [`PublisherAction::Connect`] asked for is open.
     Connected {
         /// Whether the connection's first channel checks, with a passive declare, that the queue named in
-        /// [`Action::Connect`] exists. If the queue is missing, the broker closes the channel with 404 and discards its
-        /// messages.
+        /// [`PublisherAction::Connect`] exists. If the queue is missing, the broker closes the channel with 404 and
+        /// discards its messages.
         checks_queue: bool,
     },
-    /// The connection that [`Action::Connect`] asked for could not be opened: the error is permanent, or the time for
-    /// retries has run out.
+    /// The connection that [`PublisherAction::Connect`] asked for could not be opened: the error is permanent, or the
+    /// time for retries has run out.
     ConnectFailed(Fault),
-    /// The publishing channel that [`Action::OpenChannel`] asked for is open.
+    /// The publishing channel that [`PublisherAction::OpenChannel`] asked for is open.
     ChannelOpened,
-    /// The broker's reply to the queue declaration that [`Action::Request`] asked for. That declaration must have been
-    /// sent on a channel other than the publishing channel, because the broker closes the channel if it refuses.
+    /// The broker's reply to the queue declaration that [`PublisherAction::Request`] asked for. That declaration must
+    /// have been sent on a channel other than the publishing channel, because the broker closes the channel if it
+    /// refuses.
     Reply {
-        /// The number that `Action::Request` gave to the request.
+        /// The number that `PublisherAction::Request` gave to the request.
         number: u64,
         /// Success, or the broker's refusal.
         result: Result<(), Fault>,
@@ -50,7 +51,7 @@ pub enum Input<P> {
 
 /// The next step that the publisher's state machine asks its caller to perform.
 #[derive(Debug)]
-pub enum Action<'a, P> {
+pub enum PublisherAction<'a, P> {
     /// Connect to the broker after a delay, to which the caller may add jitter. Report the result as
     /// [`Input::Connected`] or [`Input::ConnectFailed`].
     Connect {

@@ -1,7 +1,7 @@
 //! The publisher's state machine, which gets each message confirmed or determines why it cannot be.
 //!
 //! The core has no I/O, threads, clock or randomness. [`Core::handle`] takes an [`Input`] and the
-//! current time, and [`Core::poll`] returns [`Action`]s until [`Action::Wait`]. A driver performs
+//! current time, and [`Core::poll`] returns [`PublisherAction`]s until [`PublisherAction::Wait`]. A driver performs
 //! the actions and feeds back their results, using a real broker or the simulation's model.
 //!
 //! Invariants:
@@ -37,7 +37,8 @@ mod timeouts;
 
 pub use crate::queues::Destination;
 pub use io::{
-    Action, Config, Content, DeclaredBy, Input, Message, Notice, PublishOutcome, Scope, Sent,
+    Config, Content, DeclaredBy, Input, Message, Notice, PublishOutcome, PublisherAction, Scope,
+    Sent,
 };
 pub use refusals::describe;
 pub use throttle::{Refusal, Size};
@@ -80,7 +81,7 @@ pub struct Core<P: 'static> {
     /// The number of the latest request to declare a queue. The numbers match replies to requests.
     last_request: u64,
     /// Actions waiting to be returned by [`Core::poll`].
-    outbox: VecDeque<Action<'static, P>>,
+    outbox: VecDeque<PublisherAction<'static, P>>,
 }
 
 impl<P: Content> Core<P> {
@@ -159,7 +160,7 @@ impl<P: Content> Core<P> {
 
     /// Returns the next action that is already queued, such as a message's outcome. Unlike `poll`, this starts no new
     /// work, so it is used at shutdown.
-    pub fn next_output(&mut self) -> Option<Action<'static, P>> {
+    pub fn next_output(&mut self) -> Option<PublisherAction<'static, P>> {
         self.outbox.pop_front()
     }
 
@@ -193,7 +194,7 @@ impl<P: Content> Core<P> {
 
     fn refuse(&mut self, entry: Entry<P>, fault: Fault, scope: Scope) {
         self.outbox
-            .push_back(Action::PublishOutcome(PublishOutcome::Refused {
+            .push_back(PublisherAction::PublishOutcome(PublishOutcome::Refused {
                 number: entry.number,
                 payload: entry.payload,
                 fault,
@@ -202,18 +203,18 @@ impl<P: Content> Core<P> {
     }
 
     fn notify(&mut self, notice: Notice) {
-        self.outbox.push_back(Action::Notify(notice));
+        self.outbox.push_back(PublisherAction::Notify(notice));
     }
 }
 
-fn confirmed<P>(entry: Entry<P>, queue: &Arc<str>) -> Action<'static, P> {
-    Action::PublishOutcome(PublishOutcome::Confirmed {
+fn confirmed<P>(entry: Entry<P>, queue: &Arc<str>) -> PublisherAction<'static, P> {
+    PublisherAction::PublishOutcome(PublishOutcome::Confirmed {
         number: entry.number,
         queue: Arc::clone(queue),
         payload: entry.payload,
     })
 }
 
-fn withdrawn<P>(number: u64, sent: Sent) -> Action<'static, P> {
-    Action::PublishOutcome(PublishOutcome::Withdrawn { number, sent })
+fn withdrawn<P>(number: u64, sent: Sent) -> PublisherAction<'static, P> {
+    PublisherAction::PublishOutcome(PublishOutcome::Withdrawn { number, sent })
 }

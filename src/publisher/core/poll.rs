@@ -3,7 +3,7 @@
 use super::Core;
 use super::connection::ConnectionPhase;
 use super::entry::Entry;
-use super::io::{Action, Content, DeclaredBy};
+use super::io::{Content, DeclaredBy, PublisherAction};
 use super::route::Route;
 use crate::queues::Destination;
 use std::time::Instant;
@@ -13,8 +13,8 @@ use std::time::Instant;
 const FRAME_OVERHEAD: usize = 17 + 8;
 
 impl<P: Content> Core<P> {
-    /// Returns the next action. Call this repeatedly until it returns [`Action::Wait`].
-    pub fn poll(&mut self, now: Instant) -> Action<'_, P> {
+    /// Returns the next action. Call this repeatedly until it returns [`PublisherAction::Wait`].
+    pub fn poll(&mut self, now: Instant) -> PublisherAction<'_, P> {
         if self.checked_at != Some(now) {
             self.check_timeouts(now);
             self.checked_at = Some(now);
@@ -33,7 +33,7 @@ impl<P: Content> Core<P> {
             } else {
                 None
             };
-            return Action::Connect {
+            return PublisherAction::Connect {
                 pause,
                 expected_queue,
             };
@@ -48,12 +48,12 @@ impl<P: Content> Core<P> {
 
         if self.is_channel_wanted(now) {
             self.connection.channel = ConnectionPhase::Opening;
-            return Action::OpenChannel;
+            return PublisherAction::OpenChannel;
         }
 
         match self.next_entry(now) {
             Some(entry) => self.publish(entry, now),
-            None => Action::Wait(self.next_due(now)),
+            None => PublisherAction::Wait(self.next_due(now)),
         }
     }
 
@@ -114,7 +114,7 @@ impl<P: Content> Core<P> {
         last.is_some_and(|entry| entry.suspicion.is_some())
     }
 
-    fn publish(&mut self, entry: Entry<P>, now: Instant) -> Action<'_, P> {
+    fn publish(&mut self, entry: Entry<P>, now: Instant) -> PublisherAction<'_, P> {
         let bytes = entry.payload.body_len();
         let route = &mut self.routes[entry.route];
         route.throttle.window.add(bytes);
@@ -131,14 +131,14 @@ impl<P: Content> Core<P> {
         self.highest_published = self.highest_published.max(entry.number);
         self.in_flight.push(entry);
         let Some(entry) = self.in_flight.last() else {
-            return Action::Wait(Some(now));
+            return PublisherAction::Wait(Some(now));
         };
 
         let queue = match &entry.to {
             Destination::Reply(address) | Destination::Results(address) => address,
             Destination::Work | Destination::Delay(_) | Destination::Dead(_) => &*route.queue,
         };
-        Action::Publish {
+        PublisherAction::Publish {
             queue,
             number: entry.number,
             payload: &entry.payload,

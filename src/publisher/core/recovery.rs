@@ -4,7 +4,7 @@
 //! offending message is refused.
 
 use super::entry::{Entry, EntryState};
-use super::io::{Action, Content, Notice, Scope, Sent};
+use super::io::{Content, Notice, PublisherAction, Scope, Sent};
 use super::route::{QueueState, Route};
 use super::suspicion::{Blame, blame};
 use super::{Core, refusals, withdrawn};
@@ -122,7 +122,7 @@ impl<P: Content> Core<P> {
 
         let limit = self.config.retry_for;
         if limit.is_some_and(|limit| failing_for > limit.max(Duration::from_millis(1))) {
-            self.outbox.push_back(Action::GiveUp(fault));
+            self.outbox.push_back(PublisherAction::GiveUp(fault));
         } else if (republished > 0 || self.is_refused())
             && self.confirm_deadline().is_some_and(|at| at <= now)
         {

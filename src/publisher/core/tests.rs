@@ -52,7 +52,7 @@ enum DeclareKind {
     NoWait,
 }
 
-/// A comparable summary of an [`Action`].
+/// A comparable summary of a [`PublisherAction`].
 #[derive(Debug, PartialEq)]
 enum Step {
     Connect(Duration),
@@ -72,7 +72,7 @@ use Step::{Confirmed, Connect, Disconnect, GiveUp, Notify, OpenChannel, Refused,
 struct Harness {
     core: Core<FakePayload>,
     now: Instant,
-    /// The deadline of the latest [`Action::Wait`].
+    /// The deadline of the latest [`PublisherAction::Wait`].
     until: Option<Instant>,
     checks_queue: bool,
     /// The number and queue of each declare request.
@@ -137,20 +137,20 @@ impl Harness {
         let mut history = Vec::new();
         loop {
             let steps = match self.core.poll(self.now) {
-                Action::Wait(until) => {
+                PublisherAction::Wait(until) => {
                     self.until = until;
                     return history;
                 }
-                Action::Connect {
+                PublisherAction::Connect {
                     pause,
                     expected_queue,
                 } => {
                     self.checks_queue = expected_queue.is_some();
                     Connect(pause)
                 }
-                Action::Disconnect => Disconnect,
-                Action::OpenChannel => OpenChannel,
-                Action::Request { number, request } => {
+                PublisherAction::Disconnect => Disconnect,
+                PublisherAction::OpenChannel => OpenChannel,
+                PublisherAction::Request { number, request } => {
                     self.requests.push((number, request.queue.clone()));
                     let form = match request.what {
                         DeclareMode::Passive => DeclareKind::Passive,
@@ -159,25 +159,29 @@ impl Harness {
                     };
                     Step::Declare(request.queue, form)
                 }
-                Action::Declare { queue, .. } => Step::Declare(queue, DeclareKind::NoWait),
-                Action::QueueTypeDetected(_) => continue,
-                Action::Publish { queue, number, .. } => Step::Publish(number, queue.to_owned()),
-                Action::PublishOutcome(PublishOutcome::Confirmed { number, queue, .. }) => {
-                    Confirmed(number, queue.to_string())
+                PublisherAction::Declare { queue, .. } => Step::Declare(queue, DeclareKind::NoWait),
+                PublisherAction::QueueTypeDetected(_) => continue,
+                PublisherAction::Publish { queue, number, .. } => {
+                    Step::Publish(number, queue.to_owned())
                 }
-                Action::PublishOutcome(PublishOutcome::Refused { number, scope, .. }) => {
-                    Refused(number, scope)
-                }
-                Action::PublishOutcome(PublishOutcome::Withdrawn { number, sent }) => {
+                PublisherAction::PublishOutcome(PublishOutcome::Confirmed {
+                    number,
+                    queue,
+                    ..
+                }) => Confirmed(number, queue.to_string()),
+                PublisherAction::PublishOutcome(PublishOutcome::Refused {
+                    number, scope, ..
+                }) => Refused(number, scope),
+                PublisherAction::PublishOutcome(PublishOutcome::Withdrawn { number, sent }) => {
                     Withdrawn(number, sent)
                 }
-                Action::Notify(notice) => Notify(match notice {
+                PublisherAction::Notify(notice) => Notify(match notice {
                     Notice::Lost { .. } => "lost",
                     Notice::Refused { .. } => "refused",
                     Notice::Blocked(_) => "blocked",
                     Notice::Unblocked => "unblocked",
                 }),
-                Action::GiveUp(_) => GiveUp,
+                PublisherAction::GiveUp(_) => GiveUp,
             };
             history.push(steps);
             assert!(history.len() < 10_000, "the core never waits");

@@ -2,7 +2,7 @@
 //! timeout, which makes publishing fail.
 
 use super::connection::ConnectionPhase;
-use super::io::{Action, Content, Notice};
+use super::io::{Content, Notice, PublisherAction};
 use super::refusals::Timeout;
 use super::route::Route;
 use super::{Core, refusals};
@@ -65,11 +65,12 @@ impl<P: Content> Core<P> {
             }
 
             if let Some(refusal) = route.throttle.take_due_notice(now) {
-                self.outbox.push_back(Action::Notify(Notice::Refused {
-                    queue: route.queue.clone(),
-                    waiting,
-                    refusal,
-                }));
+                self.outbox
+                    .push_back(PublisherAction::Notify(Notice::Refused {
+                        queue: route.queue.clone(),
+                        waiting,
+                        refusal,
+                    }));
             }
         }
     }
@@ -148,7 +149,7 @@ impl<P: Content> Core<P> {
 
         let since = self.connection.stall_timer_start;
         let fault = refusals::stalled(now.saturating_duration_since(since));
-        self.outbox.push_back(Action::Disconnect);
+        self.outbox.push_back(PublisherAction::Disconnect);
         self.abandon_connection(fault, now);
     }
 
@@ -207,6 +208,6 @@ impl<P: Content> Core<P> {
         );
 
         self.progress = now;
-        self.outbox.push_back(Action::GiveUp(fault));
+        self.outbox.push_back(PublisherAction::GiveUp(fault));
     }
 }

@@ -8,7 +8,7 @@ mod connection;
 mod requests;
 mod results;
 
-use super::core::{Action, Core, DeclaredBy, Input};
+use super::core::{Core, DeclaredBy, Input, PublisherAction};
 use super::{Client, ConnectionEvent, Content, ResultEvent};
 use crate::amqp::connector::Connector;
 use crate::amqp::{BrokerVersion, Channel, Connection};
@@ -117,7 +117,7 @@ impl<'a, C: Client> Driver<'a, C> {
     fn flush_outcomes(&mut self) -> Result<(), Fault> {
         let mut flushed = Ok(());
         while let Some(action) = self.core.next_output() {
-            if let Action::PublishOutcome(outcome) = action {
+            if let PublisherAction::PublishOutcome(outcome) = action {
                 flushed = flushed.and(self.client.on_outcome(outcome));
             }
         }
@@ -170,7 +170,7 @@ impl<'a, C: Client> Driver<'a, C> {
         loop {
             self.client.feed(&mut self.core, now);
             match self.core.poll(now) {
-                Action::Publish {
+                PublisherAction::Publish {
                     queue,
                     number,
                     payload,
@@ -196,16 +196,16 @@ impl<'a, C: Client> Driver<'a, C> {
                 }
                 // Drop `burst`, the current run of publishes, before calling the client. Its write timeout would
                 // otherwise keep running, and could expire during a slow `on_outcome`.
-                Action::PublishOutcome(outcome) => {
+                PublisherAction::PublishOutcome(outcome) => {
                     burst = None;
                     self.client.on_outcome(outcome)?;
                 }
-                Action::Notify(notice) => {
+                PublisherAction::Notify(notice) => {
                     burst = None;
                     self.client.on_notice(notice);
                 }
-                Action::GiveUp(fault) => self.client.on_give_up(fault, &mut self.core)?,
-                Action::Connect {
+                PublisherAction::GiveUp(fault) => self.client.on_give_up(fault, &mut self.core)?,
+                PublisherAction::Connect {
                     pause,
                     expected_queue,
                 } => {
@@ -214,9 +214,9 @@ impl<'a, C: Client> Driver<'a, C> {
                         expected_queue,
                     });
                 }
-                Action::Disconnect => return Ok(NextStep::Disconnect),
-                Action::OpenChannel => return Ok(NextStep::OpenChannel),
-                Action::Request { number, request } => {
+                PublisherAction::Disconnect => return Ok(NextStep::Disconnect),
+                PublisherAction::OpenChannel => return Ok(NextStep::OpenChannel),
+                PublisherAction::Request { number, request } => {
                     // Dropping `burst` lets the published messages be written before this thread blocks on the request.
                     drop(burst);
                     if let Some(connection) = connection {
@@ -229,20 +229,20 @@ impl<'a, C: Client> Driver<'a, C> {
                     }
                     return Ok(NextStep::Again);
                 }
-                Action::Declare { queue, arguments } => {
+                PublisherAction::Declare { queue, arguments } => {
                     if let Some(channel) = open {
                         if let Err(fault) = channel.declare_nowait(&queue, &arguments) {
                             return Ok(NextStep::Failed(fault));
                         }
                     }
                 }
-                Action::QueueTypeDetected(queue_type) => {
+                PublisherAction::QueueTypeDetected(queue_type) => {
                     self.client.on_connection(ConnectionEvent::QueueDeclared {
                         queue_type,
                         version: self.version,
                     });
                 }
-                Action::Wait(until) => return Ok(NextStep::Wait(until)),
+                PublisherAction::Wait(until) => return Ok(NextStep::Wait(until)),
             }
         }
     }

@@ -19,8 +19,8 @@ fn run(sent: &str, is_closed: bool, done: &str, failed: &str) -> Run {
 
 const RUN: Uuid = Uuid::from_u128(7);
 
-fn said(entry: Run) -> State {
-    State {
+fn said(entry: Run) -> JournalState {
+    JournalState {
         runs: BTreeMap::from([(RUN, entry)]),
     }
 }
@@ -28,13 +28,13 @@ fn said(entry: Run) -> State {
 #[test]
 fn the_parts_add_up_in_whatever_order() {
     let parts = [
-        State::of(RUN, None),
+        JournalState::of(RUN, None),
         said(run("1-4", true, "", "")),
         said(run("", false, "1,2", "")),
         said(run("", false, "2", "3")),
     ];
     for first in 0..parts.len() {
-        let mut state = State::default();
+        let mut state = JournalState::default();
         assert!(!state.is_complete());
         for step in 0..=parts.len() {
             state.merge(&parts[(first + step) % parts.len()]);
@@ -58,7 +58,7 @@ fn the_parts_add_up_in_whatever_order() {
 #[test]
 fn while_a_command_still_sends_nothing_is_complete() {
     let mut state = said(run("", false, "1-3", ""));
-    state.merge(&State::of(RUN, None));
+    state.merge(&JournalState::of(RUN, None));
     assert!(!state.is_complete());
     assert_eq!(state.next().map(|key| key.number), Some(4));
     assert_eq!(state.progress().open, 1);
@@ -75,10 +75,10 @@ fn a_result_of_nobody_keeps_nobody_waiting() {
 #[test]
 fn messages_are_read_back_and_garbage_is_none() {
     let mut state = said(run("1-9", true, "1-3,5", "4"));
-    state.merge(&State {
+    state.merge(&JournalState {
         runs: BTreeMap::from([(Uuid::from_u128(8), Run::default())]),
     });
-    assert_eq!(State::parse(&state.to_json()), Some(state));
+    assert_eq!(JournalState::parse(&state.to_json()), Some(state));
     for garbage in [
         "",
         "x",
@@ -89,7 +89,7 @@ fn messages_are_read_back_and_garbage_is_none() {
         r#"{"runs":{"00000000-0000-0000-0000-000000000007":{"sent":"2-1"}}}"#,
         r#"{"runs":{"00000000-0000-0000-0000-000000000007":{"sent":5}}}"#,
     ] {
-        assert_eq!(State::parse(garbage.as_bytes()), None, "{garbage}");
+        assert_eq!(JournalState::parse(garbage.as_bytes()), None, "{garbage}");
     }
 }
 

@@ -8,7 +8,7 @@ use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{InFlight, Port, World};
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::publisher::core::{self, Action, Notice};
+use work_queue::publisher::core::{self, Notice, PublisherAction};
 
 impl Publishing {
     /// Executes actions until the core waits, and returns its outputs.
@@ -18,7 +18,7 @@ impl Publishing {
             let action = self.core.poll(now);
             let connection = &mut self.connection;
             match action {
-                Action::Wait(until) => {
+                PublisherAction::Wait(until) => {
                     if let Some(until) = until {
                         let until = world.time_of(until);
                         self.wake_at(world, until);
@@ -26,7 +26,7 @@ impl Publishing {
                     self.wake_for_requests(world);
                     return std::mem::take(&mut self.outputs);
                 }
-                Action::Connect {
+                PublisherAction::Connect {
                     pause,
                     expected_queue,
                 } => {
@@ -34,15 +34,15 @@ impl Publishing {
                     let jitter = world.random.between(Duration::from_micros(1), pause / 2);
                     world.connect(self.port, pause + jitter, self.rate);
                 }
-                Action::Disconnect => {
+                PublisherAction::Disconnect => {
                     if let Some(wire) = connection.wire.take() {
                         world.disconnect(wire, InFlight::Some);
                     }
                     *connection = Connection::default();
                     self.side.clear();
                 }
-                Action::OpenChannel => connection.open(world, self.results),
-                Action::Request {
+                PublisherAction::OpenChannel => connection.open(world, self.results),
+                PublisherAction::Request {
                     number,
                     request: ask,
                 } => {
@@ -52,21 +52,23 @@ impl Publishing {
                             .ask(world, (wire, connection.channels), number, ask);
                     }
                 }
-                Action::Declare { queue, arguments } => {
+                PublisherAction::Declare { queue, arguments } => {
                     connection.declare(world, queue, declare_kind(&arguments));
                 }
-                Action::QueueTypeDetected(_) => {}
-                Action::Publish { queue, payload, .. } => {
+                PublisherAction::QueueTypeDetected(_) => {}
+                PublisherAction::Publish { queue, payload, .. } => {
                     let task = Rc::clone(&payload.0);
                     connection.publish(world, queue, task);
                 }
-                Action::PublishOutcome(core::PublishOutcome::Confirmed {
-                    number, queue, ..
+                PublisherAction::PublishOutcome(core::PublishOutcome::Confirmed {
+                    number,
+                    queue,
+                    ..
                 }) => {
                     let queue = queue.to_string();
                     self.outputs.push(Output::Confirmed { number, queue });
                 }
-                Action::PublishOutcome(core::PublishOutcome::Refused {
+                PublisherAction::PublishOutcome(core::PublishOutcome::Refused {
                     number,
                     fault,
                     scope,
@@ -76,11 +78,14 @@ impl Publishing {
                     fault,
                     scope,
                 }),
-                Action::PublishOutcome(core::PublishOutcome::Withdrawn { number, sent }) => {
+                PublisherAction::PublishOutcome(core::PublishOutcome::Withdrawn {
+                    number,
+                    sent,
+                }) => {
                     self.outputs.push(Output::Withdrawn { number, sent });
                 }
-                Action::Notify(notice) => trace_notice(world, self.port, &notice),
-                Action::GiveUp(fault) => self.outputs.push(Output::GaveUp(fault)),
+                PublisherAction::Notify(notice) => trace_notice(world, self.port, &notice),
+                PublisherAction::GiveUp(fault) => self.outputs.push(Output::GaveUp(fault)),
             }
         }
     }
