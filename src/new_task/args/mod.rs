@@ -313,7 +313,7 @@ fn results_expire(text: &str) -> Result<Duration, String> {
 
 impl CommandLine for NewTaskArgs {
     const COMMON_OPTIONS: &str = "words file csv each group unsent wait keep_order results \
-        collect skip_sent priority delay url password_file queue history quiet";
+        collect skip_sent priority max_priority delay url password_file queue history quiet";
     const FIRST_EXAMPLES: &str = concat!(
         "  new_task --each *.mov      # a task per file, for `worker -- COMMAND {}`\n",
         "  new_task --csv photos.csv  # a task per row, for `worker --fields`",

@@ -101,7 +101,10 @@ fn short_help_has_what_a_first_job_needs() {
     for (name, words) in [
         ("worker", "--retries --rate --colsep --log-dir {.} {/} {//}"),
         ("worker", "--fail --history --pass-url --process-slot-var"),
-        ("new_task", "--history --skip-sent --priority"),
+        (
+            "new_task",
+            "--history --skip-sent --priority --max-priority",
+        ),
     ] {
         let short = output(name, &["-h"]);
         for word in words.split(' ') {
