@@ -29,8 +29,7 @@ pub use line::help::describe;
 pub use line::spellings::tip;
 
 use crate::terms;
-use line::request::Form;
-use line::request::Request;
+use line::request::{Form, Request};
 use line::spellings;
 use session::{long_form, resume, start};
 use work_queue::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
@@ -43,9 +42,11 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     keep_hangup_ignored();
     terms::use_for_job(report);
     job::destination::note_size();
+
     if spellings::lacks_url(&args.given) {
         return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());
     }
+
     let request = &Request::new(args);
     match request.form {
         Form::New => start::start(request, common, report),

@@ -34,16 +34,24 @@ impl HostFates {
 
     /// Returns a line for each kind of problem, with the names of the affected hosts.
     pub fn remarks(&self) -> Vec<String> {
-        let remark = |(fate, label)| {
-            let hosts = self.0.iter().filter(|(_, it)| **it == fate);
-            let names: Vec<_> = hosts.map(|(name, _)| escape(name.as_bytes())).collect();
-            (!names.is_empty()).then(|| format!("hosts {label}: {}", names.join(", ")))
-        };
         let kinds = [
             (HostFate::Lost, "lost"),
             (HostFate::Returned, "lost for a while"),
             (HostFate::LeftOut, "left out"),
         ];
-        kinds.into_iter().filter_map(remark).collect()
+
+        let mut lines = Vec::new();
+        for (fate, label) in kinds {
+            let names = self.names_with(fate);
+            if !names.is_empty() {
+                lines.push(format!("hosts {label}: {}", names.join(", ")));
+            }
+        }
+        lines
+    }
+
+    fn names_with(&self, wanted: HostFate) -> Vec<String> {
+        let hosts = self.0.iter().filter(|(_, fate)| **fate == wanted);
+        hosts.map(|(name, _)| escape(name.as_bytes())).collect()
     }
 }

@@ -42,8 +42,27 @@ pub struct RemoteArgs {
 }
 
 impl RemoteArgs {
+    /// Whether the workers are started through the launcher, which also enters a directory for them.
     pub fn has_hosts(&self) -> bool {
-        !self.sshlogin.is_empty() || !self.sshloginfile.is_empty()
+        !self.sshlogin.is_empty() || !self.sshloginfile.is_empty() || self.workdir.is_some()
+    }
+
+    /// Makes the workers run their commands in `directory`. Without hosts, one worker runs on this machine.
+    pub fn set_workdir(&mut self, directory: PathBuf) {
+        self.workdir = Some(directory.into());
+    }
+
+    /// Returns the directory that `--workdir` means on this machine. Over ssh, a relative name starts at the home
+    /// directory.
+    pub fn local_workdir(&self) -> Option<PathBuf> {
+        let workdir = Path::new(self.workdir.as_ref()?);
+        let mut hosts = self.sshlogin.iter().flat_map(|list| &list.0);
+        if workdir == Path::new(".") || hosts.any(Host::is_local) {
+            return Some(workdir.to_owned());
+        }
+
+        let home = std::env::var_os("HOME").unwrap_or_default();
+        Some(Path::new(&home).join(workdir))
     }
 
     /// Whether the argument `word` looks like a further host for `-S`, because it differs from the last host of `-S`
@@ -70,6 +89,9 @@ impl RemoteArgs {
                 let text = format!("cannot use --sshloginfile {}: {why}", path.display());
                 Fault::new(Kind::Config, text)
             })?);
+        }
+        if hosts.is_empty() {
+            hosts.push(Host::local());
         }
         Ok(merged(hosts))
     }

@@ -22,6 +22,14 @@ pub struct Host {
 }
 
 impl Host {
+    pub(super) fn local() -> Self {
+        Self {
+            name: ":".to_owned(),
+            slots: 0,
+            shares: 1,
+        }
+    }
+
     pub(super) fn is_local(&self) -> bool {
         self.name == ":"
     }

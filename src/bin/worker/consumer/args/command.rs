@@ -147,6 +147,11 @@ impl CommandArgs {
         &self.command
     }
 
+    /// Whether one process handles many tasks (`--lines`, `--json-lines`).
+    pub fn is_persistent(&self) -> bool {
+        self.protocol().is_some()
+    }
+
     /// Whether `word` contains a placeholder.
     pub fn has_placeholder(&self, word: &OsString) -> bool {
         self.syntax().has_placeholder(word.as_encoded_bytes())

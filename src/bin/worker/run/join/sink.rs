@@ -4,9 +4,9 @@ use super::watch;
 use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::output::stdout;
+use crate::run::output::tally::Tally;
 use crate::sink::{
-    Ending, HostFates, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
-    Waker,
+    JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
@@ -25,34 +25,39 @@ pub struct PrintingSink<'a> {
     notices: (Sender<Notice>, Receiver<Notice>),
     /// Dropping this pair stops the thread that watches the job's record.
     lifetime: (InterruptHandle, WhenInterrupted),
-    tally: &'a RefCell<Tally>,
+    results: &'a RefCell<Results>,
 }
 
+/// What has come of all rounds of this worker.
 #[derive(Default)]
-pub struct Tally {
-    done: u64,
-    up_to_date: u64,
-    failed: u64,
-    hosts: HostFates,
+pub struct Results {
+    tally: Tally,
     /// The error of the first failed write to stdout.
     fault: Option<Fault>,
 }
 
-impl Tally {
+impl Results {
     /// Prints this worker's totals, and returns whether any input has failed on it. Fails if stdout could not be
     /// written.
     pub fn finish(self, report: &Report) -> Result<bool, Fault> {
         if !report.is_quiet() && !report.is_json() {
-            let mut parts = vec![format!("{} done", self.done)];
-            let others = [(self.up_to_date, "up to date"), (self.failed, "failed")];
-            let others = others.into_iter().filter(|(count, _)| *count > 0);
-            parts.extend(others.map(|(count, label)| format!("{count} {label}")));
-            let totals = format!("this worker: {}", parts.join(", "));
-            for line in [vec![totals], self.hosts.remarks()].concat() {
+            report.line_on_stderr(&self.totals());
+            for line in self.tally.hosts.remarks() {
                 report.line_on_stderr(&line);
             }
         }
-        self.fault.map_or(Ok(self.failed > 0), Err)
+        self.fault.map_or(Ok(self.tally.failed > 0), Err)
+    }
+
+    fn totals(&self) -> String {
+        let tally = &self.tally;
+        let mut parts = vec![format!("{} done", tally.done)];
+        for (count, label) in [(tally.up_to_date, "up to date"), (tally.failed, "failed")] {
+            if count > 0 {
+                parts.push(format!("{count} {label}"));
+            }
+        }
+        format!("this worker: {}", parts.join(", "))
     }
 }
 
@@ -61,7 +66,7 @@ impl<'a> PrintingSink<'a> {
         job: &Job,
         options: &RunOptions,
         resume_line: String,
-        tally: &'a RefCell<Tally>,
+        results: &'a RefCell<Results>,
         report: &Report,
     ) -> Result<Self, Fault> {
         let has_terminal = report.is_terminal() && !report.is_json();
@@ -79,14 +84,14 @@ impl<'a> PrintingSink<'a> {
             report: report.for_thread(Verbosity::Verbose),
             notices: unbounded(),
             lifetime: interrupt_handle(),
-            tally,
+            results,
         })
     }
 
     /// Prints a task's `output`, and returns whether stdout could be written. After a write error, the tasks stay in
     /// the queue for other workers.
     fn print(&self, output: &Output) -> bool {
-        let fault = &mut self.tally.borrow_mut().fault;
+        let fault = &mut self.results.borrow_mut().fault;
         if fault.is_none() && !output.stdout.is_empty() {
             let is_meter = output.stdout.ends_with_return();
             let printed = stdout::print(&self.report, is_meter, |to| output.stdout.copy_to(to));
@@ -95,6 +100,7 @@ impl<'a> PrintingSink<'a> {
                 let _ = self.notices.0.send(Notice::Closed);
             }
         }
+
         stdout::print_stderr(&self.report, &output.stderr);
         fault.is_none()
     }
@@ -115,6 +121,7 @@ impl OutcomeSink for PrintingSink<'_> {
             let _ = sender.send(Notice::Halt(halt));
             wake();
         };
+
         let until = self.lifetime.1.clone();
         let line = self.resume_line.clone();
         let watching = watch::start(&self.job, self.may_halt, line, until, &self.report, leave);
@@ -128,21 +135,14 @@ impl OutcomeSink for PrintingSink<'_> {
         if !self.print(output) {
             return Receipt::Pending;
         }
-        let tally = &mut *self.tally.borrow_mut();
-        match outcome.ending {
-            _ if outcome.is_up_to_date => tally.up_to_date += 1,
-            Ending::Done | Ending::Retried => tally.done += 1,
-            Ending::Dead | Ending::Discarded => {
-                tally.failed += u64::from(outcome.failure.is_some());
-            }
-        }
+        self.results.borrow_mut().tally.count(outcome);
         Receipt::Recorded
     }
 
     fn report(&self, progress: &Progress, output: &Output) {
         match progress {
             Progress::Lines(_) | Progress::Retry(..) => drop(self.print(output)),
-            Progress::Hosts(fates) => self.tally.borrow_mut().hosts.extend(fates),
+            Progress::Hosts(fates) => self.results.borrow_mut().tally.hosts.extend(fates),
             // `Suspect` reports that a persistent command may have given wrong replies. It needs no handling here,
             // because the worker also returns that fact when it ends, and the exit code follows from that.
             Progress::Added | Progress::Started(..) | Progress::Suspect(_) => {}

@@ -36,17 +36,21 @@ pub fn start(
     report: &Report,
     leave: impl FnOnce(Halt) + Send + 'static,
 ) -> Result<(), Fault> {
-    let (job, report) = (job.clone(), report.for_thread(Verbosity::Normal));
+    let job = job.clone();
+    let report = report.for_thread(Verbosity::Normal);
+
     spawn("record", move || {
         let mut resume_line = Some(resume_line);
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
             let Ok(Some(current)) = job.reload() else {
                 continue;
             };
+
             if let Some((halt, reason)) = reason_to_leave(&job, &current, may_halt) {
                 announce_departure(&job, &reason, &report);
                 return leave(halt);
             }
+
             if let Some(line) = resume_line.take_if(|_| is_cut_short(&current)) {
                 report.warn_always(&format!(
                     "the run of job {} has stopped before its whole list was sent, so this worker cannot \
@@ -66,7 +70,7 @@ fn is_cut_short(job: &Job) -> bool {
         && !job.is_running()
         && job
             .reload()
-            .is_ok_and(|it| it.as_ref().is_some_and(is_open))
+            .is_ok_and(|current| current.as_ref().is_some_and(is_open))
 }
 
 /// Returns how and why this worker must leave the job, if it must. `joined` is the job as it was when the worker
@@ -76,10 +80,12 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
     if !is_same_work(record, &joined.record) {
         return Some((Halt::Terminate, OTHER_COMMAND.to_owned()));
     }
+
     let needs_run = may_halt || record.output().is_some();
     if !needs_run || record.end.is_some() || current.is_running() {
         return None;
     }
+
     // Only `worker run` counts the outcomes for `--halt`. It has stopped, so this worker must stop too.
     if may_halt {
         return Some((
@@ -88,8 +94,13 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
                 .to_owned(),
         ));
     }
-    // Look for a newer job with the same `--output`, as when the user has started the command line again, perhaps with
-    // a corrected command. This worker must then leave, or both jobs would make each file.
+    reason_to_yield(current)
+}
+
+/// Looks for a newer job with the same `--output`, as when the user has started the command line again, perhaps with a
+/// corrected command. This worker must then leave, or both jobs would make each file.
+fn reason_to_yield(current: &Job) -> Option<(Halt, String)> {
+    let record = &current.record;
     let is_successor = |other: &Job| {
         other.record.started_ms > record.started_ms
             && other.record.output() == record.output()
@@ -97,21 +108,18 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
             && (other.is_running() || !is_same_work(&other.record, record))
     };
     let successor = current.store().jobs().into_iter().find(is_successor)?;
+
     let reason = format!(
         "a newer job makes the same files; to join that job, use {}",
         successor.name.as_option("--job")
     );
     // If the newer job has a different command, terminate the running commands at once. That job would otherwise
     // consider the files from the old command up to date.
-    let is_corrected = !is_same_work(&successor.record, record);
-    Some((
-        if is_corrected {
-            Halt::Terminate
-        } else {
-            Halt::Drain
-        },
-        reason,
-    ))
+    if is_same_work(&successor.record, record) {
+        Some((Halt::Drain, reason))
+    } else {
+        Some((Halt::Terminate, reason))
+    }
 }
 
 /// Waits until the `worker run` of `job` exits or may have sent more tasks. An empty queue does not prove that the job
@@ -129,6 +137,7 @@ pub fn await_run(job: &Job, interrupt: &WhenInterrupted, report: &Report) -> Seq
             announce_departure(job, OTHER_COMMAND, report);
             return Sequel::End(JobEnd::Stopped);
         }
+
         let has_list = current.record.batches() != job.record.batches();
         if has_list || Instant::now() >= deadline {
             return Sequel::MoreWork(current.into());

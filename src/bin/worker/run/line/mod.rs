@@ -6,11 +6,12 @@
 //! - `name` finds an option among the words of a line or of a record.
 //! - `options` has what only a run offers: halting, tags and live output.
 //! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `work` is the command with the
-//!   options that a job records.
+//!   options that a job records, and `call` parses them for the workers of this call.
 //! - `advice` suggests alternatives to refused options, and `warnings` points out behaviour that may surprise.
 
 pub(super) mod advice;
 pub(super) mod args;
+pub(super) mod call;
 pub(super) mod command;
 pub(super) mod dry_run;
 pub(super) mod form;

@@ -5,7 +5,7 @@ use super::options::RunOptions;
 use super::scope::{IMPLIED_OPTIONS, Scope, within};
 use crate::consumer::WorkerArgs;
 use std::ffi::OsString;
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 use work_queue::cli::{GivenOption, parse_options};
 
 /// What a job runs for each task.
@@ -73,8 +73,28 @@ impl Work {
 
     /// Builds the worker's arguments, including the `further` options of this call. Fails with a usage error.
     pub fn worker(&self, further: &[GivenOption]) -> Result<WorkerArgs, String> {
-        let own = within(&self.options, &Scope::OF_WORKERS);
-        let mut options = [&own, further, &self.shell_options()].concat();
+        let options = self.worker_options(&[further, &self.shell_options()].concat())?;
+        let args = parse_options(&options, &self.command)?;
+        checked(args, options)
+    }
+
+    /// Like [`Self::worker`], for a worker on this machine that runs its commands in `directory`. It gets no
+    /// [`Self::shell_options`]: it inherits all functions, and another host may have a program that is missing here.
+    pub fn local_worker(
+        &self,
+        further: &[GivenOption],
+        directory: PathBuf,
+    ) -> Result<WorkerArgs, String> {
+        let options = self.worker_options(further)?;
+        let mut args: WorkerArgs = parse_options(&options, &self.command)?;
+        args.remote.set_workdir(directory);
+        checked(args, options)
+    }
+
+    /// Returns the worker's options as words, in which form hosts get them.
+    fn worker_options(&self, further: &[GivenOption]) -> Result<Vec<GivenOption>, String> {
+        let mut options = within(&self.options, &Scope::OF_WORKERS);
+        options.extend_from_slice(further);
 
         // With `--halt`, the user wants to learn of a failure early, so retries are off by default.
         if self.run_options()?.may_halt() && !self.has(Name::Retries) {
@@ -84,9 +104,12 @@ impl Work {
         if !Name::Concurrency.is_in(&options) {
             options.push(Name::Concurrency.with_value("100%"));
         }
-
-        let mut args: WorkerArgs = parse_options(&options, &self.command)?;
-        args.keep_options(|| options);
-        args.mistake().map_or(Ok(args), Err)
+        Ok(options)
     }
+}
+
+/// Lets `args` keep the `options` that they were parsed from. Fails with a usage error.
+fn checked(mut args: WorkerArgs, options: Vec<GivenOption>) -> Result<WorkerArgs, String> {
+    args.keep_options(|| options);
+    args.mistake().map_or(Ok(args), Err)
 }

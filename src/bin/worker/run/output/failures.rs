@@ -51,20 +51,19 @@ impl Failures {
     pub fn on_outcome(&mut self, position: u64, failure: Option<&Failure>) -> Option<String> {
         let first = self.retried.remove(&position);
         let Some(failure) = failure else {
-            let Failure { input, error, .. } = first.filter(|it| it.has_stderr)?;
-            return Some(format!(
-                "input `{input}` has recovered after a retry; it had failed with {error}"
-            ));
+            return first.as_ref().and_then(recovery);
         };
+
         self.count += 1;
         self.silent += u64::from(failure.is_exit_1 && !failure.has_stderr);
         if self.earliest.len() < MAX_CAUSES {
             self.earliest.push(failure.clone());
         }
-        let has_room = self.first_errors.len() < MAX_FIRST_ERRORS;
-        let first = first.filter(|it| has_room && it.error != failure.error);
-        self.first_errors
-            .extend(first.map(|it| (it.input, it.error)));
+
+        let first = first?;
+        if first.error != failure.error && self.first_errors.len() < MAX_FIRST_ERRORS {
+            self.first_errors.insert(first.input, first.error);
+        }
         None
     }
 
@@ -80,14 +79,19 @@ impl Failures {
     pub fn by_cause(&self, causes: &[CauseSummary], has_hosts: bool) -> Vec<String> {
         let (shown, others) = causes.split_at(causes.len().min(MAX_CAUSES));
         let mut lines = Vec::new();
+
         for cause in shown {
-            let hosts = has_hosts.then(|| format!(" on {}", cause.hosts));
+            let hosts = if has_hosts {
+                format!(" on {}", cause.hosts)
+            } else {
+                String::new()
+            };
             lines.push(format!(
-                "{}{}: {}",
+                "{}{hosts}: {}",
                 counted(cause.count, "input"),
-                hosts.unwrap_or_default(),
                 without_middle(&cause.title, ERROR_WIDTH)
             ));
+
             let listed = cause.examples.len().min(MAX_INPUTS / shown.len());
             let inputs = cause.examples[..listed].iter();
             lines.extend(inputs.flat_map(|input| self.describe(input)));
@@ -95,6 +99,7 @@ impl Failures {
                 lines.push(format!("    and {more} more"));
             }
         }
+
         if !others.is_empty() {
             let count = counted(others.len() as u64, "other cause");
             lines.push(format!("and {count}"));
@@ -110,6 +115,7 @@ impl Failures {
             lines.push(format!("1 input: {}", without_middle(error, ERROR_WIDTH)));
             lines.extend(self.describe(input));
         }
+
         if let more @ 1.. = self.count - self.earliest.len() as u64 {
             lines.push(format!("and {}", counted(more, "other failed input")));
         }
@@ -131,4 +137,15 @@ impl Failures {
     pub fn suggest_ok_exit(&self) -> bool {
         2 * self.silent > self.count
     }
+}
+
+/// Returns the message for an input that has succeeded after its `first` failure, if that attempt wrote to stderr.
+fn recovery(first: &Failure) -> Option<String> {
+    let Failure { input, error, .. } = first;
+    if !first.has_stderr {
+        return None;
+    }
+    Some(format!(
+        "input `{input}` has recovered after a retry; it had failed with {error}"
+    ))
 }

@@ -29,6 +29,7 @@ pub fn checked(path: &Path) -> Result<Word, Fault> {
         }
         path::absolute(path)
     };
+
     let absolute = check().map_err(|error| {
         let text = format!("cannot write the log {}: {error}", path.display());
         Fault::new(Kind::InputOutput, text)
@@ -46,6 +47,7 @@ pub fn for_session(
     if let Some(path) = given {
         return checked(path).map(Some);
     }
+
     let own = record.joblog().map(|path| checked(&path)).transpose();
     Ok(own.unwrap_or_else(|fault| {
         report.warn(&format!(
@@ -79,6 +81,7 @@ impl JobLog {
             size: attempt.body_size,
         };
         let command = self.command_line(position, attempt, &body);
+
         self.file.add_row(&Row {
             number: position,
             host: Some(&attempt.host),
@@ -98,6 +101,7 @@ impl JobLog {
         if !body.is_whole() || !self.command.contains_body() {
             return None;
         }
+
         let line = self.command.line(Input {
             body: &body.bytes,
             number: Some(position),
@@ -110,6 +114,7 @@ impl JobLog {
             }
             Err(error) => error.into_bytes(),
         };
+
         let pieces = line.split_inclusive(|byte| b"\t\n".contains(byte));
         let pieces = pieces.map(|piece| match piece {
             [text @ .., b'\t'] => escape(text) + "\t",

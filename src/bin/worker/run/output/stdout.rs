@@ -38,8 +38,11 @@ pub fn print(
     } else {
         report.on_stdout(|_| write(&mut stdout))
     };
+
     if result.is_err() {
-        let _ = stdout_file().map(|file| take_back(file, stdout.written));
+        if let Some(file) = stdout_file() {
+            let _ = take_back(file, stdout.written);
+        }
     }
     result
 }
@@ -47,8 +50,10 @@ pub fn print(
 /// Prints a command's stderr. Write errors are ignored, because there is nowhere to report them.
 pub fn print_stderr(report: &Report, text: &SpillBuffer) {
     if !text.is_empty() {
-        let (bar, is_meter) = (report.bar(), text.ends_with_return());
-        let _ = bar.print_output(io::stderr(), is_meter, |to| text.copy_to(to));
+        let is_meter = text.ends_with_return();
+        let _ = report
+            .bar()
+            .print_output(io::stderr(), is_meter, |to| text.copy_to(to));
     }
 }
 
@@ -60,6 +65,7 @@ pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Re
             io::copy(&mut output.take(length), to).map(drop)
         })?;
     }
+
     if size.stderr > 0 {
         report
             .bar()
@@ -71,6 +77,7 @@ pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Re
 /// Like [`print_held`], but prints only the stderr part.
 pub fn print_held_stderr(report: &Report, output: &mut impl Read, size: Size) {
     let _ = io::copy(&mut output.take(size.total - size.stderr), &mut io::sink());
+
     let total = size.stderr;
     let _ = print_held(report, output, Size { total, ..size });
 }
@@ -79,12 +86,14 @@ pub fn print_held_stderr(report: &Report, output: &mut impl Read, size: Size) {
 /// file.
 fn take_back(mut file: File, written: u64) -> io::Result<()> {
     let end = file.stream_position()?;
-    if let Some(start) = end.checked_sub(written).filter(|_| written > 0) {
-        // A different length means that another process has appended, and its data must stay.
-        if file.metadata()?.len() == end {
-            file.set_len(start)?;
-            file.seek(SeekFrom::Start(start))?;
-        }
+    let Some(start) = end.checked_sub(written) else {
+        return Ok(());
+    };
+
+    // A different length means that another process has appended, and its data must stay.
+    if written > 0 && file.metadata()?.len() == end {
+        file.set_len(start)?;
+        file.seek(SeekFrom::Start(start))?;
     }
     Ok(())
 }

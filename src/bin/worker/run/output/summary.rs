@@ -1,6 +1,7 @@
 //! The last lines of a run: the totals, the causes of failures, and the commands that continue the job.
 
 use super::failures::Failures;
+use super::tally::Tally;
 use crate::admin::{self, columns::compact};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
@@ -9,11 +10,10 @@ use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, State};
 use crate::run::job::progress::restarts::Restarted;
 use crate::run::job::record::End;
 use crate::run::job::store::Job;
-use crate::run::line::name::Name;
-use crate::sink::HostFates;
+
 use std::time::Duration;
 use work_queue::base::{ExitCode, Fault, Kind, counted, quoted};
-use work_queue::output::{Report, Verbosity};
+use work_queue::output::{Fields, Report, Verbosity};
 
 /// The minimum duration of a finished job for which the summary suggests `worker history`, to show where the time went.
 const LONG_JOB: Duration = Duration::from_secs(10);
@@ -32,10 +32,8 @@ pub struct Earlier {
 pub struct Observed {
     /// The number of inputs that had succeeded before this run.
     pub done_before: u64,
-    /// The number of inputs that count as successes without having run, because their `--output` file was up to date.
-    pub up_to_date: u64,
+    pub tally: Tally,
     pub restarted: Option<Restarted>,
-    pub hosts: HostFates,
 }
 
 /// The note for a run with `--output` in which `--resume` has skipped inputs without checking that their files exist.
@@ -60,41 +58,12 @@ impl Summary<'_> {
     /// Prints the summary of a run that exits with `code`. `config` gives access to the broker, and is `None` if the
     /// call has not used the broker.
     pub fn print(&self, code: ExitCode, config: Option<&admin::Config>, report: &mut Report) {
-        let name = &self.job.name;
-        if self.job.record.sent.is_none() {
-            let remedy = if self.job.has_digests() {
-                ""
-            } else {
-                "; the missing inputs need a new job"
-            };
-            report.warn_always(&format!("job {name}: {INCOMPLETE}{remedy}"));
-        }
-        let skipped = self
-            .earlier
-            .map_or(self.observed.done_before, |it| it.listed);
-        if skipped > 0 && self.job.record.work().has(Name::Output) {
-            report.note(DELETED_OUTPUTS);
-        }
+        self.print_caveats(report);
         if let Ok(figures) = &self.figures {
-            report.json_event("job", || {
-                let mut fields = figures.fields(&self.job.record);
-                if let Some(earlier) = self.earlier {
-                    fields["done_now"] = self.done_now(figures).into();
-                    fields["done_earlier"] = earlier.listed.into();
-                }
-                let restarted = self.observed.restarted.as_ref().map_or(0, |it| it.count);
-                let further = [
-                    ("up_to_date", self.observed.up_to_date),
-                    ("done_by_others", self.by_others),
-                    ("restarted", restarted),
-                ];
-                for (name, count) in further.into_iter().filter(|(_, count)| *count > 0) {
-                    fields[name] = count.into();
-                }
-                fields
-            });
+            report.json_event("job", || self.fields(figures));
             report.flush();
         }
+
         let resume = self.next_line();
         if report.is_quiet() || report.is_json() {
             if code != ExitCode::DONE {
@@ -102,18 +71,11 @@ impl Summary<'_> {
             }
             return;
         }
-        let is_done = self
-            .figures
-            .as_ref()
-            .is_ok_and(|it| it.state == State::Done);
+
+        let figures = self.figures.as_ref();
+        let is_done = figures.is_ok_and(|figures| figures.state == State::Done);
         let lines = if is_done && resume.is_none() {
-            let mut parts = vec![self.totals()];
-            parts.extend(self.remarks());
-            let mut lines = vec![parts.join("; ")];
-            lines.extend(self.incidents());
-            let is_long = config.is_some() && self.elapsed >= LONG_JOB;
-            lines.extend(is_long.then(|| self.details("history")));
-            lines
+            self.lines_when_done(config)
         } else {
             self.lines_with_work_left(resume, config, report)
         };
@@ -122,16 +84,71 @@ impl Summary<'_> {
         }
     }
 
+    /// Points out the inputs that the totals say nothing about.
+    fn print_caveats(&self, report: &Report) {
+        if self.job.record.sent.is_none() {
+            let remedy = if self.job.has_digests() {
+                ""
+            } else {
+                "; the missing inputs need a new job"
+            };
+            report.warn_always(&format!("job {}: {INCOMPLETE}{remedy}", self.job.name));
+        }
+
+        let skipped = match self.earlier {
+            Some(earlier) => earlier.listed,
+            None => self.observed.done_before,
+        };
+        if skipped > 0 && self.job.record.output().is_some() {
+            report.note(DELETED_OUTPUTS);
+        }
+    }
+
+    /// Returns the fields of the JSON event `job`.
+    fn fields(&self, figures: &Figures) -> Fields {
+        let mut fields = figures.fields(&self.job.record);
+        if let Some(earlier) = self.earlier {
+            fields["done_now"] = self.done_now(figures).into();
+            fields["done_earlier"] = earlier.listed.into();
+        }
+
+        let restarted = self.observed.restarted.as_ref();
+        let further = [
+            ("up_to_date", self.observed.tally.up_to_date),
+            ("done_by_others", self.by_others),
+            ("restarted", restarted.map_or(0, |inputs| inputs.count)),
+        ];
+        for (name, count) in further.into_iter().filter(|(_, count)| *count > 0) {
+            fields[name] = count.into();
+        }
+        fields
+    }
+
     /// Prints the run's summary as an error message, because `--quiet` and JSON output suppress the normal summary.
     /// With JSON output, the failed inputs are left out, because the JSON events have already named them.
     fn print_as_error(&self, resume: Option<String>, report: &Report) {
-        let text = [vec![self.totals()], self.remarks()].concat().join("; ");
         let mut lines = Vec::new();
         if !report.is_json() {
             lines = self.failures.one_by_one();
         }
         lines.extend(resume);
-        report.error(&Fault::new(Kind::Other, text).with_commands(lines).into());
+
+        let fault = Fault::new(Kind::Other, self.in_one_line());
+        report.error(&fault.with_commands(lines).into());
+    }
+
+    fn in_one_line(&self) -> String {
+        [vec![self.totals()], self.remarks()].concat().join("; ")
+    }
+
+    fn lines_when_done(&self, config: Option<&admin::Config>) -> Vec<String> {
+        let mut lines = vec![self.in_one_line()];
+        lines.extend(self.incidents());
+
+        if config.is_some() && self.elapsed >= LONG_JOB {
+            lines.push(self.details("history"));
+        }
+        lines
     }
 
     fn lines_with_work_left(
@@ -143,36 +160,61 @@ impl Summary<'_> {
         let mut lines = vec![self.totals()];
         lines.extend(self.remarks());
         lines.extend(self.incidents());
-        let figures = self.figures.as_ref().ok();
-        let has_dead = figures.is_some_and(|it| it.dead > 0);
-        let causes = config.filter(|_| has_dead).and_then(|config| {
-            admin::causes(config, &mut report.for_thread(Verbosity::Quiet)).ok()
-        });
-        lines.extend(match causes.filter(|it| !it.is_empty()) {
-            Some(causes) => self
-                .failures
-                .by_cause(&causes, self.job.record.work().has_hosts()),
-            None => self.failures.one_by_one(),
-        });
+
+        lines.extend(self.failed_inputs(config, report));
         if self.failures.suggest_ok_exit() {
             lines.push("if exit code 1 is not a failure, as with grep, add --ok-exit 1".to_owned());
         }
+
         if let Some(resume) = resume {
-            let only_failed = figures.is_some_and(|it| it.state == State::Failed && it.left == 0);
-            let purpose = if only_failed {
-                "to run the failed inputs again:"
-            } else {
-                "to continue:"
-            };
-            lines.extend([purpose.to_owned(), format!("  {resume}")]);
-            if only_failed && has_dead {
-                let start = self.broker.resume_hint(&self.job.name);
-                lines.push("or with a corrected command:".to_owned());
-                lines.push(format!("  {start} 'COMMAND'{}", current_redirection()));
-            }
+            lines.extend(self.ways_to_continue(&resume));
         }
-        lines.push(self.details(if has_dead { "dead list" } else { "status" }));
+        let subcommand = if self.has_dead() {
+            "dead list"
+        } else {
+            "status"
+        };
+        lines.push(self.details(subcommand));
         lines
+    }
+
+    /// Describes the failed inputs, grouped by cause if their dead letters can be read.
+    fn failed_inputs(&self, config: Option<&admin::Config>, report: &Report) -> Vec<String> {
+        let causes = match config {
+            Some(config) if self.has_dead() => {
+                admin::causes(config, &mut report.for_thread(Verbosity::Quiet)).unwrap_or_default()
+            }
+            _ => Vec::new(),
+        };
+
+        if causes.is_empty() {
+            return self.failures.one_by_one();
+        }
+        let has_hosts = self.job.record.work().has_hosts();
+        self.failures.by_cause(&causes, has_hosts)
+    }
+
+    fn ways_to_continue(&self, resume: &str) -> Vec<String> {
+        let figures = self.figures.as_ref();
+        let only_failed =
+            figures.is_ok_and(|figures| figures.state == State::Failed && figures.left == 0);
+        let purpose = if only_failed {
+            "to run the failed inputs again:"
+        } else {
+            "to continue:"
+        };
+        let mut lines = vec![purpose.to_owned(), format!("  {resume}")];
+
+        if only_failed && self.has_dead() {
+            let start = self.broker.resume_hint(&self.job.name);
+            lines.push("or with a corrected command:".to_owned());
+            lines.push(format!("  {start} 'COMMAND'{}", current_redirection()));
+        }
+        lines
+    }
+
+    fn has_dead(&self) -> bool {
+        self.figures.as_ref().is_ok_and(|figures| figures.dead > 0)
     }
 
     fn details(&self, subcommand: &str) -> String {
@@ -190,6 +232,7 @@ impl Summary<'_> {
                 self.job.name
             ),
         };
+
         if report.is_quiet() {
             report.warn_always(&text);
         } else {
@@ -200,41 +243,47 @@ impl Summary<'_> {
     /// Returns the command line that continues the job, if any. This is `worker run --resume NAME` if the broker has
     /// all the remaining inputs, and otherwise a line that repeats the job's command and input list.
     fn next_line(&self) -> Option<String> {
-        let short = || self.broker.resume_hint(&self.job.name) + &current_redirection();
-        let short = self.may_resume().then(short);
-        let whole = || self.broker.whole_line(self.job);
+        let short = if self.may_resume() {
+            Some(self.broker.resume_hint(&self.job.name) + &current_redirection())
+        } else {
+            None
+        };
         if self.job.record.sent.is_none() || self.failures.suspects() > 0 {
-            return whole().or(short);
+            return self.broker.whole_line(self.job).or(short);
         }
-        let has_lost = self
-            .figures
-            .as_ref()
-            .is_ok_and(|it| it.discarded > self.totals.added.discarded);
-        short.or_else(|| has_lost.then(whole)?)
+
+        let figures = self.figures.as_ref();
+        let has_lost = figures.is_ok_and(|figures| figures.discarded > self.totals.added.discarded);
+        if short.is_none() && has_lost {
+            return self.broker.whole_line(self.job);
+        }
+        short
+    }
+
+    /// Returns the counts that the job had before it got a new input list, or zeros if it has got none.
+    fn before(&self) -> Counts {
+        self.earlier
+            .map(|earlier| earlier.before)
+            .unwrap_or_default()
     }
 
     fn done_now(&self, figures: &Figures) -> u64 {
-        figures
-            .done
-            .saturating_sub(self.earlier.map_or(0, |it| it.before.done))
+        figures.done.saturating_sub(self.before().done)
     }
 
     fn remarks(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        lines.extend(
-            self.halt_reason
-                .iter()
-                .map(|it| format!("halted, because {it} (--halt)")),
-        );
-        lines.extend((self.job.record.end == Some(End::Failed)).then(|| DOUBTFUL.to_owned()));
-        let before = self.earlier.map_or(0, |it| it.before.retried);
-        if let count @ 1.. =
-            (self.totals.inputs.retried + self.totals.added.retried).saturating_sub(before)
-        {
-            lines.push(format!(
-                "{} succeeded only after a retry",
-                counted(count, "input")
-            ));
+        if let Some(reason) = &self.halt_reason {
+            lines.push(format!("halted, because {reason} (--halt)"));
+        }
+        if self.job.record.end == Some(End::Failed) {
+            lines.push(DOUBTFUL.to_owned());
+        }
+
+        let retried = self.totals.inputs.retried + self.totals.added.retried;
+        if let count @ 1.. = retried.saturating_sub(self.before().retried) {
+            let inputs = counted(count, "input");
+            lines.push(format!("{inputs} succeeded only after a retry"));
         }
         if let count @ 1.. = self.by_others {
             lines.push(format!("other workers did {}", counted(count, "input")));
@@ -251,7 +300,7 @@ impl Summary<'_> {
     /// Returns the summary lines about lost or unused hosts and about restarted inputs. The summary repeats these
     /// events because their warnings may be far up in a long log.
     fn incidents(&self) -> Vec<String> {
-        let mut lines = self.observed.hosts.remarks();
+        let mut lines = self.observed.tally.hosts.remarks();
         if let Some(Restarted { count, list }) = &self.observed.restarted {
             lines.push(format!(
                 "{} started again after an interruption; to list them:",
@@ -279,11 +328,32 @@ impl Summary<'_> {
             Ok(figures) => figures,
             Err(fault) => return format!("job {name} cannot be counted: {fault}"),
         };
-        let up_to_date = self.observed.up_to_date;
+
+        let mut parts = self.successes(figures);
+        parts.extend(self.other_counts(figures));
+        parts.push(match self.elapsed.as_secs() {
+            0..10 => format!("after {:.1}s", self.elapsed.as_secs_f64()),
+            _ => format!("after {}", compact(self.elapsed)),
+        });
+        format!("job {name}: {}", parts.join(", "))
+    }
+
+    fn successes(&self, figures: &Figures) -> Vec<String> {
+        let up_to_date = self.observed.tally.up_to_date;
         let done = self.done_now(figures).saturating_sub(up_to_date);
+
         let mut parts = vec![format!("{done} done")];
-        parts.extend((up_to_date > 0).then(|| format!("{up_to_date} up to date")));
-        parts.extend(self.earlier.map(|it| format!("{} done earlier", it.listed)));
+        if up_to_date > 0 {
+            parts.push(format!("{up_to_date} up to date"));
+        }
+        if let Some(earlier) = self.earlier {
+            parts.push(format!("{} done earlier", earlier.listed));
+        }
+        parts
+    }
+
+    /// Returns the counts of the inputs that have not succeeded.
+    fn other_counts(&self, figures: &Figures) -> Vec<String> {
         // `suspects` are inputs whose success was revoked, and the summary lists them separately. They have no task in
         // the broker, so `figures` includes them in `discarded`, or else in `left`. Subtract them from those counts.
         let suspects = self.failures.suspects();
@@ -291,6 +361,7 @@ impl Summary<'_> {
         let left = figures
             .left
             .saturating_sub(suspects.saturating_sub(figures.discarded));
+
         let others = [
             (figures.dead, "failed"),
             (suspects, "with a suspect reply"),
@@ -299,11 +370,8 @@ impl Summary<'_> {
             (figures.unlisted, "no longer listed"),
         ];
         let others = others.into_iter().filter(|(count, _)| *count > 0);
-        parts.extend(others.map(|(count, label)| format!("{count} {label}")));
-        parts.push(match self.elapsed.as_secs() {
-            0..10 => format!("after {:.1}s", self.elapsed.as_secs_f64()),
-            _ => format!("after {}", compact(self.elapsed)),
-        });
-        format!("job {name}: {}", parts.join(", "))
+        others
+            .map(|(count, label)| format!("{count} {label}"))
+            .collect()
     }
 }

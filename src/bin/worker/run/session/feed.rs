@@ -2,6 +2,7 @@
 
 use super::review::Review;
 use super::sink::LedgerSink;
+use crate::consumer::CommandArgs;
 use crate::run::job::ledger::matching::{Matcher, Mismatch};
 use crate::run::job::ledger::{DigestFile, Ledger, MAX_DIGESTS};
 use crate::run::job::outputs::Outputs;
@@ -56,6 +57,7 @@ impl OpenList {
         if keep_order {
             list.keep_order();
         }
+
         let peeked = VecDeque::new();
         Ok(Self { list, peeked })
     }
@@ -67,12 +69,16 @@ impl OpenList {
         } else {
             SAMPLE_SIZE
         };
+
         let mut bytes = 0;
         while self.peeked.len() < wanted && bytes < SAMPLE_BYTES {
             let Some(records) = self.list.read(report)? else {
                 return Ok((&self.peeked, true));
             };
-            bytes += records.iter().map(|it| it.body.len()).sum::<usize>();
+            bytes += records
+                .iter()
+                .map(|record| record.body.len())
+                .sum::<usize>();
             self.peeked.extend(records);
         }
         Ok((&self.peeked, false))
@@ -119,6 +125,7 @@ impl Feed {
             let Some((count, records)) = self.read(report)? else {
                 break;
             };
+
             let must_run = |record: &ListRecord| !ledger.has_succeeded(record.number);
             // An input that was skipped as too large counts as work, so that the code that sends the list runs and
             // reports it.
@@ -146,7 +153,8 @@ impl Feed {
                     Ok((_, records)) => self.ahead = records,
                     Err(fault) => return Some(Err(fault)),
                 }
-                self.ahead.retain(|it| !ledger.has_succeeded(it.number));
+                self.ahead
+                    .retain(|record| !ledger.has_succeeded(record.number));
             }
             self.ahead.pop_front().map(Ok)
         })
@@ -164,6 +172,7 @@ impl Feed {
             self.review.warn_about_changes();
             return self.matcher.check_end().map(|()| None).map_err(refusal);
         };
+
         let count = records.len();
         let assigned = self
             .matcher
@@ -179,6 +188,7 @@ impl Feed {
         if new.is_empty() {
             return Ok(());
         }
+
         let recorded = job.open_digests(self.inputs_before)?.append(&new);
         recorded.map_err(|error| job.cannot_write(&error))
     }
@@ -196,21 +206,33 @@ impl Feed {
     pub fn into_parts(
         self,
         job: &Job,
+        command: &CommandArgs,
         mut digests: DigestFile,
         sink: Option<LedgerSink>,
         report: &Report,
     ) -> Result<(List, Filter, Arc<AtomicU64>), Fault> {
-        let (mut list, mut matcher, mut ahead) = (self.list, self.matcher, self.ahead);
-        let command = job.record.work().command_args();
-        let command = command.map_err(|text| Fault::new(Kind::Config, text))?;
+        let Self {
+            mut list,
+            mut matcher,
+            mut ahead,
+            review,
+            inputs_before,
+            ..
+        } = self;
+
         if command.display()?.contains_body() {
             list.pass_as_arguments();
         }
-        let outputs = command.output().map(|it| Outputs::open(job, it));
+        let outputs = command
+            .output()
+            .map(|template| Outputs::open(job, template));
         let mut outputs = outputs.transpose()?;
-        let inputs = Arc::new(AtomicU64::new(self.inputs_before));
-        let (job, count) = (job.clone(), Arc::clone(&inputs));
-        let (review, report) = (self.review, report.for_thread(Verbosity::Normal));
+
+        let inputs = Arc::new(AtomicU64::new(inputs_before));
+        let count = Arc::clone(&inputs);
+        let job = job.clone();
+        let report = report.for_thread(Verbosity::Normal);
+
         let filter = move |records: &mut VecDeque<ListRecord>| {
             matcher
                 .assign(records, &mut review.observer())
@@ -219,11 +241,13 @@ impl Feed {
                 ahead.append(records);
                 *records = mem::take(&mut ahead);
             }
+
             if let Some(outputs) = &mut outputs {
                 outputs.claim(records)?;
             }
             let recorded = digests.append(&matcher.take_new());
             recorded.map_err(|error| job.cannot_write(&error))?;
+
             let before = count.swap(matcher.inputs(), Ordering::SeqCst);
             if job.record.keeps_ledger && (before..matcher.inputs()).contains(&MAX_DIGESTS) {
                 report.warn_always(&format!(
@@ -231,11 +255,13 @@ impl Feed {
                     too_long(&job)
                 ));
             }
+
             if let Some(sink) = &sink {
                 sink.admit(records, &matcher.take_removed());
             }
             Ok(())
         };
+
         Ok((list, Box::new(filter), inputs))
     }
 }

@@ -2,6 +2,7 @@
 //! tasks replace whatever the broker still has of the earlier list.
 
 use super::conclusion::Conclusion;
+use super::ending::{Stop, Verdict};
 use super::feed::Feed;
 use super::signals::Signals;
 use super::sink::LedgerSink;
@@ -21,7 +22,7 @@ use crate::run::join::{DEPARTURE_TIME, is_same_work};
 use crate::run::line::request::Request;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
-use work_queue::base::{ExitCode, Fault, Kind, interrupt_handle, sleep_until};
+use work_queue::base::{ExitCode, Fault, Kind, sleep_until};
 use work_queue::cli::Common;
 use work_queue::output::{Report, Verbosity};
 
@@ -57,69 +58,83 @@ impl LaterList {
         let signals = Signals::install()?;
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
-        let arrive = |connection: &mut Connection| {
+
+        let (has_workers, leftovers) = with_connection(&connector, report, |connection| {
             self.arrive(request, &broker, &config, connection, report)
-        };
-        let (has_workers, leftovers) = with_connection(&connector, report, arrive)?;
+        })?;
+        self.announce(report);
+
+        let others = self.end_earlier_list(has_workers, leftovers, &config, report)?;
+        let earlier_batch = self.job.record.batches().latest().to_owned();
+        let origin = self.origin();
+
+        let leftovers = leftovers.unwrap_or_default();
+        self.replace_line(has_workers, &signals)?;
+        begin_list(&self.job, self.feed.inputs_before(), &others, report)?;
+        let has_leftovers = !leftovers.is_empty();
+        self.job.advance(Transition::BatchBegun { has_leftovers })?;
+        if leftovers.dead > 0 {
+            clear_dead_letters(earlier_batch, &config, report)?;
+        }
+
+        Session::new(self.job, self.lock, &broker, &signals).run(origin, Some(self.feed), report)
+    }
+
+    fn origin(&self) -> Origin {
+        Origin::Later {
+            is_first_call: !self.job.record.keeps_ledger,
+        }
+    }
+
+    fn announce(&self, report: &Report) {
         self.job.name.hint_as_job();
         report.note(&format!(
             "resuming job {}: {}",
             self.job.name,
             display(&self.line.command)
         ));
-        let record = &self.job.record;
-        if has_workers && record.end.is_none() {
-            stop_earlier_tasks(record, &config, report)?;
-        }
-        let others = leftovers.filter(|_| record.end.is_none());
-        let others = others
-            .map(|_| Others::read(record, &config, report))
-            .transpose()?;
-        let earlier = Selection {
-            batches: vec![record.batches().latest().to_owned()],
-            ..Selection::default()
-        };
-        let leftovers = leftovers.unwrap_or_default();
-        let is_first_call = !record.keeps_ledger;
-        let outdates_workers = has_workers && !is_same_work(record, &self.line);
+    }
 
-        // Update the record before anything is sent, so that the job does not seem complete until the new list is sent.
-        let job = &mut self.job;
-        amend(job, &self.amendments)?;
-        job.advance(Transition::ListReplaced(self.line.into()))?;
-        self.line_lock.into_iter().for_each(LineLock::release);
+    /// Stops the work on the job's earlier list, and returns the outcomes that other workers have had with it.
+    fn end_earlier_list(
+        &self,
+        has_workers: bool,
+        leftovers: Option<Leftovers>,
+        config: &admin::Config,
+        report: &Report,
+    ) -> Result<Others, Fault> {
+        let record = &self.job.record;
+        if record.end.is_some() {
+            return Ok(Others::default());
+        }
+
+        if has_workers {
+            stop_earlier_tasks(record, config, report)?;
+        }
+        match leftovers {
+            Some(_) => Others::read(record, config, report),
+            None => Ok(Others::default()),
+        }
+    }
+
+    /// Gives the job the new command line. This precedes the sending, so that the job does not seem complete until the
+    /// new list is sent.
+    fn replace_line(&mut self, has_workers: bool, signals: &Signals) -> Result<(), Fault> {
+        let outdates_workers = has_workers && !is_same_work(&self.job.record, &self.line);
+
+        amend(&self.job, &self.amendments)?;
+        let line = self.line.clone().into();
+        self.job.advance(Transition::ListReplaced(line))?;
+        if let Some(line_lock) = self.line_lock.take() {
+            line_lock.release();
+        }
+
         if outdates_workers {
             // Give the workers that joined with `--job` time to leave, or they would run the new inputs with the old
             // command.
             sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
         }
-        begin_list(
-            job,
-            self.feed.inputs_before(),
-            &others.unwrap_or_default(),
-            report,
-        )?;
-        let has_leftovers = !leftovers.is_empty();
-        job.advance(Transition::BatchBegun { has_leftovers })?;
-
-        if leftovers.dead > 0 {
-            let mut silent = report.for_thread(Verbosity::Quiet);
-            admin::run(
-                Action::DropDead(earlier, Consent::Given),
-                &config,
-                &mut silent,
-            )?;
-            admin::run(
-                Action::ReplayDead(Selection::default()),
-                &config,
-                &mut silent,
-            )?;
-        }
-        let origin = Origin::Later {
-            feed: Box::new(self.feed),
-            is_first_call,
-        };
-        Session::new(self.job, self.lock, &broker, &signals).run(origin, report)
+        Ok(())
     }
 
     /// Moves the job to `broker`, and declares its queue if the queue is missing. Returns whether workers were
@@ -134,6 +149,7 @@ impl LaterList {
     ) -> Result<(bool, Option<Leftovers>), Fault> {
         let job = &mut self.job;
         let (has_workers, leftovers) = count_with_workers(connection, &job.name)?;
+
         if job.store() != broker.store {
             check_name_is_free(job, leftovers.is_some(), broker, config, report)?;
             job.move_to(&broker.store)?;
@@ -146,34 +162,81 @@ impl LaterList {
 
     /// Finishes a run in which every input of the new list has already succeeded. This does not contact the broker.
     pub fn conclude(mut self, broker: &Broker, report: &mut Report) -> anyhow::Result<ExitCode> {
-        let (started, job, inputs) = (Instant::now(), &mut self.job, self.feed.inputs());
-        let is_first_call = !job.record.keeps_ledger;
-        if job.store() != broker.store {
-            self.line.host.clone_from(&job.record.host);
-        }
-        amend(job, &self.amendments)?;
-        let unlisted = begin_list(job, self.feed.inputs_before(), &Others::default(), report)?;
-        self.feed.record_digests(job)?;
-        let line = self.line.into();
-        // This changes the record only in memory. `Conclusion::finish` saves it.
-        job.record.apply(Transition::ListFoundDone {
-            line,
-            inputs,
-            unlisted,
-        });
-        let options = job.record.work().run_options();
-        let options = options.map_err(|text| Fault::new(Kind::Config, text))?;
-        let (_handle, never) = interrupt_handle();
-        let sink = LedgerSink::open(job, &options, None, &never, report)?;
+        let started = Instant::now();
+        let is_first_call = !self.job.record.keeps_ledger;
+        self.record_done_list(broker, report)?;
+
+        let sink = LedgerSink::open_without_workers(&self.job, report)?;
         if is_first_call {
             sink.warn_about_overwriting();
         }
-        self.feed.enter(job, &sink);
-        let conclusion = Conclusion::without_work(self.job, self.lock, broker, sink, started);
-        let code = conclusion.finish(None, report);
-        self.line_lock.into_iter().for_each(LineLock::release);
+        self.feed.enter(&self.job, &sink);
+
+        let conclusion = Conclusion {
+            job: self.job,
+            lock: self.lock,
+            broker,
+            config: None,
+            started,
+            sink,
+            errors: Vec::new(),
+        };
+        let stop = Stop {
+            verdict: Some(Verdict::default()),
+            ..Stop::default()
+        };
+        let code = conclusion.finish(Origin::Later { is_first_call }, stop, report);
+
+        if let Some(line_lock) = self.line_lock {
+            line_lock.release();
+        }
         code
     }
+
+    /// Gives the job the new command line, and a list in which every input has succeeded.
+    fn record_done_list(&mut self, broker: &Broker, report: &Report) -> Result<(), Fault> {
+        let job = &mut self.job;
+        if job.store() != broker.store {
+            self.line.host.clone_from(&job.record.host);
+        }
+
+        amend(job, &self.amendments)?;
+        let unlisted = begin_list(job, self.feed.inputs_before(), &Others::default(), report)?;
+        self.feed.record_digests(job)?;
+
+        // This changes the record only in memory. `Conclusion::finish` saves it.
+        job.record.apply(Transition::ListFoundDone {
+            line: self.line.clone().into(),
+            inputs: self.feed.inputs(),
+            unlisted,
+        });
+        Ok(())
+    }
+}
+
+/// Drops the dead letters of `earlier_batch`, because the new list sends those inputs again, and replays all others.
+fn clear_dead_letters(
+    earlier_batch: String,
+    config: &admin::Config,
+    report: &Report,
+) -> Result<(), Fault> {
+    let earlier = Selection {
+        batches: vec![earlier_batch],
+        ..Selection::default()
+    };
+
+    let mut silent = report.for_thread(Verbosity::Quiet);
+    admin::run(
+        Action::DropDead(earlier, Consent::Given),
+        config,
+        &mut silent,
+    )?;
+    admin::run(
+        Action::ReplayDead(Selection::default()),
+        config,
+        &mut silent,
+    )?;
+    Ok(())
 }
 
 /// Fails if `job` cannot move to `broker` because an unrelated job or queue there has its name. An existing queue is
@@ -185,11 +248,12 @@ fn check_name_is_free(
     config: &admin::Config,
     report: &Report,
 ) -> Result<(), Fault> {
-    let (name, record) = (&job.name, &job.record);
+    let Job { name, record, .. } = job;
     let was_here = record
         .queues
         .earlier_stores
         .contains(&broker.store.0.as_path().into());
+
     let discard = if broker.store.find(name)?.is_some() {
         broker.job_hint("delete --yes", name)
     } else if has_queue && !was_here && !is_in_history(record, config, report)? {
@@ -197,6 +261,7 @@ fn check_name_is_free(
     } else {
         return Ok(());
     };
+
     let text = format!(
         "job {name} from host {} cannot continue on this broker, where its name is in use; give the URL with which the \
          job has run before, or discard the job or queue that has that name here, with all its tasks:",
@@ -212,10 +277,12 @@ fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
     if entries.is_empty() {
         return Ok(());
     }
+
     let (mut ledger, mut journal) = job.open_ledger()?;
     for entry in entries {
         ledger.apply(entry);
     }
+
     let written = journal.rewrite(&ledger);
     written.map_err(|error| job.cannot_write(&error))
 }
@@ -225,9 +292,11 @@ fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
 fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Result<u64, Fault> {
     let (mut ledger, mut journal) = job.open_ledger()?;
     ledger.set_length(inputs);
+
     let before = ledger.totals().inputs.done;
     others.enter(&mut ledger, &mut |_| {});
     others.warn_about_output(ledger.totals().inputs.done - before, report);
+
     ledger.apply(&Entry::NewList(inputs));
     journal
         .rewrite(&ledger)
@@ -243,29 +312,10 @@ fn stop_earlier_tasks(
     config: &admin::Config,
     report: &Report,
 ) -> Result<(), Fault> {
-    if record.work().has_hosts() {
-        report.note(
-            "waiting for the workers of the earlier run, whose commands may still be running",
-        );
-        let deadline = Instant::now() + HOSTS_TIMEOUT;
-        let interrupt = &config.connector.options.when_interrupted;
-        let mut client = Client::new(
-            config.connector.without_retries(),
-            config.queue.name.clone(),
-        );
-        let are_gone = with_connection(&config.connector, report, |connection| {
-            while count_with_workers(connection, &config.queue.name)?.0 {
-                if Instant::now() >= deadline || has_only_independent_workers(&mut client) {
-                    return Ok(false);
-                }
-                sleep_until(Instant::now() + POLL_INTERVAL, interrupt)?;
-            }
-            Ok(true)
-        })?;
-        if are_gone {
-            return Ok(());
-        }
+    if record.work().has_hosts() && await_hosts(config, report)? {
+        return Ok(());
     }
+
     report.note("other workers are connected; cancelling the tasks of the earlier list");
     let batch = CancelTarget::Batch(record.batches().latest().to_owned());
     let mut silent = report.for_thread(Verbosity::Quiet);
@@ -281,12 +331,34 @@ fn stop_earlier_tasks(
     Ok(())
 }
 
+/// Waits for the workers on the hosts of the earlier run to exit, and returns whether no worker is left.
+fn await_hosts(config: &admin::Config, report: &Report) -> Result<bool, Fault> {
+    report.note("waiting for the workers of the earlier run, whose commands may still be running");
+
+    let deadline = Instant::now() + HOSTS_TIMEOUT;
+    let interrupt = &config.connector.options.when_interrupted;
+    let name = &config.queue.name;
+    let mut client = Client::new(config.connector.without_retries(), name.clone());
+
+    with_connection(&config.connector, report, |connection| {
+        while count_with_workers(connection, name)?.0 {
+            if Instant::now() >= deadline || has_only_independent_workers(&mut client) {
+                return Ok(false);
+            }
+            sleep_until(Instant::now() + POLL_INTERVAL, interrupt)?;
+        }
+        Ok(true)
+    })
+}
+
 /// Whether every worker replies that it was not started by `worker run`. Such workers do not exit when a run is killed,
 /// so it is pointless to wait for them.
 fn has_only_independent_workers(client: &mut Client) -> bool {
     let survey = client.broadcast(&requests::Request::Status, REPLY_TIMEOUT);
     survey.is_ok_and(|survey| {
         let is_complete = survey.unreached() == 0 && !survey.is_uncounted;
-        is_complete && !survey.replies.is_empty() && survey.workers().all(|it| it.is_independent)
+        is_complete
+            && !survey.replies.is_empty()
+            && survey.workers().all(|worker| worker.is_independent)
     })
 }

@@ -4,9 +4,11 @@
 //! - `long_form` finds the job of a whole line, and `later_list` gives it the list.
 //! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
 //! - In a session, the worker runs while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
-//!   `halting` decides when `--halt` applies. The `conclusion` chooses the exit code.
+//!   `halting` decides when `--halt` applies. The `conclusion` gathers the facts from which the `ending` chooses the
+//!   exit code.
 
 mod conclusion;
+mod ending;
 mod feed;
 mod halting;
 mod later_list;
@@ -21,17 +23,20 @@ pub(super) mod start;
 use super::job::broker::{Broker, admin_config, with_connection};
 use super::job::cleanup::crowding;
 use super::job::destination::stdout_path;
+use super::job::ledger::DigestFile;
 use super::job::record::transition::Transition;
 use super::job::record::word::Word;
 use super::job::store::{Job, Lock};
+use super::line::call::CallOptions;
 use super::line::name::Name;
 use super::output::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
 use crate::consumer::{self, JobEnd, WorkerArgs};
 use crate::observe::Leftovers;
-use conclusion::{Conclusion, Verdict};
+use conclusion::Conclusion;
+use ending::{Stop, Verdict};
 use feed::Feed;
-use halting::Halted;
+
 use sending::Sending;
 use signals::Signals;
 use sink::LedgerSink;
@@ -46,12 +51,12 @@ use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 /// How often the queue is checked for new tasks while the input list is still being sent and no worker is running.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// How a run has come by its job.
 pub enum Origin {
-    New(Box<Feed>),
+    New,
     /// `--resume COMMAND` gives an existing job a new input list. `is_first_call` says that this form of `--resume` has
     /// not been used on the job before.
     Later {
-        feed: Box<Feed>,
         is_first_call: bool,
     },
     /// `--resume` continues the job without a new input list. The job gets its `earlier_options` back if no worker can
@@ -61,7 +66,7 @@ pub enum Origin {
     },
 }
 
-enum Look {
+enum QueueState {
     HasTasks,
     /// The job is finished. The value has the queue's counts if they were fetched to confirm that no task is left.
     Finished(Option<Leftovers>),
@@ -86,112 +91,103 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Sends the list, if there is one, and runs the tasks.
-    pub fn run(mut self, origin: Origin, report: &mut Report) -> anyhow::Result<ExitCode> {
-        let is_new = matches!(origin, Origin::New(_));
+    /// Sends the list of `feed`, if there is one, and runs the tasks.
+    pub fn run(
+        mut self,
+        origin: Origin,
+        feed: Option<Feed>,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
         crowding::remind(self.broker, report);
-        let (feed, is_first_call, earlier_options) = match origin {
-            Origin::New(feed) => (Some(*feed), self.job.record.keeps_ledger, None),
-            Origin::Later {
-                feed,
-                is_first_call,
-            } => (Some(*feed), is_first_call, None),
-            Origin::Resumed { earlier_options } => (None, false, Some(earlier_options)),
+        let options = self.options()?;
+
+        let joblog = self.open_joblog(&options, &origin, report)?;
+        let digests = self.open_digests(feed.as_ref())?;
+        let sink = self.open_ledger(&options, &origin, joblog, report)?;
+
+        let progress = self.show_progress(&options, feed.as_ref(), report)?;
+        self.record_start();
+        let sending = self.start_sending(feed.zip(digests), &options, &origin, &sink, report)?;
+        let worked = self.work(&options.worker, sending.as_ref(), &sink, report);
+        drop(progress);
+
+        let (stop, errors) = self.wind_down(worked, sending, &sink, report);
+        let conclusion = self.into_conclusion(&stop, errors, sink)?;
+        conclusion.finish(origin, stop, report)
+    }
+
+    fn options(&self) -> Result<CallOptions, Fault> {
+        let mut further = self.broker.options.clone();
+        further.push(Name::Queue.with_value(self.job.name.as_str()));
+        CallOptions::new(&self.job.record.work(), &further)
+    }
+
+    fn open_joblog(
+        &self,
+        options: &CallOptions,
+        origin: &Origin,
+        report: &Report,
+    ) -> Result<Option<JobLog>, Fault> {
+        let mode = match origin {
+            Origin::New => LogMode::Overwrite,
+            Origin::Later { .. } | Origin::Resumed { .. } => LogMode::Continue,
         };
-        let mut options = self.broker.options.clone();
-        options.push(Name::Queue.with_value(self.job.name.as_str()));
-        let (work, unusable) = (self.job.record.work(), |text| {
-            Fault::new(Kind::Config, text)
-        });
-        let worker = work.worker(&options).map_err(unusable)?;
-        let mode = if is_new {
-            LogMode::Overwrite
-        } else {
-            LogMode::Continue
+        JobLog::open(&self.job.record, &options.worker.command, mode, report)
+    }
+
+    /// Opens the file of input hashes if there is a list to send. Call this before opening the ledger, which arranges
+    /// to sync that file only if it exists.
+    fn open_digests(&self, feed: Option<&Feed>) -> Result<Option<DigestFile>, Fault> {
+        feed.map(|feed| self.job.open_digests(feed.inputs_before()))
+            .transpose()
+    }
+
+    /// Opens the job's ledger, and prints the outputs that earlier runs have left in it.
+    fn open_ledger(
+        &self,
+        options: &CallOptions,
+        origin: &Origin,
+        joblog: Option<JobLog>,
+        report: &Report,
+    ) -> Result<LedgerSink, Fault> {
+        let sink = LedgerSink::open(&self.job, options, joblog, &self.signals.first, report)?;
+
+        let is_first_call = match origin {
+            Origin::New => self.job.record.keeps_ledger,
+            Origin::Later { is_first_call } => *is_first_call,
+            Origin::Resumed { .. } => false,
         };
-        let joblog = JobLog::open(&self.job.record, &worker.command, mode, report)?;
-        let own = work.run_options().map_err(unusable)?;
-        // Create the file of input hashes before `LedgerSink::open`, which arranges to sync that file only if it
-        // exists.
-        let digests = feed
-            .as_ref()
-            .map(|it| self.job.open_digests(it.inputs_before()));
-        let digests = digests.transpose()?;
-        let sink = LedgerSink::open(&self.job, &own, joblog, &self.signals.first, report)?;
         if is_first_call {
             sink.warn_about_overwriting();
         }
-        if !work.has(Name::Retries) && !work.has(Name::OnFailure) {
-            sink.announce_retries(worker.retries());
+        if options.has_default_retries {
+            sink.announce_retries(options.worker.retries());
         }
-        sink.print_held();
-        if worker.passes_url() {
+        if options.worker.passes_url() {
             sink.expect_other_tasks();
         }
+
+        sink.print_held();
+        Ok(sink)
+    }
+
+    /// Starts the progress bar, unless the user is typing the inputs on the terminal.
+    fn show_progress(
+        &self,
+        options: &CallOptions,
+        feed: Option<&Feed>,
+        report: &Report,
+    ) -> Result<Option<ProgressDisplay>, Fault> {
         let connector = self
             .broker
             .connector(admin::RETRY_FOR, &self.signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
-        // Show no progress bar while the user is typing the inputs on the terminal.
-        let shows_progress = !feed.as_ref().is_some_and(Feed::is_typed);
-        let progress =
-            shows_progress.then(|| ProgressDisplay::start(config, worker.has_hosts(), report));
-        self.record_start();
-        let sending = feed.zip(digests).map(|(feed, digests)| {
-            let review = feed.review();
-            let parts =
-                feed.into_parts(&self.job, digests, (!is_new).then(|| sink.clone()), report)?;
-            Sending::start(parts, review, &self.job, sink.clone(), self.broker, report)
-        });
-        let sending = sending.transpose()?;
-        let outcome = self.work(&worker, sending.as_ref(), &sink, report);
-        drop(progress);
-        let verdict = outcome.as_ref().ok().copied().flatten();
-        let cannot_start = outcome.as_ref().is_err_and(prevents_start);
-        let mut errors = Vec::from_iter(outcome.err());
-        // Ctrl+C on `worker run … | tee out` also ends `tee`, so a closed stdout is no error after a signal.
-        if is_interrupted(&self.signals.first) {
-            errors.retain(|error| kind(error) != Some(Kind::StdoutClosed));
+
+        if feed.is_some_and(Feed::is_typed) {
+            return Ok(None);
         }
-        // Ignore a successful `--halt` after a signal, because an interrupted run never counts as a success.
-        let is_valid =
-            |it: &Halted| it.code != ExitCode::DONE || !is_interrupted(&self.signals.first);
-        let halted = sink.halted().filter(is_valid);
-        let has_result = halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE);
-        let sent = sending.map(|sending| sending.finish(has_result, report));
-        let is_mistyped = cannot_start && is_new;
-        let is_empty = is_new && matches!(sent, Some((0, _)));
-        match sent {
-            Some((_, Ok(count))) => {
-                // This changes the record only in memory. `Conclusion::finish` saves it.
-                self.job.record.apply(Transition::ListSent(count));
-            }
-            Some((_, Err(fault))) if fault.kind != Kind::Interrupted => errors.push(fault.into()),
-            _ => {}
-        }
-        let mut connector = self
-            .broker
-            .connector(admin::RETRY_FOR, &self.signals.next()?, None)?;
-        // If the job was stopped early, do not make the user wait for a broker that is down.
-        if verdict.is_none() {
-            connector = connector.without_retries();
-        }
-        let config = admin_config(&connector, &self.job.name)?;
-        let conclusion = Conclusion {
-            job: self.job,
-            lock: self.lock,
-            broker: self.broker,
-            started: self.started,
-            sink,
-            verdict,
-            halted,
-            signal_reason: self.signals.reason(),
-            is_empty,
-            is_mistyped,
-            earlier_options: earlier_options.filter(|_| cannot_start),
-            errors,
-        };
-        conclusion.finish(Some(&config), report)
+        let has_hosts = options.worker.has_hosts();
+        Ok(ProgressDisplay::start(config, has_hosts, report))
     }
 
     /// Stores in the job's record that a run has started, and which file is its stdout. This also stores "it was
@@ -200,6 +196,29 @@ impl<'a> Session<'a> {
     fn record_start(&mut self) {
         let stdout = stdout_path().map(|path| path.as_path().into());
         let _ = self.job.advance(Transition::Started { stdout });
+    }
+
+    fn start_sending(
+        &self,
+        list: Option<(Feed, DigestFile)>,
+        options: &CallOptions,
+        origin: &Origin,
+        sink: &LedgerSink,
+        report: &Report,
+    ) -> Result<Option<Sending>, Fault> {
+        let Some((feed, digests)) = list else {
+            return Ok(None);
+        };
+
+        let sink_of_list = match origin {
+            Origin::New => None,
+            Origin::Later { .. } | Origin::Resumed { .. } => Some(sink.clone()),
+        };
+        let review = feed.review();
+        let command = &options.worker.command;
+        let parts = feed.into_parts(&self.job, command, digests, sink_of_list, report)?;
+
+        Sending::start(parts, review, &self.job, sink.clone(), self.broker, report).map(Some)
     }
 
     /// Works until the job is finished. Returns `None` if the workers have stopped before that.
@@ -219,18 +238,18 @@ impl<'a> Session<'a> {
             .connector(RetryFor::Forever, &self.signals.first, None)?;
         let mut verdict = Verdict::default();
         let mut has_workers_verdict = false;
+
         while !sink.is_halted() {
-            match self.look(sink, sending, has_workers_verdict, &connector, report) {
-                Ok(Look::Finished(leftovers)) => {
-                    return Ok(Some(Verdict {
-                        leftovers,
-                        ..verdict
-                    }));
+            match self.queue_state(sink, sending, has_workers_verdict, &connector, report) {
+                Ok(QueueState::Finished(leftovers)) => {
+                    verdict.leftovers = leftovers;
+                    return Ok(Some(verdict));
                 }
-                Ok(Look::HasTasks) => {}
+                Ok(QueueState::HasTasks) => {}
                 Err(_) if is_interrupted(&self.signals.first) => break,
                 Err(fault) => return Err(fault.into()),
             }
+
             report.detail("starting the workers");
             match consumer::run_job(worker, sink, report)? {
                 JobEnd::Stopped => break,
@@ -242,54 +261,136 @@ impl<'a> Session<'a> {
     }
 
     /// Finds out whether the job is finished, or has tasks for which workers must be started.
-    fn look(
+    fn queue_state(
         &self,
         sink: &LedgerSink,
         sending: Option<&Sending>,
         has_workers_verdict: bool,
         connector: &Connector,
         report: &Report,
-    ) -> Result<Look, Fault> {
+    ) -> Result<QueueState, Fault> {
         if has_workers_verdict {
-            return Ok(match sending {
-                Some(sending) if self.await_tasks(sending, connector, report)? => Look::HasTasks,
-                _ => Look::Finished(None),
-            });
+            return match sending {
+                Some(sending) => self.await_tasks(sending, connector, report),
+                None => Ok(QueueState::Finished(None)),
+            };
         }
-        if sink.is_complete() {
-            report.detail("every input has an outcome; counting what is left in the queue");
-            let count = |connection: &mut _| count_with_workers(connection, &self.job.name);
-            let (has_workers, leftovers) = with_connection(connector, report, count)?;
-            // Do not wait for delayed retries from a replaced input list, because they would only be skipped.
-            let has_stale = self.job.record.queues.has_stale_tasks;
-            let has_task = |it: Leftovers| it.tasks > if has_stale { it.delayed } else { 0 };
-            if !has_workers && !leftovers.is_some_and(has_task) {
-                return Ok(Look::Finished(leftovers));
-            }
-            report.detail("the queue has further tasks or workers; waiting for them");
-            sink.expect_other_tasks();
+        if !sink.is_complete() {
+            return Ok(QueueState::HasTasks);
         }
-        Ok(Look::HasTasks)
+
+        report.detail("every input has an outcome; counting what is left in the queue");
+        let count = |connection: &mut _| count_with_workers(connection, &self.job.name);
+        let (has_workers, leftovers) = with_connection(connector, report, count)?;
+        if !has_workers && !self.must_run(leftovers.unwrap_or_default()) {
+            return Ok(QueueState::Finished(leftovers));
+        }
+
+        report.detail("the queue has further tasks or workers; waiting for them");
+        sink.expect_other_tasks();
+        Ok(QueueState::HasTasks)
     }
 
-    /// Waits until tasks are left or the list has ended, and returns whether tasks are left.
+    /// Whether `leftovers` has tasks to wait for. Delayed retries from a replaced input list would only be skipped.
+    fn must_run(&self, leftovers: Leftovers) -> bool {
+        if self.job.record.queues.has_stale_tasks {
+            leftovers.tasks > leftovers.delayed
+        } else {
+            leftovers.tasks > 0
+        }
+    }
+
+    /// Waits until the queue has tasks or the list has ended.
     fn await_tasks(
         &self,
         sending: &Sending,
         connector: &Connector,
         report: &Report,
-    ) -> Result<bool, Fault> {
+    ) -> Result<QueueState, Fault> {
         report.detail("the workers found no task; waiting for more of the list");
         with_connection(connector, report, |connection| {
             loop {
                 let is_last = sending.is_finished();
                 let leftovers = Leftovers::count(connection, &self.job.name)?;
-                let has_tasks = leftovers.is_some_and(|it| it.tasks > 0);
-                if has_tasks || is_last {
-                    return Ok(has_tasks);
+                if leftovers.unwrap_or_default().tasks > 0 {
+                    return Ok(QueueState::HasTasks);
                 }
+                if is_last {
+                    return Ok(QueueState::Finished(None));
+                }
+
                 sleep_until(Instant::now() + POLL_INTERVAL, &self.signals.first)?;
             }
+        })
+    }
+
+    /// Waits for the sender, after the workers have ended with `worked`. Returns how both have stopped, and their
+    /// errors.
+    fn wind_down(
+        &mut self,
+        worked: anyhow::Result<Option<Verdict>>,
+        sending: Option<Sending>,
+        sink: &LedgerSink,
+        report: &Report,
+    ) -> (Stop, Vec<anyhow::Error>) {
+        let mut stop = Stop {
+            halted: sink.halted(),
+            ..Stop::default()
+        };
+        let mut errors = Vec::new();
+        match worked {
+            Ok(verdict) => stop.verdict = verdict,
+            Err(error) => {
+                stop.cannot_start = matches!(kind_of(&error), Kind::Config | Kind::NoHost);
+                errors.push(error);
+            }
+        }
+
+        if is_interrupted(&self.signals.first) {
+            // Ctrl+C on `worker run … | tee out` also ends `tee`, so a closed stdout is no error after a signal.
+            errors.retain(|error| kind_of(error) != Kind::StdoutClosed);
+            // An interrupted run never counts as a success.
+            if stop.has_result() {
+                stop.halted = None;
+            }
+        }
+
+        if let Some(sending) = sending {
+            let sent = sending.finish(stop.has_result(), report);
+            stop.has_sent_nothing = sent.published == 0;
+            match sent.inputs {
+                // This changes the record only in memory. `Conclusion::finish` saves it.
+                Ok(count) => self.job.record.apply(Transition::ListSent(count)),
+                Err(fault) if fault.kind == Kind::Interrupted => {}
+                Err(fault) => errors.push(fault.into()),
+            }
+        }
+
+        stop.signal_reason = self.signals.reason();
+        (stop, errors)
+    }
+
+    fn into_conclusion(
+        self,
+        stop: &Stop,
+        errors: Vec<anyhow::Error>,
+        sink: LedgerSink,
+    ) -> Result<Conclusion<'a>, Fault> {
+        let interrupt = self.signals.next()?;
+        let mut connector = self.broker.connector(admin::RETRY_FOR, &interrupt, None)?;
+        // If the job was stopped early, do not make the user wait for a broker that is down.
+        if stop.verdict.is_none() {
+            connector = connector.without_retries();
+        }
+
+        Ok(Conclusion {
+            config: Some(admin_config(&connector, &self.job.name)?),
+            job: self.job,
+            lock: self.lock,
+            broker: self.broker,
+            started: self.started,
+            sink,
+            errors,
         })
     }
 }
@@ -306,18 +407,13 @@ fn count_with_workers(
         roster => roster?,
     };
     let leftovers = Leftovers::count(connection, name)?;
-    let has_consumers = leftovers.is_some_and(|it| it.consumers > 0);
-    Ok((
-        has_consumers || roster.is_some_and(|it| it.consumers > 0),
-        leftovers,
-    ))
+
+    let has_members = roster.unwrap_or_default().consumers > 0;
+    let has_consumers = leftovers.unwrap_or_default().consumers > 0;
+    Ok((has_members || has_consumers, leftovers))
 }
 
-/// Whether `error` says that no worker can start with this command line.
-fn prevents_start(error: &anyhow::Error) -> bool {
-    matches!(kind(error), Some(Kind::Config | Kind::NoHost))
-}
-
-fn kind(error: &anyhow::Error) -> Option<Kind> {
-    error.downcast_ref::<Fault>().map(|fault| fault.kind)
+fn kind_of(error: &anyhow::Error) -> Kind {
+    let fault = error.downcast_ref::<Fault>();
+    fault.map_or(Kind::Other, |fault| fault.kind)
 }

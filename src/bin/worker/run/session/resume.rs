@@ -15,81 +15,139 @@ use crate::run::job::record::environment::Needs;
 use crate::run::job::record::place::Place;
 use crate::run::job::record::transition::{Correction, Transition};
 use crate::run::job::record::word::display;
-use crate::run::job::store::Job;
+use crate::run::job::store::{Job, Lock};
 use crate::run::line::name::Name;
 use crate::run::line::request::Request;
+use crate::run::line::work::Work;
 use crate::run::output::joblog;
 use crate::run::output::summary::DELETED_OUTPUTS;
 use work_queue::base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use work_queue::cli::{Common, GivenOption};
 use work_queue::output::{Report, Verbosity};
+use work_queue::queues::QueueName;
 
 /// Continues the job that `request` selects. If `request` has a command, it replaces the job's command.
 pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
-    let select = |name| select_job(name, common, &request.given, report);
-    let selected = request.selected_job.as_ref().map(select).transpose()?;
-    let name = selected.as_ref().map(|(job, _)| job.name.clone());
-    let (name, common) = (
-        name.or(request.name.clone()),
-        selected.as_ref().map_or(common, |(_, common)| common),
-    );
-    choice::check_store(
-        name.as_ref(),
-        &Broker::offline(common, &request.given, report)?,
-        common,
-        report,
-    )?;
-    let broker = Broker::for_job(common, &request.given, report)?;
-    let (_handle, never) = interrupt_handle();
-    let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
-    let Choice {
-        job,
-        leftovers,
-        finished_since,
-    } = with_connection(&connector, report, |connection| match &name {
-        Some(name) => choice::named(name, &broker, connection, report),
-        None => choice::latest(&broker, connection, report),
-    })?;
-    let name = job.name.clone();
-    name.hint_as_job();
-    warn_about_changed_list(&job, &broker, report);
-    if job.record.has_succeeded() {
-        report_done(&job, leftovers.unwrap_or_default(), &broker, report);
+    let (name, common) = &select(request, common, report)?;
+    let (broker, choice) = find(name.as_ref(), request, common, report)?;
+    let leftovers = choice.leftovers;
+
+    if choice.job.record.has_succeeded() {
+        report_done(&choice.job, leftovers.unwrap_or_default(), &broker, report);
         return Ok(ExitCode::DONE);
     }
-    if let Some(newer) = finished_since.filter(|_| !job.is_running()) {
-        choice::announce_old_job(&job, &newer, report);
-    }
-    let lock = job.lock_with_note(report)?;
-    let (Some(lock), Some(mut job)) = (lock, job.reload()?) else {
-        return Err(broker.is_running(&job).into());
-    };
+
+    let (mut job, lock) = take_over(choice, &broker, report)?;
     let given = relocate(&mut job, &request.given)?;
-    if !job.record.list_directory().is_dir() {
-        return Err(directory_is_gone(&job, &broker).into());
-    }
-    if !working_directory().is_ok_and(|directory| job.record.continues_in(&directory)) {
+    if !is_in_directory(&job, &broker)? {
         drop(lock);
-        let call = ["run".into(), Name::Resume.with_value(name.as_str()).word];
+        let call = [
+            "run".into(),
+            Name::Resume.with_value(job.name.as_str()).word,
+        ];
         return Err(restart_in_directory(&job, &call, &given, &request.words, common).into());
     }
-    warn_about_changed_link(&job, report);
-    other_jobs::warn_if_superseded(&job, report);
-    destination::report_losses(&job, job.read_ledger()?.totals(), report);
+
+    warn_about_changes(&job, report)?;
     let Some(leftovers) = leftovers else {
         return Err(queue_is_gone(&job, &broker, report)?.into());
     };
+
     let earlier_options = job.record.options.clone();
     take_options(&mut job, request, &given, report)?;
+
     let signals = Signals::install()?;
     if leftovers.dead > 0 {
-        let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
-        let replay = Action::ReplayDead(Selection::default());
-        let mut silent = report.for_thread(Verbosity::Quiet);
-        admin::run(replay, &admin_config(&connector, &name)?, &mut silent)?;
+        replay_dead_letters(&job, &broker, &signals, report)?;
     }
+
     let origin = Origin::Resumed { earlier_options };
-    Session::new(job, lock, &broker, &signals).run(origin, report)
+    Session::new(job, lock, &broker, &signals).run(origin, None, report)
+}
+
+/// Returns the name of the job, if the request has one, and the options that lead to its broker.
+fn select(
+    request: &Request,
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<(Option<QueueName>, Common)> {
+    let Some(name) = &request.selected_job else {
+        return Ok((request.name.clone(), common.clone()));
+    };
+    let (job, common) = select_job(name, common, &request.given, report)?;
+    Ok((Some(job.name), common))
+}
+
+/// Opens the broker, and finds the job `name` on it, or else this directory's latest job.
+fn find(
+    name: Option<&QueueName>,
+    request: &Request,
+    common: &Common,
+    report: &Report,
+) -> anyhow::Result<(Broker, Choice)> {
+    let offline = Broker::offline(common, &request.given, report)?;
+    choice::check_store(name, &offline, common, report)?;
+
+    let broker = Broker::for_job(common, &request.given, report)?;
+    let (_handle, never) = interrupt_handle();
+    let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
+    let choice = with_connection(&connector, report, |connection| match name {
+        Some(name) => choice::named(name, &broker, connection, report),
+        None => choice::latest(&broker, connection, report),
+    })?;
+
+    choice.job.name.hint_as_job();
+    warn_about_changed_list(&choice.job, &broker, report);
+    Ok((broker, choice))
+}
+
+/// Locks the chosen job, and returns it with its current record. Fails if another process is running it.
+fn take_over(choice: Choice, broker: &Broker, report: &Report) -> Result<(Job, Lock), Fault> {
+    let job = choice.job;
+    if let Some(newer) = choice.finished_since {
+        if !job.is_running() {
+            choice::announce_old_job(&job, &newer, report);
+        }
+    }
+
+    let lock = job.lock_with_note(report)?;
+    job.reload()?
+        .zip(lock)
+        .ok_or_else(|| broker.is_running(&job))
+}
+
+/// Whether this process is in the directory in which `job` continues. Fails if that directory is gone.
+fn is_in_directory(job: &Job, broker: &Broker) -> Result<bool, Fault> {
+    if !job.record.list_directory().is_dir() {
+        return Err(directory_is_gone(job, broker));
+    }
+    Ok(working_directory().is_ok_and(|directory| job.record.continues_in(&directory)))
+}
+
+/// Warns of what has happened to the job's directory, line and output since its last run.
+fn warn_about_changes(job: &Job, report: &Report) -> Result<(), Fault> {
+    warn_about_changed_link(job, report);
+    other_jobs::warn_if_superseded(job, report);
+    destination::report_losses(job, job.read_ledger()?.totals(), report);
+    Ok(())
+}
+
+fn replay_dead_letters(
+    job: &Job,
+    broker: &Broker,
+    signals: &Signals,
+    report: &Report,
+) -> Result<(), Fault> {
+    let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+    let config = admin_config(&connector, &job.name)?;
+
+    let mut silent = report.for_thread(Verbosity::Quiet);
+    admin::run(
+        Action::ReplayDead(Selection::default()),
+        &config,
+        &mut silent,
+    )
+    .map(drop)
 }
 
 /// Gives the job the `given` options, and any command or job log of the `request`. Fails if no worker could start.
@@ -102,6 +160,7 @@ fn take_options(
     let unusable = |text| Fault::new(Kind::Config, text);
     let mut work = job.record.work();
     work.override_with(given);
+
     let mut correction = None;
     if request.has_command() {
         work.replace_command(&request.words).map_err(unusable)?;
@@ -112,13 +171,12 @@ fn take_options(
     } else {
         job.record.needs.check(&job.name)?;
     }
+
     let worker = work.worker(&[]).map_err(unusable)?;
-    let mut shown = job.record.clone();
-    shown.set_work(work.clone());
-    let line = [shown.typed_options(), shown.command].concat();
-    report.note(&format!("resuming job {}: {}", job.name, display(&line)));
+    announce(job, &work, report);
     // Check the program before dead letters are replayed, so that they keep their causes if it cannot run.
     worker.check_program()?;
+
     let joblog = joblog::for_session(request.output.joblog.as_deref(), &job.record, report)?;
     job.advance(Transition::Resumed {
         work,
@@ -127,9 +185,17 @@ fn take_options(
     })
 }
 
+fn announce(job: &Job, work: &Work, report: &Report) {
+    let mut shown = job.record.clone();
+    shown.set_work(work.clone());
+
+    let line = [shown.typed_options(), shown.command].concat();
+    report.note(&format!("resuming job {}: {}", job.name, display(&line)));
+}
+
 fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
     let source = job.record.source.as_ref();
-    let changed = source.and_then(|it| it.changed_file(&job.record.list_directory()));
+    let changed = source.and_then(|source| source.changed_file(&job.record.list_directory()));
     if let Some((file, line)) = changed.zip(broker.whole_line(job)) {
         report.warn_always(&format!(
             "{} has changed, but job {} keeps its earlier list; to use the new list: {line}",
@@ -146,7 +212,9 @@ fn warn_about_changed_link(job: &Job, report: &Report) {
         Some(workdir) => workdir,
         None => (record.place(), working_directory().unwrap_or_default()),
     };
-    let (earlier, now) = (place.latest(), Place::of(&path).latest());
+
+    let earlier = place.latest();
+    let now = Place::of(&path).latest();
     if earlier != now {
         report.warn_always(&format!(
             "the list of job {} is from {}, but {} now leads to {}, where the remaining inputs run; to use the earlier \
@@ -166,9 +234,10 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
         "job {name} is done: {}",
         display(&job.record.command)
     ));
-    if job.record.work().has(Name::Output) {
+    if job.record.output().is_some() {
         report.note(DELETED_OUTPUTS);
     }
+
     let added = leftovers.tasks + leftovers.dead;
     if added > 0 && !job.record.queues.has_stale_tasks {
         report.warn_always(&format!(
@@ -181,20 +250,19 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
 
 /// Handles a job whose queue no longer exists: prints its stored output, and returns the error to show to the user.
 fn queue_is_gone(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
-    let options = job.record.work().run_options();
-    let options = options.map_err(|text| Fault::new(Kind::Config, text))?;
-    let (_handle, never) = interrupt_handle();
-    let sink = LedgerSink::open(job, &options, None, &never, report)?;
+    let sink = LedgerSink::open_without_workers(job, report)?;
     sink.finish();
+    if let Some(fault) = sink.close() {
+        return Ok(fault);
+    }
+
     let text = format!("the queue of job `{}` is gone", job.name);
-    Ok(sink
-        .close()
-        .unwrap_or_else(|| match broker.whole_line(job) {
-            Some(line) => {
-                Fault::new(Kind::Queue, text + "; to run what is left:").with_commands(vec![line])
-            }
-            None => Fault::new(Kind::Queue, text),
-        }))
+    Ok(match broker.whole_line(job) {
+        Some(line) => {
+            Fault::new(Kind::Queue, text + "; to run what is left:").with_commands(vec![line])
+        }
+        None => Fault::new(Kind::Queue, text),
+    })
 }
 
 fn directory_is_gone(job: &Job, broker: &Broker) -> Fault {

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{
-    Fault, Kind, SignalEscalation, interrupt_handle, on_signal, sleep_until, spawn,
+    Fault, Kind, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, sleep_until, spawn,
 };
 use work_queue::new_task::{Filter, List};
 use work_queue::output::{Report, Verbosity};
@@ -26,8 +26,12 @@ const GRACE: Duration = Duration::from_secs(1);
 /// because of a memory alarm. A broker needs a few seconds to free memory by moving tasks to disk.
 const MEMORY_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The number of published tasks, and either the number of the job's inputs or the error that cut the list short.
-pub type Sent = (u64, Result<u64, Fault>);
+pub struct Sent {
+    /// The number of published tasks.
+    pub published: u64,
+    /// The number of the job's inputs, or the error that cut the list short.
+    pub inputs: Result<u64, Fault>,
+}
 
 pub struct Sending {
     result: Receiver<Sent>,
@@ -56,41 +60,32 @@ impl Sending {
         let signalled = on_signal(SignalEscalation::BESIDE_WORKER, move || {
             let _ = stop_at_signal.send(());
         })?;
-        let (handle, interrupt) = interrupt_handle();
-        let watch = broker.watch.clone();
-        spawn("list stop", move || {
-            let _ = requests.recv();
-            if !may_stall {
-                await_second_request(&requests, watch.as_ref());
-            }
-            drop(handle);
-        })?;
+        let interrupt = interrupt_on_request(requests, may_stall, broker.watch.clone())?;
         let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;
+
         report.detail("sending the list; the job cannot end before the list does");
         let progress = report.for_thread(Verbosity::Verbose);
-        let (mut job, mut report) = (job.clone(), report.for_thread(Verbosity::Normal));
+        let mut report = report.for_thread(Verbosity::Normal);
+        let mut job = job.clone();
         let (sender, result) = bounded(1);
+
         spawn("list", move || {
             let target = (work_queue(&job.name), job.record.batches().latest_number());
-            let record = || {
+            let on_end = || {
                 review.warn_about_changes();
                 let count = inputs.load(Ordering::SeqCst);
                 if may_stall {
                     sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
                 }
-                if job.record.queues.later_lists > 0 {
-                    sink.sync_list()?;
-                }
-                // The error is ignored, because the end of the run saves the record again and reports any error then.
-                let _ = job.advance(Transition::ListSent(count));
-                progress.detail("the list has ended; waiting for its outcomes");
-                sink.set_length(count);
-                Ok(())
+                record_end(&mut job, count, &sink, &progress)
             };
-            let (published, result) = list.send(target, filter, &connector, &mut report, record);
+            let (published, result) = list.send(target, filter, &connector, &mut report, on_end);
             review.finish(&job);
-            let _ = sender.send((published, result.map(|()| inputs.load(Ordering::SeqCst))));
+
+            let inputs = result.map(|()| inputs.load(Ordering::SeqCst));
+            let _ = sender.send(Sent { published, inputs });
         })?;
+
         Ok(Self {
             result,
             stop,
@@ -105,20 +100,54 @@ impl Sending {
     /// Waits for the sending thread, after the worker has ended. `has_result` says that `--halt` has ended the job
     /// successfully, in which case the rest of the input list is not sent.
     pub fn finish(self, has_result: bool, report: &Report) -> Sent {
-        let result = self.result.recv_timeout(GRACE).or_else(|_| {
-            if self.is_pipe || has_result {
-                let _ = self.stop.send(()).and_then(|()| self.stop.send(()));
-            } else {
-                report.note("sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops the \
-                    sending");
-            }
-            self.result.recv()
-        });
-        result.unwrap_or((
-            0,
-            Err(Fault::new(Kind::Other, "the sender has ended unexpectedly")),
-        ))
+        if let Ok(sent) = self.result.recv_timeout(GRACE) {
+            return sent;
+        }
+
+        if self.is_pipe || has_result {
+            let _ = self.stop.send(()).and_then(|()| self.stop.send(()));
+        } else {
+            report.note(
+                "sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops the sending",
+            );
+        }
+
+        self.result.recv().unwrap_or_else(|_| Sent {
+            published: 0,
+            inputs: Err(Fault::new(Kind::Other, "the sender has ended unexpectedly")),
+        })
     }
+}
+
+/// Records that the whole list has been sent, and that `job` now has `count` inputs.
+fn record_end(job: &mut Job, count: u64, sink: &LedgerSink, report: &Report) -> Result<(), Fault> {
+    if job.record.queues.later_lists > 0 {
+        sink.sync_list()?;
+    }
+    // The error is ignored, because the end of the run saves the record again and reports any error then.
+    let _ = job.advance(Transition::ListSent(count));
+
+    report.detail("the list has ended; waiting for its outcomes");
+    sink.set_length(count);
+    Ok(())
+}
+
+/// Returns a channel that disconnects when the sender must stop: at the first of the `requests` if the list is a pipe,
+/// and otherwise at the second.
+fn interrupt_on_request(
+    requests: Receiver<()>,
+    is_pipe: bool,
+    watch: Option<Watch>,
+) -> Result<WhenInterrupted, Fault> {
+    let (handle, interrupt) = interrupt_handle();
+    spawn("list stop", move || {
+        let _ = requests.recv();
+        if !is_pipe {
+            await_second_request(&requests, watch.as_ref());
+        }
+        drop(handle);
+    })?;
+    Ok(interrupt)
 }
 
 /// Waits for the next message on `requests`. Returns early if the private local broker that `watch` monitors has a

@@ -22,12 +22,14 @@ impl Signals {
         let first = on_signal(SignalEscalation::BESIDE_WORKER, move || {
             let _ = sender.send(());
         })?;
+
         let latest = Arc::default();
         for signal in [SIGHUP, SIGINT, SIGTERM] {
             let number = usize::try_from(signal).unwrap_or_default();
             // Registering fails only for an invalid signal.
             let _ = signal_hook::flag::register_usize(signal, Arc::clone(&latest), number);
         }
+
         Ok(Self { first, all, latest })
     }
 
@@ -43,8 +45,10 @@ impl Signals {
 
     /// Returns a channel that disconnects at the next signal.
     pub fn next(&self) -> Result<WhenInterrupted, Fault> {
-        let (all, (handle, interrupt)) = (self.all.clone(), interrupt_handle());
+        let all = self.all.clone();
         all.try_iter().for_each(drop);
+
+        let (handle, interrupt) = interrupt_handle();
         spawn("next signal", move || {
             let _ = all.recv();
             drop(handle);

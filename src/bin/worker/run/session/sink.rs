@@ -11,11 +11,10 @@ use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
 use crate::run::job::progress::other_workers::Others;
 use crate::run::job::progress::restarts::Restarts;
 use crate::run::job::store::Job;
-use crate::run::line::name::Name;
-use crate::run::line::options::RunOptions;
+use crate::run::line::call::CallOptions;
 use crate::run::output::failures::Failures;
 use crate::run::output::joblog::JobLog;
-use crate::run::output::stdout;
+
 use crate::run::output::summary::{Earlier, Observed};
 use crate::sink::{
     Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
@@ -25,7 +24,7 @@ use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use work_queue::base::{Fault, WhenInterrupted};
+use work_queue::base::{Fault, WhenInterrupted, interrupt_handle};
 use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
@@ -85,29 +84,31 @@ impl LedgerSink {
     /// Loads the stored outcomes of `job`, and opens their file for this run.
     pub fn open(
         job: &Job,
-        options: &RunOptions,
+        options: &CallOptions,
         joblog: Option<JobLog>,
         signal: &WhenInterrupted,
         report: &Report,
     ) -> Result<Self, Fault> {
         let (ledger, journal) = job.open_ledger()?;
-        let work = job.record.work();
-        let is_exempt = [Name::Output, Name::Lines, Name::JsonLines].map(|it| work.has(it));
-        let restarts = (!is_exempt.contains(&true))
-            .then(|| Restarts::open(job))
-            .flatten();
+
+        let command = &options.worker.command;
+        let restarts = if command.output().is_some() || command.is_persistent() {
+            None
+        } else {
+            Restarts::open(job)
+        };
         let observed = Observed {
             done_before: ledger.totals().inputs.done,
             ..Observed::default()
         };
+
+        let has_terminal = report.is_terminal() && !report.is_json();
         let settings = JobSettings {
             wants_attempts: joblog.is_some(),
             wants_starts: restarts.is_some(),
-            ..options.settings(
-                job.record.batches(),
-                report.is_terminal() && !report.is_json(),
-            )
+            ..options.run.settings(job.record.batches(), has_terminal)
         };
+
         let state = State {
             job: job.clone(),
             ledger,
@@ -118,7 +119,7 @@ impl LedgerSink {
             failures: Failures::default(),
             observed,
             restarts,
-            halting: Halting::new(options.halt()),
+            halting: Halting::new(options.run.halt()),
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),
             subscriber: None,
@@ -136,6 +137,13 @@ impl LedgerSink {
             settings,
             state: Arc::new(Mutex::new(state)),
         })
+    }
+
+    /// Like [`Self::open`], for a call that starts no worker and only prints stored output.
+    pub fn open_without_workers(job: &Job, report: &Report) -> Result<Self, Fault> {
+        let options = CallOptions::new(&job.record.work(), &[])?;
+        let (_handle, never) = interrupt_handle();
+        Self::open(job, &options, None, &never, report)
     }
 
     /// Prints the stored task outputs that need not wait for an earlier input.
@@ -156,19 +164,14 @@ impl LedgerSink {
     /// succeeded. `removed` describes the finished inputs that the caller has already left out.
     pub fn admit(&self, records: &mut VecDeque<ListRecord>, removed: &Removed) {
         let state = &mut *self.state();
-        let before = state.ledger.totals().inputs;
         let inherited = removed.inherited.iter();
         let inherited = inherited.map(|position| Entry::settled(*position, Ending::Done));
         let entries = inherited.chain(Entry::listed(records.iter().map(|record| record.number)));
+
         let length = removed.count + records.len() as u64;
         records.retain(|record| !state.ledger.has_succeeded(record.number));
-        let later = state.later.get_or_insert(Later {
-            length: 0,
-            earlier: Earlier { listed: 0, before },
-        });
-        later.earlier.before.done += removed.inherited.len() as u64;
-        later.length += length;
-        later.earlier.listed += length - records.len() as u64;
+        state.count_listed(length, records.len() as u64, removed);
+
         state.update(|state| {
             for entry in entries {
                 state.journal.append(&entry, &Output::default())?;
@@ -204,6 +207,7 @@ impl LedgerSink {
         state.ledger.set_length(length);
         state.check_halting();
         state.announce_if_complete();
+
         if let Some((_, wake)) = &state.subscriber {
             wake();
         }
@@ -232,7 +236,8 @@ impl LedgerSink {
 
     /// Returns the reason and the exit code if `--halt` has applied.
     pub fn halted(&self) -> Option<Halted> {
-        self.state().halting.halted()
+        let state = self.state();
+        state.halting.halted(state.observed.tally.results())
     }
 
     pub fn failures(&self) -> Failures {
@@ -276,6 +281,7 @@ impl LedgerSink {
     pub fn close(&self) -> Option<Fault> {
         let state = &mut *self.state();
         state.print_remaining_errors();
+
         let closed = state.journal.close(&state.ledger);
         let failure = closed.err().map(|error| state.job.cannot_write(&error));
         state.fault.take().or(failure)
@@ -296,11 +302,14 @@ impl OutcomeSink for LedgerSink {
     }
 
     fn subscribe(&self, wake: Waker) -> Receiver<Notice> {
-        let (mut state, (sender, notices)) = (self.state(), unbounded());
+        let mut state = self.state();
+        let (sender, notices) = unbounded();
         for positions in state.ledger.failed_earlier().chunks(MAX_RANGES) {
             let _ = sender.send(Notice::FailedEarlier(positions.to_vec()));
         }
-        (state.subscriber, state.was_complete) = (Some((sender, wake)), false);
+
+        state.subscriber = Some((sender, wake));
+        state.was_complete = false;
         state.announce_if_complete();
         notices
     }
@@ -311,6 +320,7 @@ impl OutcomeSink for LedgerSink {
         if state.is_closed {
             return Receipt::Pending;
         }
+
         state.check_halting();
         state.announce_if_complete();
         Receipt::Recorded
@@ -325,27 +335,10 @@ impl OutcomeSink for LedgerSink {
                     restarts.on_start(*position, input);
                 }
             }
-            Progress::Hosts(fates) => state.observed.hosts.extend(fates),
+            Progress::Hosts(fates) => state.observed.tally.hosts.extend(fates),
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke(positions)),
-            Progress::Retry(input, failure) => {
-                // Print the failed attempt's stderr and drop its buffered lines now, or they would pile up for all
-                // inputs that wait for a retry.
-                let earlier = failure.as_ref().and_then(|_| state.unprinted.remove(input));
-                for output in earlier.iter().chain([output]) {
-                    stdout::print_stderr(&state.report, &output.stderr);
-                }
-                if let Some(count) = state.unannounced_retries.take_if(|_| failure.is_some()) {
-                    state.report.note(&format!(
-                        "a failed command starts again from the beginning, up to {count} times; \
-                         if it must not run twice, add --retries 0"
-                    ));
-                }
-                if let Some((position, failure)) = input.zip(failure.as_ref()) {
-                    state.failures.on_retry(position, failure);
-                    state.on_verdict(position);
-                }
-            }
+            Progress::Retry(input, failure) => state.on_retry(*input, failure.as_deref(), output),
         }
     }
 }

@@ -54,13 +54,16 @@ pub fn start(request: &Request, common: &Common, report: &mut Report) -> anyhow:
         report.note(NO_INPUT);
         return Ok(ExitCode::DONE);
     };
+
     let review = Review::new(Repeats::default(), Changes::new(&record), report);
     let list = OpenList::open(list, request.output.keeps_order, report)?;
     let feed = list.into_feed(Matcher::default(), review);
+
     if request.is_dry_run {
         let ledger = Ledger::new(Order::AsFinished);
         return print_commands(&plan, feed.into_work(&ledger, report));
     }
+
     let name = request.name.clone();
     let new = NewJob {
         name: name.as_ref(),
@@ -75,10 +78,13 @@ pub fn start(request: &Request, common: &Common, report: &mut Report) -> anyhow:
 /// Checks the command line, and returns the record that a new job would get from it.
 pub fn prepare(request: &Request, report: &Report) -> Result<(Plan, Record), Fault> {
     let plan = Plan::new(request).map_err(|text| Fault::new(Kind::Config, text))?;
-    plan.warnings.iter().for_each(|text| report.warn(text));
+    for text in &plan.warnings {
+        report.warn(text);
+    }
     if !request.is_dry_run {
         plan.worker.check_program()?;
     }
+
     let directory = working_directory()?;
     let mut record = Record {
         started_ms: now_ms(),
@@ -104,46 +110,71 @@ impl NewJob<'_> {
         common: &Common,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        self.record.joblog = request
-            .output
-            .joblog
-            .as_deref()
-            .map(joblog::checked)
-            .transpose()?;
-        let (record, program) = (&self.record, self.plan.work.program());
-        let broker = Broker::for_new_job(common, &request.given, report)?;
-        crowding::check_room(&broker, report)?;
-        if self.plan.work.runs_inputs() && !broker.is_private {
-            report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
-        }
+        let joblog = request.output.joblog.as_deref();
+        self.record.joblog = joblog.map(joblog::checked).transpose()?;
+
+        let broker = self.choose_broker(request, common, report)?;
         let signals = Signals::install()?;
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+
         let earlier = broker.store.jobs();
         let (job, lock) = with_connection(&connector, report, |connection| {
-            let mut create =
-                |name: &QueueName| create(&request.work_queue(name), record, &broker, connection);
-            let created = if let Some(name) = self.name {
-                create(name)?.ok_or_else(|| is_taken(name, &broker))?
-            } else {
-                let names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
-                let mut names = names.filter(|name| !is_job(name));
-                let created = names.find_map(|name| create(&name).transpose());
-                created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")))?
-            };
-            if !record.keeps_ledger {
-                note_unfinished(&earlier, record, &broker, connection, report);
+            let created = self.create_job(request, &broker, connection)?;
+            if !self.record.keeps_ledger {
+                note_unfinished(&earlier, &self.record, &broker, connection, report);
             }
             Ok(created)
         })?;
-        self.line_lock.into_iter().for_each(LineLock::release);
+        if let Some(line_lock) = self.line_lock {
+            line_lock.release();
+        }
         job.name.hint_as_job();
-        let mut silent = report.for_thread(Verbosity::Quiet);
+
         let session = Session::new(job, lock, &broker, &signals);
-        let prune = || prune(&earlier, &connector, &mut silent);
-        let ((), code) = concurrently(prune, || {
-            session.run(Origin::New(Box::new(self.feed)), report)
-        });
+        let mut silent = report.for_thread(Verbosity::Quiet);
+        let ((), code) = concurrently(
+            || prune(&earlier, &connector, &mut silent),
+            || session.run(Origin::New, Some(self.feed), report),
+        );
         code
+    }
+
+    fn choose_broker(
+        &self,
+        request: &Request,
+        common: &Common,
+        report: &Report,
+    ) -> anyhow::Result<Broker> {
+        let broker = Broker::for_new_job(common, &request.given, report)?;
+        crowding::check_room(&broker, report)?;
+
+        if self.plan.work.runs_inputs() && !broker.is_private {
+            report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
+        }
+        Ok(broker)
+    }
+
+    /// Creates the job under the name that the user has chosen, or else under a random name.
+    fn create_job(
+        &self,
+        request: &Request,
+        broker: &Broker,
+        connection: &mut Connection,
+    ) -> Result<(Job, Lock), Fault> {
+        if let Some(name) = self.name {
+            let created = create(&request.work_queue(name), &self.record, broker, connection)?;
+            return created.ok_or_else(|| is_taken(name, broker));
+        }
+
+        let program = self.plan.work.program();
+        let names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
+        for name in names.filter(|name| !is_job(name)) {
+            let queue = request.work_queue(&name);
+            if let Some(created) = create(&queue, &self.record, broker, connection)? {
+                return Ok(created);
+            }
+        }
+        Err(Fault::new(Kind::Queue, "no unused name was found"))
     }
 }
 
@@ -164,6 +195,7 @@ fn note_unfinished(
     else {
         return;
     };
+
     let name = &job.name;
     if job.is_running() {
         return report.note(&format!(
@@ -172,7 +204,8 @@ fn note_unfinished(
     }
     if let Ok(Some(Leftovers { tasks, dead, .. })) = Leftovers::count(connection, name) {
         if tasks + dead > 0 {
-            let (inputs, hint) = (counted(tasks + dead, "input"), broker.resume_hint(name));
+            let inputs = counted(tasks + dead, "input");
+            let hint = broker.resume_hint(name);
             report.note(&format!(
                 "starting a new job; job {name} still has {inputs}; to continue that job instead: {hint}"
             ));
@@ -194,6 +227,7 @@ fn create(
     if inspect_briefly(connection, name.as_str())?.is_some() {
         return Ok(None);
     }
+
     // Treat the name as in use if any of these auxiliary queues is left from a deleted queue of that name. They would
     // bring the old queue's tasks or its paused state into the new job.
     let leftovers = [
@@ -211,6 +245,7 @@ fn create(
             _ => {}
         }
     }
+
     // The record is created first, so that no queue is ever without a record.
     let Some((job, lock)) = broker.store.create(name, record.clone())? else {
         return Ok(None);
@@ -230,9 +265,10 @@ fn random_name(program: &OsStr) -> Option<QueueName> {
         .to_string_lossy();
     let letters = stem
         .chars()
-        .filter(|c| c.is_ascii_alphanumeric() || *c == '_');
+        .filter(|letter| letter.is_ascii_alphanumeric() || *letter == '_');
     let stem: String = letters.take(MAX_NAME_LENGTH).collect();
     let stem = if stem.is_empty() { "job" } else { &stem };
+
     let [.., high, low] = uuid::Uuid::now_v7().into_bytes();
     format!("{stem}-{high:02x}{low:02x}").parse().ok()
 }
@@ -256,6 +292,7 @@ fn is_taken(name: &QueueName, broker: &Broker) -> Fault {
             vec![format!("{prefix}{delete}")],
         )
     };
+
     let text = format!("the name `{name}` is in use; choose another, {advice}:");
     Fault::new(Kind::Queue, text).with_commands(commands)
 }

@@ -1,11 +1,13 @@
 //! Prints each task's output or stores it for later, records the outcome on disk, and halts the job if a write fails.
 
-use super::State;
+use super::{Later, State};
 use crate::run::job::destination;
 use crate::run::job::ledger::format::Size;
+use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Room, Step};
 use crate::run::output::stdout;
-use crate::sink::{Ending, Halt, Notice, Output, TaskOutcome};
+use crate::run::output::summary::Earlier;
+use crate::sink::{Ending, Failure, Halt, Notice, Output, TaskOutcome};
 use std::io;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, sleep_until};
@@ -22,6 +24,7 @@ impl State {
         if self.is_closed {
             return;
         }
+
         let (error, halt) = match change(self).map(|()| self.journal.maintain(&self.ledger)) {
             Ok(Room::Enough) => return,
             Ok(Room::Low(error)) => (error, Halt::Drain),
@@ -34,53 +37,145 @@ impl State {
         self.fail(halt, self.job.cannot_write(&error));
     }
 
+    /// Counts `length` further inputs of the job's new list, of which `to_run` have not succeeded.
+    pub(super) fn count_listed(&mut self, length: u64, to_run: u64, removed: &Removed) {
+        let before = self.ledger.totals().inputs;
+        let later = self.later.get_or_insert(Later {
+            length: 0,
+            earlier: Earlier { listed: 0, before },
+        });
+
+        later.length += length;
+        later.earlier.listed += length - to_run;
+        later.earlier.before.done += removed.inherited.len() as u64;
+    }
+
     pub(super) fn record(&mut self, outcome: &TaskOutcome, output: &Output) -> io::Result<()> {
         let position = self.ledger.position(outcome.position);
-        let earlier = self.unprinted.remove(&outcome.position);
-        let joined = earlier.map(|mut lines| lines.append(output).map(|()| lines));
-        let joined = joined.transpose()?;
+        let joined = self.join_unprinted(outcome.position, output)?;
         let output = joined.as_ref().unwrap_or(output);
+
         let step = self.ledger.step(position);
         if step == Step::Discard {
             self.on_verdict(position);
             return Ok(());
         }
-        self.observed.up_to_date += u64::from(outcome.is_up_to_date);
-        let entry = match step {
-            Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
-            _ => Entry::Held(position, Some(outcome.ending)),
+
+        let entry = self.print_or_hold(step, position, outcome, output);
+        self.store(&entry, position, outcome, output)?;
+        self.count(position, outcome);
+
+        self.print_due()?;
+        self.print_due_lines();
+        Ok(())
+    }
+
+    /// Returns the buffered lines of `input` followed by `output`, or `None` if there are no such lines.
+    fn join_unprinted(
+        &mut self,
+        input: Option<u64>,
+        output: &Output,
+    ) -> io::Result<Option<Output>> {
+        let Some(mut lines) = self.unprinted.remove(&input) else {
+            return Ok(None);
         };
+        lines.append(output)?;
+        Ok(Some(lines))
+    }
+
+    /// Prints `output` if `step` allows it, and returns the entry that says whether it was printed.
+    fn print_or_hold(
+        &mut self,
+        step: Step,
+        position: u64,
+        outcome: &TaskOutcome,
+        output: &Output,
+    ) -> Entry {
+        let is_printed = step == Step::Print && self.print(output);
+        if is_printed {
+            Entry::settled(position, outcome.ending)
+        } else {
+            Entry::Held(position, Some(outcome.ending))
+        }
+    }
+
+    /// Writes an outcome to the job log and to the journal, and applies it to the ledger.
+    fn store(
+        &mut self,
+        entry: &Entry,
+        position: u64,
+        outcome: &TaskOutcome,
+        output: &Output,
+    ) -> io::Result<()> {
         self.log(position, outcome, output);
-        self.journal.append(&entry, output)?;
+        self.journal.append(entry, output)?;
         self.on_verdict(position);
+
         // If stdout can no longer be written, the task's output has been stored for the job's next run. Print the
         // stderr part now anyway, because the job may never be resumed. If it is, that stderr is printed a second time.
         if !self.ledger.has_stdout() {
             stdout::print_stderr(&self.report, &output.stderr);
-        } else if let (Entry::Held(..), Some(failure)) = (&entry, &outcome.failure) {
-            if failure.has_stderr {
-                self.held_errors.insert(position);
-                let text = format!(
-                    "the output of `{}` follows in its turn; the input has failed: {}",
-                    failure.input, failure.error
-                );
-                self.report.note(&text);
+        } else if let (Entry::Held(..), Some(failure)) = (entry, &outcome.failure) {
+            self.note_held_failure(position, failure);
+        }
+
+        self.ledger.apply(entry);
+        Ok(())
+    }
+
+    fn note_held_failure(&mut self, position: u64, failure: &Failure) {
+        if failure.has_stderr {
+            self.held_errors.insert(position);
+            self.report.note(&format!(
+                "the output of `{}` follows in its turn; the input has failed: {}",
+                failure.input, failure.error
+            ));
+        }
+    }
+
+    /// Counts an outcome for the summary and for `--halt`.
+    fn count(&mut self, position: u64, outcome: &TaskOutcome) {
+        self.observed.tally.count(outcome);
+        let failure = outcome.failure.as_deref();
+        let recovery = self.failures.on_outcome(position, failure);
+
+        // Report the recovery only under `--quiet`. Otherwise, the failed attempt has already been logged.
+        if let Some(text) = recovery {
+            if self.report.is_quiet() && outcome.ending.is_success() {
+                self.report.warn_always(&text);
             }
         }
-        self.ledger.apply(&entry);
-        let recovered = self
-            .failures
-            .on_outcome(position, outcome.failure.as_deref());
-        // Report the recovery only under `--quiet`. Otherwise, the failed attempt has already been logged.
-        if let Some(text) =
-            recovered.filter(|_| self.report.is_quiet() && outcome.ending.is_success())
-        {
-            self.report.warn_always(&text);
+    }
+
+    /// Handles an attempt after which `input` runs again. `failure` is `None` if the attempt was interrupted.
+    pub(super) fn on_retry(
+        &mut self,
+        input: Option<u64>,
+        failure: Option<&Failure>,
+        output: &Output,
+    ) {
+        let Some(failure) = failure else {
+            return stdout::print_stderr(&self.report, &output.stderr);
+        };
+
+        // Print the failed attempt's stderr and drop its buffered lines now, or they would pile up for all inputs that
+        // wait for a retry.
+        if let Some(lines) = self.unprinted.remove(&input) {
+            stdout::print_stderr(&self.report, &lines.stderr);
         }
-        self.halting.count(outcome.ending);
-        self.print_due()?;
-        self.print_due_lines();
-        Ok(())
+        stdout::print_stderr(&self.report, &output.stderr);
+
+        if let Some(count) = self.unannounced_retries.take() {
+            self.report.note(&format!(
+                "a failed command starts again from the beginning, up to {count} times; \
+                 if it must not run twice, add --retries 0"
+            ));
+        }
+
+        if let Some(position) = input {
+            self.failures.on_retry(position, failure);
+            self.on_verdict(position);
+        }
     }
 
     /// Revokes the successes of the inputs at `positions`, for which a persistent command may have given wrong replies.
@@ -97,7 +192,7 @@ impl State {
         self.print_due()
     }
 
-    pub(super) fn on_verdict(&mut self, position: u64) {
+    fn on_verdict(&mut self, position: u64) {
         if let Some(restarts) = &mut self.restarts {
             restarts.on_verdict(position);
         }
@@ -130,8 +225,12 @@ impl State {
     /// Halts the job if the threshold of `--halt` is reached, unless the job is already complete.
     pub(super) fn check_halting(&mut self) {
         let listed = |all| self.later.as_ref().map_or(all, |later| later.length);
-        let halt = self.halting.check(self.ledger.length().map(listed));
-        if let Some(halt) = halt.filter(|_| !self.is_complete()) {
+        let length = self.ledger.length().map(listed);
+
+        let Some(halt) = self.halting.check(self.observed.tally.results(), length) else {
+            return;
+        };
+        if !self.is_complete() {
             self.halt(halt);
         }
     }
@@ -159,6 +258,7 @@ impl State {
                 return false;
             }
         }
+
         stdout::print_stderr(&self.report, &output.stderr);
         true
     }
@@ -169,6 +269,7 @@ impl State {
             if !self.has_printed && has_stdout(self.journal.held(position)?.1) {
                 self.before_output();
             }
+
             let (mut output, size) = self.journal.held(position)?;
             let printed = stdout::print_held(&self.report, &mut output, size);
             drop(output);
@@ -176,6 +277,7 @@ impl State {
                 self.lose_stdout(&error);
                 break;
             }
+
             self.held_errors.remove(&position);
             let entry = Entry::settled(position, ending);
             self.journal.append(&entry, &Output::default())?;
@@ -193,17 +295,21 @@ impl State {
                 stdout::print_held_stderr(&self.report, &mut output, size);
             }
         }
+
         for (_, lines) in self.unprinted.drain() {
             stdout::print_stderr(&self.report, &lines.stderr);
         }
     }
 
     fn before_output(&mut self) {
-        if !std::mem::replace(&mut self.has_printed, true) {
-            destination::remember(&self.job, self.ledger.totals());
-            if self.warns_about_overwriting {
-                destination::warn_about_overwriting(&self.report);
-            }
+        if self.has_printed {
+            return;
+        }
+        self.has_printed = true;
+
+        destination::remember(&self.job, self.ledger.totals());
+        if self.warns_about_overwriting {
+            destination::warn_about_overwriting(&self.report);
         }
     }
 
@@ -216,6 +322,7 @@ impl State {
         if self.report.is_terminal() {
             return;
         }
+
         if fault.kind != Kind::StdoutClosed {
             self.fail(Halt::Drain, fault);
         } else if sleep_until(Instant::now() + SIGNAL_DELAY, &self.signal).is_ok() {
@@ -229,6 +336,7 @@ impl State {
             let text = format!("{fault}; starting no further input");
             self.report.warn_always(&text);
         }
+
         self.fault.get_or_insert(fault);
         self.halt(halt);
     }
@@ -245,7 +353,8 @@ impl State {
     }
 
     pub(super) fn announce_if_complete(&mut self) {
-        if self.is_complete() && !std::mem::replace(&mut self.was_complete, true) {
+        if self.is_complete() && !self.was_complete {
+            self.was_complete = true;
             self.notify(Notice::Complete);
         }
     }

@@ -1,0 +1,36 @@
+//! Counts the outcomes that the workers of this call have reported. The ledger counts those of the whole job.
+
+use crate::sink::{Ending, HostFates, TaskOutcome};
+use work_queue::new_task::ResultCounts;
+
+#[derive(Clone, Default)]
+pub struct Tally {
+    /// The number of inputs whose command has run and succeeded.
+    pub done: u64,
+    /// The number of inputs that count as successes without having run, because their `--output` file was up to date.
+    pub up_to_date: u64,
+    pub failed: u64,
+    /// The number of inputs that were given up although no attempt has failed here.
+    pub abandoned: u64,
+    pub hosts: HostFates,
+}
+
+impl Tally {
+    pub fn count(&mut self, outcome: &TaskOutcome) {
+        let counter = match outcome.ending {
+            _ if outcome.is_up_to_date => &mut self.up_to_date,
+            Ending::Done | Ending::Retried => &mut self.done,
+            Ending::Dead | Ending::Discarded if outcome.failure.is_some() => &mut self.failed,
+            Ending::Dead | Ending::Discarded => &mut self.abandoned,
+        };
+        *counter += 1;
+    }
+
+    /// Returns the counts that `--halt` compares with its threshold.
+    pub fn results(&self) -> ResultCounts {
+        ResultCounts {
+            done: self.done + self.up_to_date,
+            failed: self.failed + self.abandoned,
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Decides how a run ends: its exit code, the change to the job's record, and what to delete. No I/O.
+
+use super::Origin;
+use super::halting::Halted;
+use crate::observe::Leftovers;
+use crate::run::job::progress::figures::{Figures, State};
+use crate::run::job::record::End;
+use crate::run::job::record::transition::Outcome;
+use work_queue::base::{ExitCode, Fault, Kind};
+
+/// The evidence that a job is finished.
+#[derive(Clone, Copy, Default)]
+pub struct Verdict {
+    /// The counts of the job's queue, if `worker run` fetched them to confirm that no task is left. `None` if it relied
+    /// on the workers to detect the end of the job.
+    pub leftovers: Option<Leftovers>,
+    /// Whether a persistent command may have given wrong replies, so that the job's successes cannot be trusted.
+    pub is_doubtful: bool,
+}
+
+/// How the workers and the sender of a run have stopped.
+#[derive(Default)]
+pub struct Stop {
+    /// The evidence that the job is finished, or `None` if the workers stopped before the end of the job.
+    pub verdict: Option<Verdict>,
+    pub halted: Option<Halted>,
+    pub signal_reason: Option<&'static str>,
+    /// Whether no worker could start with the job's command line.
+    pub cannot_start: bool,
+    /// Whether the run had a list to send, and has published no task.
+    pub has_sent_nothing: bool,
+}
+
+impl Stop {
+    /// Whether `--halt` has stopped the job with a success.
+    pub fn has_result(&self) -> bool {
+        self.halted.as_ref().is_some_and(Halted::is_success)
+    }
+}
+
+/// What has gone wrong in a run, apart from failed inputs.
+#[derive(Default)]
+pub struct Errors {
+    /// The first error from running the tasks or from sending the list.
+    pub first: Option<Kind>,
+    /// The exit code of the first error that the user sees. It does not follow from `first` if that error is only a
+    /// symptom of losing the private broker.
+    pub code: Option<ExitCode>,
+    /// Why an outcome could not be printed, logged or stored.
+    pub of_sink: Option<Fault>,
+}
+
+/// Everything that the ending of a run depends on.
+pub struct Facts {
+    pub origin: Origin,
+    pub stop: Stop,
+    pub errors: Errors,
+    /// False if every input had already succeeded, so that the run did not contact the broker.
+    pub has_used_broker: bool,
+    pub figures: Result<Figures, Fault>,
+    /// The number of the job's inputs that have succeeded.
+    pub successes: u64,
+    /// The number of inputs whose success this run has revoked.
+    pub suspects: u64,
+}
+
+/// Why a job that this run has created is not worth keeping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deletion {
+    /// Its list was empty. The job stays if its queue has got a task from elsewhere.
+    Empty,
+    /// No worker could start with its command line, so the user will correct the line instead of resuming the job.
+    Mistyped,
+}
+
+pub struct RunEnding {
+    pub code: ExitCode,
+    /// The job's figures for the summary.
+    pub figures: Result<Figures, Fault>,
+    /// The change to the job's record, which is saved unless the job has been deleted.
+    pub outcome: Outcome,
+    pub deletion: Option<Deletion>,
+}
+
+pub fn decide(facts: &Facts) -> RunEnding {
+    let end = facts.end();
+
+    let mut figures = facts.figures.clone();
+    if let (Ok(figures), Some(End::Failed)) = (&mut figures, end) {
+        figures.state = State::Failed;
+    }
+
+    RunEnding {
+        code: facts.exit_code(figures.as_ref()),
+        figures,
+        outcome: facts.outcome(end),
+        deletion: facts.deletion(),
+    }
+}
+
+impl Facts {
+    /// Returns how the job has ended for good, or `None` if it can be resumed.
+    fn end(&self) -> Option<End> {
+        let verdict = self.stop.verdict?;
+        let figures = self.figures.as_ref().ok()?;
+
+        if figures.state != State::Done || self.errors.of_sink.is_some() {
+            None
+        } else if verdict.is_doubtful {
+            Some(End::Failed)
+        } else {
+            Some(End::Succeeded)
+        }
+    }
+
+    fn exit_code(&self, figures: Result<&Figures, &Fault>) -> ExitCode {
+        if let Some(fault) = &self.errors.of_sink {
+            return fault.exit_code();
+        }
+        if let Some(code) = self.errors.code {
+            return code;
+        }
+        if let Some(halted) = &self.stop.halted {
+            return halted.code;
+        }
+
+        match (self.stop.verdict, figures) {
+            (None, _) => ExitCode::NOT_ACCEPTED,
+            (Some(_), Err(fault)) => fault.exit_code(),
+            (Some(_), Ok(figures)) => figures.state.exit_code(),
+        }
+    }
+
+    fn outcome(&self, end: Option<End>) -> Outcome {
+        // The record must not claim results that may not be on disk.
+        let successes = match self.errors.of_sink {
+            None => Some(self.successes),
+            Some(_) => None,
+        };
+        let stale_tasks = match self.stop.verdict {
+            Some(verdict) if self.has_used_broker => {
+                Some(verdict.leftovers.unwrap_or_default().tasks)
+            }
+            _ => None,
+        };
+        let earlier_options = match &self.origin {
+            Origin::Resumed { earlier_options } if self.stop.cannot_start => {
+                Some(earlier_options.clone())
+            }
+            _ => None,
+        };
+
+        Outcome {
+            end,
+            successes,
+            stale_tasks,
+            earlier_options,
+            stop_reason: self.stop_reason(),
+        }
+    }
+
+    /// Returns the reason to record if the run stopped early.
+    fn stop_reason(&self) -> Option<String> {
+        let is_early = self.stop.verdict.is_none();
+        let of_sink = self.errors.of_sink.as_ref().map(|fault| fault.kind);
+        let error = of_sink.or(self.errors.first);
+
+        match (self.stop.signal_reason, error, &self.stop.halted) {
+            (Some(reason), ..) if is_early => Some(reason.to_owned()),
+            (_, Some(kind), _) => Some(error_reason(kind).to_owned()),
+            (.., Some(halted)) => Some(format!("{} (--halt)", halted.reason)),
+            _ if is_early => Some("it was told to stop early".to_owned()),
+            _ => None,
+        }
+    }
+
+    fn deletion(&self) -> Option<Deletion> {
+        if !matches!(self.origin, Origin::New) {
+            None
+        } else if self.stop.cannot_start && self.is_untouched() {
+            Some(Deletion::Mistyped)
+        } else if self.stop.has_sent_nothing {
+            Some(Deletion::Empty)
+        } else {
+            None
+        }
+    }
+
+    /// Whether the job is known to have no outcome.
+    fn is_untouched(&self) -> bool {
+        let Ok(figures) = &self.figures else {
+            return false;
+        };
+        figures.done + figures.dead + figures.discarded + self.suspects == 0
+    }
+}
+
+/// Describes an error for the job's record. Its own text is not recorded, because it may contain an input or an
+/// address.
+fn error_reason(kind: Kind) -> &'static str {
+    match kind {
+        Kind::StdoutClosed => "its stdout was closed",
+        Kind::InputOutput => "a file could not be read or written",
+        Kind::Lost | Kind::Unreachable | Kind::Unavailable => "its broker was lost",
+        _ => "of an error",
+    }
+}
+
+#[cfg(test)]
+mod tests;
