@@ -33,12 +33,14 @@ impl Connection {
         if self.stalls.pending().contains_key(subject) {
             return None;
         }
+
         let timeout = if self.has_stalls() {
             TIMEOUT_DURING_STALL
         } else {
             TIMEOUT
         };
         let timeout = timeout + self.round_trip() * ROUND_TRIPS;
+
         let mut shared = self.share();
         let running = Arc::new(());
         let thread = Arc::downgrade(&running);
@@ -47,9 +49,11 @@ impl Connection {
             drop(running);
             result
         });
+
         if result.is_none() {
             self.stalls.pending().insert(subject.to_owned(), thread);
         }
+
         result
     }
 

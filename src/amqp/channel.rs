@@ -87,9 +87,11 @@ impl Channel {
                 tag,
             },
         };
+
         if self.ack_mode.get() == AckMode::Manual {
             self.unsettled.borrow_mut().insert(tag, delivery);
         }
+
         received
     }
 
@@ -127,6 +129,7 @@ impl Channel {
             .into_iter()
             .filter(|token| token.channel == self.epoch);
         let frames = coalesce_acks(&mut self.unsettled.borrow_mut(), own.map(|token| token.tag));
+
         let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         for Ack { delivery, multiple } in frames {
             if multiple {
@@ -146,6 +149,7 @@ impl Channel {
         let Some(delivery) = self.unsettled.borrow_mut().remove(&token.tag) else {
             return Ok(());
         };
+
         let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         Ok(delivery.nack(self.client()?, true)?)
     }
@@ -170,6 +174,7 @@ impl Channel {
         let mut unsettled = self.unsettled.borrow_mut();
         let later = unsettled.split_off(&(last.tag + 1));
         let mut settled = std::mem::replace(&mut *unsettled, later);
+
         let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         if let Some((_, last)) = settled.pop_last() {
             last.nack_multiple(self.client()?, true)?;
@@ -206,11 +211,13 @@ impl Drop for Channel {
         let Some(client) = self.client.take() else {
             return;
         };
+
         if self.closes_in_background {
             let rest = Self::new(client, Arc::clone(&self.kill_switch)).into_background();
             let _ = spawn("close", move || drop(rest));
             return;
         }
+
         let _guard = self.guard(CLOSE_TIMEOUT);
         drop(client);
     }
@@ -245,10 +252,12 @@ impl Burst<'_> {
     ) -> Result<(), Fault> {
         check_name(exchange)?;
         check_name(routing_key)?;
+
         let publish = Publish {
             mandatory: true,
             ..Publish::with_properties(body, routing_key, properties.into_inner())
         };
+
         let gate = &self.channel.kill_switch.wire.gate;
         if self.count % MESSAGES_PER_WRITE == 0 {
             if self.count > 0 {
@@ -257,6 +266,7 @@ impl Burst<'_> {
             }
             gate.close();
         }
+
         self.count += 1;
         Ok(self.channel.client()?.basic_publish(exchange, publish)?)
     }

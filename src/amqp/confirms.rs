@@ -91,10 +91,12 @@ impl Channel {
         let client = self.client()?;
         let confirms = client.listen_for_publisher_confirms()?;
         let returns = client.listen_for_returns()?;
+
         // Delay the next write briefly, so that the request to enable confirms shares a network packet with any publish
         // that follows immediately. This saves work, because an extra packet costs the broker as much as a message.
         self.kill_switch.wire.gate.close();
         client.enable_publisher_confirms_nowait()?;
+
         Ok(Confirms {
             channel: self,
             receiver: confirms,
@@ -138,6 +140,7 @@ impl Connection {
         channel
             .burst(timeout)
             .publish_through(exchange, queue, properties, body)?;
+
         let deadline = Instant::now() + timeout;
         let mut is_routed = true;
         let mut alarm = None;
@@ -157,23 +160,19 @@ impl Connection {
             }
         };
         drop(confirms);
+
         if let Some(reason) = alarm {
             // While the broker blocks the connection, the channel cannot be closed, so abort the connection instead.
             self.abort();
             let text = format!("the broker accepts no messages for now ({reason})");
             return Err(Fault::new(Kind::NotAccepted, text));
         }
-        let close_reason = channel.close_reason().filter(|_| is_lost);
-        let kind = if is_lost {
-            Kind::Lost
-        } else {
-            Kind::NotAccepted
-        };
-        let text = format!(
-            "the broker did not confirm a message to queue `{}`",
-            escape(queue.as_bytes())
-        );
-        Err(close_reason.unwrap_or_else(|| Fault::new(kind, text)))
+
+        let close_reason = channel.close_reason();
+        if is_lost {
+            return Err(close_reason.unwrap_or_else(|| unconfirmed(Kind::Lost, queue)));
+        }
+        Err(unconfirmed(Kind::NotAccepted, queue))
     }
 }
 
@@ -198,6 +197,7 @@ impl Confirms<'_> {
             if std::mem::take(&mut self.is_cancelled) {
                 return ConfirmsEvent::ConsumerCancelled;
             }
+
             let timeout = deadline.saturating_duration_since(Instant::now());
             let is_closed = select! {
                 recv(self.receiver) -> confirm => {
@@ -216,6 +216,7 @@ impl Confirms<'_> {
                 recv(when_interrupted) -> _ => return ConfirmsEvent::Cancelled,
                 default(timeout) => return ConfirmsEvent::Timeout,
             };
+
             if is_closed {
                 // Confirms that arrived before the close are still valid.
                 return self
@@ -230,12 +231,14 @@ impl Confirms<'_> {
         if let Ok(event) = self.blocked.try_recv() {
             return Some(blocking_event(event));
         }
+
         // Fetch the next confirm before checking for returned (unroutable) messages. amiquip queues a returned message
         // before its confirm, but on a separate receiver, so only this order ensures that the return is reported first.
         self.held_confirm = self
             .held_confirm
             .take()
             .or_else(|| self.receiver.try_recv().ok());
+
         if let Ok(returned) = self.returns.try_recv() {
             return Some(PublishEvent::Returned {
                 id: returned.properties.message_id().clone(),
@@ -243,6 +246,7 @@ impl Confirms<'_> {
                 queue: returned.routing_key,
             });
         }
+
         let (payload, confirm) = match self.held_confirm.take()? {
             amiquip::Confirm::Ack(payload) => (payload, Confirm::Ack),
             amiquip::Confirm::Nack(payload) => (payload, Confirm::Nack),
@@ -267,6 +271,7 @@ impl Confirms<'_> {
             Ok(delivery) => return Some(delivery),
             Err(end) => end,
         };
+
         self.replies = never();
         self.is_cancelled = end.is_none();
         self.cause = end.filter(|fault| fault.reply().is_some());
@@ -280,6 +285,12 @@ impl Confirms<'_> {
         while self.try_reply().is_some() {}
         self.cause.take()
     }
+}
+
+fn unconfirmed(kind: Kind, queue: &str) -> Fault {
+    let queue = escape(queue.as_bytes());
+    let text = format!("the broker did not confirm a message to queue `{queue}`");
+    Fault::new(kind, text)
 }
 
 fn blocking_event(event: ConnectionBlockedNotification) -> PublishEvent {

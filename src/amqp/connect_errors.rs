@@ -24,6 +24,7 @@ pub(super) fn handshake_failed(
     if let Some(violation) = wire.violation.get() {
         return protocol_violation(endpoint, *violation);
     }
+
     match wire.close.get() {
         // If the broker closed the connection after `connection.open-ok`, it had accepted the login, so this is not a
         // refusal.
@@ -31,6 +32,7 @@ pub(super) fn handshake_failed(
         Some(reason) => return refusal::explain_handshake(endpoint, reason.clone()),
         None => {}
     }
+
     match error {
         Error::ServerClosedConnection { code, message } => {
             let text = message;
@@ -61,6 +63,7 @@ fn unsupported_mechanism(endpoint: &Endpoint, available: &str) -> Fault {
              `auth_mechanisms`, and `ssl_options.verify = verify_peer`"
         }
     };
+
     let text = format!(
         "the broker at {} {reason}; it offers {}",
         endpoint.address(),
@@ -102,9 +105,12 @@ pub(super) fn unreachable(endpoint: &Endpoint, failures: &[(SocketAddr, io::Erro
         };
         return cannot_connect(endpoint, reason);
     }
-    let messages = failures.iter();
-    let messages = messages.map(|(address, error)| format!("{address}: {error}"));
-    match messages.collect::<Vec<_>>().as_slice() {
+
+    let messages: Vec<_> = failures
+        .iter()
+        .map(|(address, error)| format!("{address}: {error}"))
+        .collect();
+    match messages.as_slice() {
         [] => cannot_connect(endpoint, "the host name has no address"),
         messages => cannot_connect(endpoint, &messages.join("; ")),
     }

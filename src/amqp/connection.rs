@@ -104,12 +104,14 @@ impl Connection {
             return Ok(channel);
         }
         self.checks_queue = false;
+
         let guard = self.kill_switch.guard(RPC_TIMEOUT);
         let opened = match self.client().as_mut() {
             Some(client) => client.open_channel(None),
             None => Err(amiquip::Error::ClientClosedConnection),
         };
         drop(guard);
+
         match opened.map(|channel| Channel::new(channel, Arc::clone(&self.kill_switch))) {
             Ok(mut channel) => {
                 channel.is_background = self.is_background;
@@ -133,6 +135,7 @@ impl Connection {
         let (report_alarm, alarm) = bounded(1);
         let blocked = self.blocked.clone();
         let kill_switch = Arc::clone(&self.kill_switch);
+
         spawn("alarm", move || {
             select! {
                 recv(blocked) -> event => {
@@ -144,11 +147,13 @@ impl Connection {
                 recv(when_finished) -> _ => {}
             }
         })?;
+
         let opened = self.channel();
         drop(finished);
         let Ok(reason) = alarm.recv() else {
             return opened;
         };
+
         let text = format!("the broker has blocked the connection ({reason})");
         Err(Fault::new(Kind::Lost, text))
     }
@@ -166,6 +171,7 @@ impl Connection {
         if self.is_alive() {
             return fault;
         }
+
         match self.close_client() {
             Some(_) if self.kill_switch.is_aborted() => Fault::new(Kind::Lost, TIMED_OUT),
             Some(cause) if fault.to_string() == errors::CONNECTION_GONE => cause.into(),

@@ -27,6 +27,7 @@ impl FromStr for RetryFor {
         if text == "forever" {
             return Ok(Self::Forever);
         }
+
         let limit = duration(text).map_err(|error| format!("{error}; or `forever`"))?;
         Ok(Self::AtMost(limit))
     }
@@ -109,17 +110,20 @@ impl Connector {
         delay: Duration,
     ) -> Result<Receiver<Connecting>, Fault> {
         let (sender, events) = unbounded();
+
         spawn("connector", move || {
             if !delay.is_zero() {
                 // Wait before connecting, so that a broker that accepts connections and then drops them is not flooded
                 // with attempts.
                 let _ = self.options.when_interrupted.recv_timeout(jittered(delay));
             }
+
             let connected = self.connect_with(avoid.as_deref(), Ok, |fault| {
                 let _ = sender.send(Connecting::Retrying(fault.clone()));
             });
             let _ = sender.send(connected.map_or_else(Connecting::Failed, Connecting::Done));
         })?;
+
         Ok(events)
     }
 
@@ -143,6 +147,7 @@ impl Connector {
         let mut login_backoff = Backoff::new(MIN_LOGIN_BACKOFF, MAX_LOGIN_BACKOFF);
         let mut refused_since = None;
         let mut reported_kind = None;
+
         loop {
             let (fault, retry_login) = match self.try_each_node(avoid) {
                 Ok(connection) => {
@@ -158,10 +163,12 @@ impl Connector {
                 }
                 Err(fault) => (fault, self.has_connected.load(Ordering::Relaxed)),
             };
+
             let mut remaining = match self.retry_for {
                 RetryFor::Forever => Duration::MAX,
                 RetryFor::AtMost(limit) => limit.saturating_sub(started.elapsed()),
             };
+
             let delay = if fault.is_transient() {
                 refused_since = None;
                 backoff.step()
@@ -175,11 +182,13 @@ impl Connector {
             if remaining.is_zero() {
                 return Err(fault);
             }
+
             let wait = jittered(delay).min(remaining);
             if reported_kind != Some(fault.kind) {
                 on_retry(&fault);
                 reported_kind = Some(fault.kind);
             }
+
             match self.options.when_interrupted.recv_timeout(wait) {
                 Err(RecvTimeoutError::Timeout) => {}
                 Ok(()) | Err(RecvTimeoutError::Disconnected) => {
@@ -212,6 +221,7 @@ impl Connector {
                 .min(PROBE_TIMEOUT + self.options.route.time_for(2)),
             ..self.options.clone()
         };
+
         match amqp::open(node, &options) {
             Ok(mut connection) => {
                 let _ = connection.close();
@@ -226,19 +236,25 @@ impl Connector {
     fn try_each_node(&self, avoid: Option<&str>) -> Result<Connection, Fault> {
         let mut failures: Vec<Fault> = Vec::new();
         let password = self.password();
+
         let preferred = self.preferred_node().clone();
         let mut endpoints = self.endpoints.clone();
         endpoints.sort_by_key(|endpoint| {
             let address = Some(endpoint.address());
             (address.as_deref() == avoid, address != preferred)
         });
+
         for mut endpoint in endpoints {
             endpoint.password = password.clone().unwrap_or(endpoint.password);
             match amqp::open(&endpoint, &self.options) {
                 Ok(mut connection) => {
-                    let others = self.endpoints.iter();
-                    let others = others.filter(|other| other.address() != endpoint.address());
-                    connection.other_nodes = others.cloned().collect();
+                    connection.other_nodes = self
+                        .endpoints
+                        .iter()
+                        .filter(|other| other.address() != endpoint.address())
+                        .cloned()
+                        .collect();
+
                     self.has_connected.store(true, Ordering::Relaxed);
                     *self.preferred_node() = Some(endpoint.address());
                     return Ok(connection);
@@ -247,21 +263,31 @@ impl Connector {
                 Err(fault) => return Err(fault),
             }
         }
-        let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
-        let fault = Fault::new(Kind::Unreachable, texts.join("; "));
-        // If a node refused the connection because it has reached a limit on connections, attach that node's reply to
-        // the error. The reply tells callers to close the connections that they can do without.
-        let limited = failures.iter().find(|failure| failure.is_limit());
-        Err(match limited.and_then(Fault::reply) {
-            Some(reply) => fault.with_reply(reply.clone()),
-            None => fault,
-        })
+
+        Err(no_node_reachable(&failures))
     }
 
     /// Rereads the password file. Returns `None` if there is no such file, or if it is unreadable or a pipe. The caller
     /// then keeps the initial password.
     fn password(&self) -> Option<Password> {
         let path = self.password_file.as_ref()?;
-        path.is_file().then(|| Password::read(path).ok())?
+        if !path.is_file() {
+            return None;
+        }
+        Password::read(path).ok()
+    }
+}
+
+/// Combines the failures of all nodes into one fault.
+fn no_node_reachable(failures: &[Fault]) -> Fault {
+    let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
+    let fault = Fault::new(Kind::Unreachable, texts.join("; "));
+
+    // If a node refused the connection because it has reached a limit on connections, attach that node's reply to
+    // the error. The reply tells callers to close the connections that they can do without.
+    let limited = failures.iter().find(|failure| failure.is_limit());
+    match limited.and_then(Fault::reply) {
+        Some(reply) => fault.with_reply(reply.clone()),
+        None => fault,
     }
 }

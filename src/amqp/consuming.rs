@@ -112,6 +112,7 @@ impl Channel {
         if let Some(timeout) = options.timeout {
             arguments = arguments.with_milliseconds(CONSUMER_TIMEOUT, timeout);
         }
+
         self.start_consumer(connection, queue, options, arguments)
     }
 
@@ -164,6 +165,7 @@ impl Channel {
         arguments: QueueArguments,
     ) -> Result<Consuming<'_>, Fault> {
         check_name(queue)?;
+
         let count = match options.prefetch {
             Prefetch::Unlimited => 0,
             Prefetch::AtMost(count) => count.get(),
@@ -174,6 +176,7 @@ impl Channel {
             arguments: arguments.into_table(),
             ..ConsumerOptions::default()
         };
+
         // Set the prefetch limit, except for RabbitMQ's direct reply-to pseudo-queue, which does not support a limit.
         // The `global` flag (the last argument of `qos`) is off because quorum queues do not support it.
         if queue != DIRECT_REPLY_TO {
@@ -183,8 +186,10 @@ impl Channel {
                 self.kill_switch.wire.round_trip.record(started.elapsed());
             }
         }
+
         self.ack_mode.set(ack_mode);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
+
         let max_unsettled = match (count, ack_mode) {
             // RabbitMQ applies the prefetch only with manual acknowledgement.
             (0, _) | (_, AckMode::Automatic) => usize::MAX,
@@ -193,6 +198,7 @@ impl Channel {
             // ended, which is buffered among the deliveries.
             _ => self.unsettled.borrow().len() + 2 * usize::from(count) + 1,
         };
+
         Ok(Consuming {
             channel: self,
             messages: consumer.receiver().clone(),
@@ -255,21 +261,27 @@ impl<'a> Consuming<'a> {
     /// Cancels the consumer and returns the deliveries still buffered. The channel remains open, so
     /// running tasks can still be acknowledged.
     pub fn cancel(&mut self) -> Result<Vec<Delivery>, Fault> {
-        let Some(consumer) = self.consumer.as_ref().filter(|_| !self.is_cancelled) else {
-            return Ok(Vec::new());
+        let consumer = match &self.consumer {
+            Some(consumer) if !self.is_cancelled => consumer,
+            _ => return Ok(Vec::new()),
         };
+
         self.is_cancelled = true;
         self.messages = never();
+
         // Raise `max_unsettled`, the number of unacknowledged deliveries above which the broker is deemed to ignore the
         // prefetch limit. The channel's count may include deliveries that other consumers received since this consumer
         // started.
         let unsettled = self.channel.unsettled.borrow().len();
         self.max_unsettled = self.max_unsettled.saturating_add(unsettled);
+
         // Cancel the consumer, then read its remaining messages until amiquip disconnects the receiver, which it does
         // after the broker's reply. Dropping the consumer any earlier would race with amiquip's I/O thread.
         let cancelled = self.channel.request(|_| consumer.cancel());
+
         let deadline = Instant::now() + RPC_TIMEOUT;
         let mut buffered = Vec::new();
+
         while let Ok(message) = consumer.receiver().recv_deadline(deadline) {
             buffered.extend(self.channel.convert_message(Some(message)));
             if self.exceeds_prefetch() {
@@ -277,6 +289,7 @@ impl<'a> Consuming<'a> {
                 break;
             }
         }
+
         cancelled.map(|()| buffered)
     }
 
@@ -286,6 +299,7 @@ impl<'a> Consuming<'a> {
     pub fn abandon(mut self) {
         let tag = self.consumer.as_ref().map(Consumer::consumer_tag);
         let tag = tag.unwrap_or_default().to_owned();
+
         let abandoned = &self.channel.kill_switch.wire.abandoned;
         abandoned.during(tag.as_bytes(), || drop(self.cancel()));
     }
@@ -300,6 +314,7 @@ impl<'a> Consuming<'a> {
             }
             Err(end) => end,
         };
+
         self.messages = never();
         end.map_or(ConsumerEvent::Cancelled, ConsumerEvent::Ended)
     }

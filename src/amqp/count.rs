@@ -56,6 +56,7 @@ impl Channel {
                 return Ok(counts);
             }
         }
+
         let queue = escape(queue.as_bytes());
         let text = format!("queue `{queue}` cannot be counted: its leader is slow or unreachable");
         Err(Fault::new(Kind::Unavailable, text))
@@ -72,6 +73,7 @@ impl Channel {
             let Some(message) = channel.basic_get(queue, false)? else {
                 return Ok(0);
             };
+
             let ready = message.message_count.saturating_add(1);
             message.nack(channel, true).map(|()| ready)
         })

@@ -53,15 +53,19 @@ pub(super) fn coalesce_acks<T>(
     unsettled: &mut BTreeMap<u64, T>,
     tags: impl IntoIterator<Item = u64>,
 ) -> Vec<Ack<T>> {
-    let settled = tags.into_iter();
-    let settled = settled.filter_map(|tag| Some((tag, unsettled.remove(&tag)?)));
-    let mut settled: Vec<(u64, T)> = settled.collect();
+    let mut settled: Vec<(u64, T)> = tags
+        .into_iter()
+        .filter_map(|tag| Some((tag, unsettled.remove(&tag)?)))
+        .collect();
     settled.sort_unstable_by_key(|(tag, _)| *tag);
+
     let first_unsettled = unsettled.keys().next().copied().unwrap_or(u64::MAX);
     let prefix_len = settled.partition_point(|(tag, _)| *tag < first_unsettled);
     settled.drain(..prefix_len.saturating_sub(1));
-    let frames = settled.into_iter().enumerate();
-    frames
+
+    settled
+        .into_iter()
+        .enumerate()
         .map(|(index, (_, delivery))| Ack {
             delivery,
             multiple: index == 0 && prefix_len > 1,

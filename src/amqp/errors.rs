@@ -29,6 +29,7 @@ impl From<Error> for Fault {
             }
             other => format!("the connection to the broker failed: {}", describe(&other)),
         };
+
         Fault::new(Kind::Lost, reason)
     }
 }

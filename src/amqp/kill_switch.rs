@@ -75,10 +75,12 @@ impl KillSwitch {
         let (mut kill_switch, wakeups) = Self::new(socket);
         kill_switch.is_supervised = is_supervised;
         let kill_switch = Arc::new(kill_switch);
+
         let weak = Arc::downgrade(&kill_switch);
         spawn("kill switch", move || {
             run(&weak, &wakeups, when_interrupted);
         })?;
+
         Ok(kill_switch)
     }
 
@@ -93,6 +95,7 @@ impl KillSwitch {
             state: Mutex::default(),
             waker,
         };
+
         (kill_switch, wakeups)
     }
 
@@ -128,6 +131,7 @@ impl KillSwitch {
         } else {
             timeout
         };
+
         let mut state = self.state();
         let now = Instant::now();
         let deadline = now + timeout;
@@ -139,12 +143,14 @@ impl KillSwitch {
             deadline,
             written: self.wire.written.load(Ordering::Relaxed),
         });
+
         if state.is_interrupted {
             state.cancel(now);
         }
         if state.is_interrupted || state.wakes_at.is_none_or(|at| at > deadline) {
             let _ = self.waker.try_send(());
         }
+
         Guard {
             kill_switch: self,
             call_id: id,
@@ -161,6 +167,7 @@ impl KillSwitch {
     fn check_deadlines(&self, now: Instant) -> Option<Instant> {
         let mut state = self.state();
         let written = self.wire.written.load(Ordering::Relaxed);
+
         if !state.is_interrupted {
             for call in &mut state.calls {
                 if written.saturating_sub(call.written) >= MIN_PROGRESS_BYTES {
@@ -169,10 +176,12 @@ impl KillSwitch {
                 }
             }
         }
+
         if state.calls.iter().any(|call| call.deadline <= now) {
             self.abort();
             state.calls.clear();
         }
+
         // Schedule the next check at most `CLOSE_TIMEOUT` from now. That is the shortest timeout that calls use, so a
         // call that starts in the meantime need not wake this thread.
         let next_check = now + CLOSE_TIMEOUT;
@@ -197,6 +206,7 @@ fn run(
         else {
             return;
         };
+
         let timeout = until.map_or(Duration::MAX, |at| at.saturating_duration_since(now));
         select! {
             recv(wakeups) -> wakeup => if wakeup.is_err() {

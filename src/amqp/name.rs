@@ -8,6 +8,7 @@ pub fn check_name(name: &str) -> Result<(), Fault> {
     if u8::try_from(name.len()).is_ok() {
         return Ok(());
     }
+
     let text = format!(
         "the name `{}` is too long: it has {} bytes, and AMQP allows 255; use a shorter --queue",
         escape(name.as_bytes()),

@@ -72,6 +72,7 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
         options,
         deadline: started + options.timeout,
     };
+
     let tls = match endpoint.scheme {
         Scheme::Tcp => None,
         // Load the certificate files before connecting, so that their errors are reported even without a broker. Load
@@ -83,21 +84,9 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
             Some(attempt.in_background(problem, move |_| Ok((peer.session()?, peer)))?)
         }
     };
-    let timeout = options.timeout;
-    let is_loopback = matches!(endpoint.host.as_str(), "localhost" | "127.0.0.1" | "::1");
-    // Try a loopback host on this thread first, because connecting usually takes no longer than spawning a thread
-    // would.
-    let local = is_loopback
-        .then(|| dial(endpoint, LOOPBACK_TIMEOUT).ok())
-        .flatten();
-    // Unless the socket is connected already, connect on a background thread. Each of the host's addresses gets twice
-    // the overall timeout, so that the overall deadline always expires first.
-    let socket = match local {
-        Some(socket) => socket,
-        None => attempt.in_background(connect_errors::NO_RESPONSE, move |endpoint| {
-            dial(endpoint, 2 * timeout)
-        })?,
-    };
+
+    let socket = attempt.connect()?;
+
     let connection = attempt.handshake(socket, tls)?;
     options.route.record_connect_time(started.elapsed());
     Ok(connection)
@@ -113,6 +102,7 @@ pub fn is_listening(endpoint: &Endpoint, timeout: Duration) -> bool {
 fn dial(endpoint: &Endpoint, timeout: Duration) -> Result<TcpStream, Fault> {
     let addresses = (endpoint.host.as_str(), endpoint.port).to_socket_addrs();
     let addresses = addresses.map_err(|error| connect_errors::unknown_host(endpoint, &error))?;
+
     let mut failures = Vec::new();
     for address in addresses {
         match TcpStream::connect_timeout(&address, timeout) {
@@ -120,6 +110,7 @@ fn dial(endpoint: &Endpoint, timeout: Duration) -> Result<TcpStream, Fault> {
             Err(error) => failures.push((address, error)),
         }
     }
+
     Err(connect_errors::unreachable(endpoint, &failures))
 }
 
@@ -144,12 +135,34 @@ impl Attempt<'_> {
         result.unwrap_or_else(|| Err(self.timed_out(problem)))
     }
 
+    /// Opens the TCP connection.
+    fn connect(&self) -> Result<TcpStream, Fault> {
+        // Try a loopback host on this thread first, because connecting usually takes no longer than spawning a thread
+        // would.
+        if matches!(
+            self.endpoint.host.as_str(),
+            "localhost" | "127.0.0.1" | "::1"
+        ) {
+            if let Ok(socket) = dial(self.endpoint, LOOPBACK_TIMEOUT) {
+                return Ok(socket);
+            }
+        }
+
+        // Each of the host's addresses gets twice the overall timeout, so that the overall deadline always expires
+        // first.
+        let timeout = self.options.timeout;
+        self.in_background(connect_errors::NO_RESPONSE, move |endpoint| {
+            dial(endpoint, 2 * timeout)
+        })
+    }
+
     /// Performs the TLS and AMQP handshakes.
     fn handshake(&self, socket: TcpStream, tls: Option<Session>) -> Result<Connection, Fault> {
         // Disable Nagle's algorithm. With it, a publish and its confirm take 43 ms instead of 0.4 ms on loopback.
         socket
             .set_nodelay(true)
             .map_err(|error| self.socket_fault(&error))?;
+
         let shutdown_handle = socket
             .try_clone()
             .map_err(|error| self.socket_fault(&error))?;
@@ -158,6 +171,7 @@ impl Attempt<'_> {
             self.options.when_interrupted.clone(),
             self.options.is_supervised,
         )?;
+
         // Abort the connection if the handshakes outlast the deadline. They need this guard because the TLS handshake
         // has no timeout, and amiquip's handshake has only an idle timeout, which never expires if a server sends one
         // byte per second.
@@ -167,6 +181,7 @@ impl Attempt<'_> {
         let round_trip = started.elapsed() / HANDSHAKE_ROUND_TRIPS;
         kill_switch.wire.round_trip.record(round_trip);
         drop(guard);
+
         if kill_switch.is_aborted() {
             return Err(if is_interrupted(&self.options.when_interrupted) {
                 connect_errors::cancelled()
@@ -175,6 +190,7 @@ impl Attempt<'_> {
             });
         }
         let (client, blocked) = opened?;
+
         Ok(Connection {
             client: Arc::new(Mutex::new(Some(client))),
             is_owner: true,
@@ -203,6 +219,7 @@ impl Attempt<'_> {
             None => Box::new(socket),
             Some(session) => Box::new(TlsStream::handshake(session, socket, wire)?),
         };
+
         kill_switch
             .socket
             .set_nonblocking(true)
@@ -214,17 +231,20 @@ impl Attempt<'_> {
             self.options.expected_queue.as_deref(),
             Arc::clone(wire),
         );
+
         let tuning = ConnectionTuning::default()
             .mem_channel_bound(FRAMES_IN_FLIGHT)
             .buffered_writes_high_water(HIGH_WATER)
             // With amiquip's default low-water mark of 0, publishing to a slow broker stalls for seconds.
             .buffered_writes_low_water(HIGH_WATER / 2);
+
         let opened =
             amiquip::Connection::insecure_open_stream(stream, self.client_options(), tuning);
         let opened = opened.and_then(|mut client| {
             let blocked = client.listen_for_connection_blocked()?;
             Ok((client, blocked))
         });
+
         opened.map_err(|error| {
             connect_errors::handshake_failed(self.endpoint, self.options.timeout, wire, error)
         })
@@ -248,6 +268,7 @@ impl Attempt<'_> {
         let seconds = heartbeat.as_secs() + u64::from(heartbeat.subsec_nanos() > 0);
         // Use at least one second: 0 would disable heartbeats, and a vanished broker would never be detected.
         let seconds = u16::try_from(seconds.max(1)).unwrap_or(u16::MAX);
+
         let auth = match self.endpoint.auth_mechanism {
             AuthMechanism::Password => Auth::Plain {
                 username: self.endpoint.user.clone(),
@@ -255,6 +276,7 @@ impl Attempt<'_> {
             },
             AuthMechanism::Certificate => Auth::External,
         };
+
         ConnectionOptions::default()
             .auth(auth)
             .virtual_host(&self.endpoint.vhost)

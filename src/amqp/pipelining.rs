@@ -38,6 +38,7 @@ impl Connection {
         if self.is_worth_pipelining() && !is_limited && !self.route.lacks_channels() {
             wire.pipelined.get_or_init(|| self.route.clone());
         }
+
         self.sends_together()
     }
 
@@ -64,15 +65,18 @@ impl Connection {
     ) -> Vec<R> {
         let mut items = items.into_iter().peekable();
         let mut results = Vec::new();
+
         while items.peek().is_some() {
             // Do not send requests concurrently while an earlier request has timed out unanswered, which suggests that
             // a cluster node is down. In that state requests get a very short timeout, which could expire merely
             // because a request is waiting behind the others.
             let is_batch = self.sends_together() && !self.has_stalls();
             let size = if is_batch { MAX_BATCH } else { 1 };
+
             let batch = items.by_ref().take(size).collect();
             results.extend(self.all_at_once(batch, &request));
         }
+
         results
     }
 
@@ -83,8 +87,11 @@ impl Connection {
         first: impl FnOnce(&mut Self) -> A + Send,
         second: impl FnOnce(&mut Self) -> B,
     ) -> (A, B) {
-        let (mut one, mut other) = (self.twin(), self.twin());
-        let (first, second) = (move || first(&mut one), move || second(&mut other));
+        let mut one = self.twin();
+        let mut other = self.twin();
+        let first = move || first(&mut one);
+        let second = move || second(&mut other);
+
         if self.sends_together() {
             concurrently(first, second)
         } else {
@@ -100,14 +107,17 @@ impl Connection {
         let Some(item) = items.pop() else {
             return Vec::new();
         };
+
         let mut twin = self.twin();
         if items.is_empty() {
             return vec![request(&mut twin, item)];
         }
+
         let (last, mut results) = concurrently(
             move || request(&mut twin, item),
             || self.all_at_once(items, request),
         );
+
         results.push(last);
         results
     }

@@ -105,6 +105,7 @@ impl Properties {
     pub fn for_republish(&self) -> Self {
         let old = &self.0;
         let mut new = AmqpProperties::default().with_delivery_mode(PERSISTENT);
+
         macro_rules! keep {
             ($($field:ident $with:ident),*) => {
                 $(if let Some(value) = old.$field() { new = new.$with(value.clone()); })*
@@ -122,11 +123,13 @@ impl Properties {
             app_id with_app_id,
             cluster_id with_cluster_id
         );
+
         if let Some(headers) = old.headers() {
             let mut headers = headers.clone();
             headers.retain(|name, _| !is_broker_header(name));
             new = new.with_headers(headers);
         }
+
         Self(new)
     }
 
@@ -135,6 +138,7 @@ impl Properties {
         let Some(mut headers) = self.0.headers().clone() else {
             return self;
         };
+
         headers.remove(name);
         Self(self.0.with_headers(headers))
     }

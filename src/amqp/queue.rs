@@ -127,6 +127,7 @@ impl Channel {
         arguments: &QueueArguments,
     ) -> Result<(), Fault> {
         check_name(queue)?;
+
         let options = QueueDeclareOptions {
             exclusive: true,
             arguments: arguments.clone().into_table(),
@@ -138,6 +139,7 @@ impl Channel {
     /// Declares the durable exchange `name` with the type `kind`.
     pub fn declare_exchange(&self, name: &str, kind: ExchangeKind) -> Result<(), Fault> {
         check_name(name)?;
+
         let options = ExchangeDeclareOptions {
             durable: true,
             ..ExchangeDeclareOptions::default()
@@ -146,6 +148,7 @@ impl Channel {
             ExchangeKind::Direct => ExchangeType::Direct,
             ExchangeKind::Fanout => ExchangeType::Fanout,
         };
+
         self.request(|channel| channel.exchange_declare(kind, name, options).map(drop))
     }
 
@@ -156,6 +159,7 @@ impl Channel {
         arguments: &QueueArguments,
     ) -> Result<(), Fault> {
         check_name(queue)?;
+
         let options = QueueDeclareOptions {
             auto_delete: true,
             ..durable(arguments)
@@ -224,6 +228,7 @@ impl Channel {
     /// Deletes a queue unless it has consumers.
     pub fn delete_unused(&self, queue: &str) -> Result<(), Fault> {
         check_name(queue)?;
+
         let options = QueueDeleteOptions {
             if_unused: true,
             ..QueueDeleteOptions::default()
@@ -234,6 +239,7 @@ impl Channel {
     /// Deletes a queue unless it has ready messages.
     pub fn delete_empty(&self, queue: &str) -> Result<(), Fault> {
         check_name(queue)?;
+
         let options = QueueDeleteOptions {
             if_empty: true,
             ..QueueDeleteOptions::default()
@@ -245,10 +251,12 @@ impl Channel {
     /// [`Self::count`].
     pub fn inspect(&self, queue: &str) -> Result<Declared, Fault> {
         check_name(queue)?;
+
         let started = Instant::now();
         let counts =
             self.request(|channel| Ok(counters(&channel.queue_declare_passive(queue)?)))?;
         self.kill_switch.wire.round_trip.record(started.elapsed());
+
         Ok(counts)
     }
 }

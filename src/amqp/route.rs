@@ -70,7 +70,9 @@ impl Route {
     pub fn within_channel_limit<T>(&self, requests: impl FnOnce() -> T) -> Option<T> {
         let was_known = self.lacks_channels();
         let result = requests();
-        (was_known || !self.lacks_channels()).then_some(result)
+
+        let has_hit_limit = !was_known && self.lacks_channels();
+        if has_hit_limit { None } else { Some(result) }
     }
 
     pub(super) fn record_channel_limit(&self) {

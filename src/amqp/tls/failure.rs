@@ -21,6 +21,7 @@ impl Peer {
         let is_tls = RECORD_PREFIXES
             .iter()
             .any(|record| first_bytes.starts_with(record));
+
         match error.get_ref().and_then(|error| error.downcast_ref()) {
             Some(_) if first_bytes.starts_with(b"AMQP") => self.fault(
                 Kind::NotAmqp,
@@ -43,6 +44,7 @@ impl Peer {
             let reason = format!("the TLS handshake failed: {error}");
             return self.fault(Kind::Unreachable, &reason);
         }
+
         let hint = if self.lacks_requested_cert() {
             "the broker requested a client certificate; pass one with --cert and --key"
         } else {
@@ -107,6 +109,7 @@ impl Peer {
             .map(|name| escape(name.trim_matches(['"', '(', ')']).as_bytes()))
             .collect();
         let host = escape(self.host.as_bytes());
+
         match names.as_slice() {
             [] => format!("its certificate is not for `{host}`"),
             names => format!(

@@ -63,6 +63,7 @@ impl Tls {
         };
         let cert = self.cert.as_ref();
         let client_cert = cert.map(|cert| pem::client_cert(cert, self.key.as_deref(), &provider));
+
         // rustls's default protocol versions are TLS 1.2 and 1.3.
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
@@ -72,6 +73,7 @@ impl Tls {
         // TLS session resumption gains nothing: connections are few and long-lived, and a restarted broker has lost its
         // sessions.
         config.resumption = Resumption::disabled();
+
         Ok(LoadedFiles {
             config,
             client_cert: client_cert.transpose()?.map(Arc::new),
@@ -116,6 +118,7 @@ impl Peer {
             let reason = format!("TLS needs a host name or an IP address, and `{host}` is neither");
             self.fault(Kind::Config, &reason)
         })?;
+
         let fallback = &self.tls.fallback;
         let LoadedFiles {
             mut config,
@@ -127,11 +130,13 @@ impl Peer {
             }
             Err(fault) => fallback.get().cloned().ok_or(fault)?,
         };
+
         let cert_requested = Arc::clone(&self.cert_requested);
         config.client_auth_cert_resolver = Arc::new(ClientCertResolver {
             client_cert,
             cert_requested,
         });
+
         ClientConnection::new(Arc::new(config), name).map_err(|error| self.tls_fault(&error))
     }
 

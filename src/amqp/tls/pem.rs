@@ -14,12 +14,14 @@ const MAX_FILE_KIB: u64 = 16 * 1024;
 /// Loads the trusted CA certificates from `path`.
 pub(super) fn roots(path: &Path) -> Result<RootCertStore, Fault> {
     let file = PemFile::read("--cacert", path)?;
+
     let mut roots = RootCertStore::empty();
     for certificate in file.certificates()? {
         roots.add(certificate).map_err(|error| {
             file.invalid(&format!("it contains a damaged certificate ({error})"))
         })?;
     }
+
     Ok(roots)
 }
 
@@ -32,6 +34,7 @@ pub(super) fn system_roots() -> Result<RootCertStore, Fault> {
     if added > 0 {
         return Ok(roots);
     }
+
     let reason = found.errors.first().map(|error| format!(" ({error})"));
     let reason = reason.unwrap_or_default();
     Err(Fault::new(
@@ -52,15 +55,18 @@ pub(super) fn client_cert(
 ) -> Result<CertifiedKey, Fault> {
     let cert = PemFile::read("--cert", cert)?;
     let chain = cert.certificates()?;
+
     let (key, hint) = match key {
         Some(path) => (PemFile::read("--key", path)?, ""),
         None => (cert.clone(), "; pass the key file with --key"),
     };
     let private = key.private_key(hint)?;
+
     let loaded = provider
         .key_provider
         .load_private_key(private)
         .map_err(|_| key.invalid("its private key is damaged, or of an unsupported type"))?;
+
     let client_cert = CertifiedKey::new(chain, loaded);
     match client_cert.keys_match() {
         Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => {
@@ -94,13 +100,16 @@ impl<'a> PemFile<'a> {
             path,
             content: Vec::new(),
         };
+
         let content =
             read_bounded(path, MAX_FILE_KIB).map_err(|error| file.invalid(&error.to_string()))?;
         let text = strip_bom(&content).map_err(|reason| file.invalid(&reason))?;
         file.content = normalize(text);
+
         if file.content.is_empty() {
             return Err(file.invalid("it is empty"));
         }
+
         Ok(file)
     }
 
@@ -108,6 +117,7 @@ impl<'a> PemFile<'a> {
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Fault> {
         let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.content).collect();
         let found = found.map_err(|_| self.invalid(DAMAGED))?;
+
         if found.is_empty() {
             return Err(self.invalid("it contains no certificate in PEM form (BEGIN CERTIFICATE)"));
         }

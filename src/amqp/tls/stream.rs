@@ -38,6 +38,7 @@ impl TlsStream {
         if let Err(error) = complete_handshake(&mut tls, &mut socket, &mut first_bytes) {
             return Err(peer.handshake_fault(&first_bytes, &error));
         }
+
         // rustls needs no buffer limit, because each write encrypts at most `CHUNK_BYTES`.
         tls.set_buffer_limit(None);
         Ok(Self {
@@ -53,6 +54,7 @@ impl TlsStream {
     /// received, or 0 at the end of the stream.
     fn receive(&mut self) -> io::Result<usize> {
         let count = self.socket.fill_buf()?.len();
+
         while !self.socket.buffer().is_empty() {
             self.tls.read_tls(&mut self.socket)?;
             let state = self.tls.process_new_packets();
@@ -65,6 +67,7 @@ impl TlsStream {
                 break;
             }
         }
+
         // Send any reply that the TLS protocol itself requires, for example to a key update. The result is ignored,
         // because whatever cannot be sent without blocking goes out with the next write.
         let _ = self.send();
@@ -115,10 +118,13 @@ fn complete_handshake(
     while tls.wants_write() {
         tls.write_tls(socket)?;
     }
+
     socket.peek(first_bytes)?;
+
     while tls.is_handshaking() || tls.wants_write() {
         tls.complete_io(socket)?;
     }
+
     Ok(())
 }
 
@@ -160,6 +166,7 @@ impl Write for TlsStream {
             let chunk = &buffer[..buffer.len().min(CHUNK_BYTES)];
             self.encrypted = self.tls.writer().write(chunk)?;
         }
+
         match self.send() {
             Ok(()) => Ok(std::mem::take(&mut self.encrypted)),
             Err(error) if error.kind() == ErrorKind::WouldBlock => Err(error),

@@ -120,12 +120,17 @@ impl EarlyReplies {
         if !self.is_pipelined {
             return None;
         }
+
         if request.is(CANCEL) {
             // The arguments of `basic.cancel` are the tag's length, the consumer tag and one byte of flags.
             let (_, arguments) = request.payload.get(CANCEL.len()..)?.split_last()?;
             let is_abandoned = self.abandoned.tags().contains(arguments.get(1..)?);
-            return is_abandoned.then(|| [&CANCEL_OK, arguments].concat());
+            if !is_abandoned {
+                return None;
+            }
+            return Some([&CANCEL_OK, arguments].concat());
         }
+
         let (_, reply) = ANSWERS.iter().find(|(method, _)| request.is(*method))?;
         Some(reply.to_vec())
     }
@@ -133,6 +138,7 @@ impl EarlyReplies {
     /// Queues `reply` on `channel` for amiquip to read, and arranges for the broker's own reply to be dropped.
     pub(super) fn answer(&mut self, channel: u16, reply: Vec<u8>) {
         self.ready.extend(frame(METHOD, channel, &reply));
+
         if reply.starts_with(&CANCEL_OK) {
             self.muted.insert(channel);
         } else {
@@ -151,13 +157,17 @@ impl EarlyReplies {
     /// amiquip. The frame sizes must already be validated.
     pub(super) fn receive(&mut self, bytes: &[u8]) {
         self.partial.extend(bytes);
+
         let mut offset = 0;
         while let Some(frame) = Frame::complete(&self.partial[offset..]) {
             let complete = &self.partial[offset..offset + frame.len];
             offset += frame.len;
+
             let is_answered = |(channel, reply): &(u16, Vec<u8>)| {
-                *channel == frame.channel && reply.first_chunk().is_some_and(|it| frame.is(*it))
+                *channel == frame.channel
+                    && reply.first_chunk().is_some_and(|method| frame.is(*method))
             };
+
             if let Some(position) = self.answered.iter().position(is_answered) {
                 self.answered.remove(position);
             } else if self.muted.contains(&frame.channel) {
@@ -169,11 +179,13 @@ impl EarlyReplies {
             } else {
                 self.ready.extend(complete);
             }
+
             if frame.is(CHANNEL_CLOSE) {
                 self.answered
                     .retain(|(channel, _)| *channel != frame.channel);
             }
         }
+
         self.partial.drain(..offset);
     }
 }

@@ -75,17 +75,20 @@ impl FrameScanner {
                 bytes = &mut bytes[count..];
                 continue;
             }
+
             let count = (self.head_len() - self.head.len()).min(bytes.len());
             let (taken, rest) = bytes.split_at_mut(count);
             self.head.extend_from_slice(taken);
             self.check_head()?;
             bytes = rest;
+
             if self.head.len() < self.head_len() {
                 continue;
             }
             let Some(frame) = Frame::first(&self.head) else {
                 continue;
             };
+
             match (frame.kind, frame.payload) {
                 // `connection.tune`
                 (METHOD, [0, 10, 0, 30, max_high, max_low, size @ .., high, low]) => {
@@ -119,10 +122,12 @@ impl FrameScanner {
                 (CONTENT_HEADER, _) => return Err(Violation::BadFrame),
                 _ => {}
             }
+
             self.remaining = frame.len - self.head.len();
             self.seen_first = true;
             self.head.clear();
         }
+
         Ok(close)
     }
 
@@ -144,6 +149,7 @@ impl FrameScanner {
         let Some(frame) = Frame::first(&self.head) else {
             return HEADER_LEN;
         };
+
         let inspected = match (frame.kind, frame.channel) {
             (METHOD, 0) => CLOSE_MAX,
             (METHOD, _) => 4,
@@ -159,6 +165,7 @@ impl FrameScanner {
         } else {
             Violation::NotAmqp
         };
+
         match (self.head.as_slice(), self.seen_first) {
             // Check the first bytes of the frame. "AMQP" can appear there because a broker that rejects the protocol
             // version replies with its own protocol header.
@@ -168,9 +175,11 @@ impl FrameScanner {
             ([TLS_ALERT, ..], false) => return Err(Violation::Tls),
             _ => return Err(bad_frame),
         }
+
         let Some(frame) = Frame::first(&self.head) else {
             return Ok(());
         };
+
         let max_payload = match frame.kind {
             CONTENT_HEADER => CONTENT_HEADER_MAX,
             _ => FRAME_MAX,
@@ -270,6 +279,7 @@ impl<'a> Frame<'a> {
 /// Encodes a frame.
 pub(super) fn frame(kind: u8, channel: u16, payload: &[u8]) -> Vec<u8> {
     let size = u32::try_from(payload.len()).unwrap_or(u32::MAX);
+
     let mut frame = vec![kind];
     frame.extend(channel.to_be_bytes());
     frame.extend(size.to_be_bytes());

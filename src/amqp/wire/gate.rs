@@ -47,12 +47,15 @@ impl Gate {
         if !state.is_closed {
             return;
         }
+
         let generation = state.generation;
         let is_still_closed = |state: &State| state.is_closed && state.generation == generation;
+
         let waited = self
             .opened
             .wait_timeout_while(state, MAX_DELAY, |state| is_still_closed(state));
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+
         if is_still_closed(&state) {
             state.is_closed = false;
         }

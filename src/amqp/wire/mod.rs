@@ -116,9 +116,11 @@ impl GuardedStream {
         // A write error can be ignored here, because it recurs on amiquip's first write and is reported then.
         let sent = transport.write(&PROTOCOL_HEADER).unwrap_or(0);
         let unsent = PROTOCOL_HEADER[sent..].to_vec();
+
         let (waker_registration, waker) = Registration::new2();
         let mut outbound = Outbound::new(connection_name.to_owned(), expected_queue);
         outbound.early_replies.abandoned = wire.abandoned.clone();
+
         Self {
             transport,
             socket,
@@ -139,21 +141,25 @@ impl GuardedStream {
     fn check(&mut self, bytes: &mut [u8]) -> Result<(), Violation> {
         let inbound = &mut self.inbound;
         let wire = &self.wire;
+
         if let Some(close) = inbound.scan(bytes)? {
             if let (Some(route), Some(Limit::Channels)) = (wire.pipelined.get(), close.limit()) {
                 route.record_channel_limit();
             }
             let _ = wire.close.set(close);
         }
+
         wire.opened.store(inbound.is_open, Ordering::Relaxed);
         wire.channel_max
             .store(inbound.channel_max, Ordering::Relaxed);
         let frame_max = inbound.frame_max();
         wire.frame_max.store(frame_max, Ordering::Relaxed);
+
         let max_replies = wire.written.load(Ordering::Relaxed) / MIN_PUBLISH_BYTES * 2;
         if inbound.replies > max_replies || inbound.consecutive_blocks > MAX_CONSECUTIVE_BLOCKS {
             return Err(Violation::TooManyReplies);
         }
+
         Ok(())
     }
 
@@ -168,17 +174,21 @@ impl GuardedStream {
         else {
             return Ok(0);
         };
+
         while !bytes.is_empty() {
             match self.transport.write(bytes.as_slices().0)? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 count => drop(bytes.drain(..count)),
             }
         }
+
         let original_len = *original_len;
         self.replacement = None;
+
         if !self.outbound.early_replies.ready.is_empty() {
             self.waker.set_readiness(Ready::readable())?;
         }
+
         Ok(original_len)
     }
 }
@@ -197,11 +207,13 @@ impl Read for GuardedStream {
             if !self.outbound.early_replies.ready.is_empty() {
                 return self.outbound.early_replies.ready.read(buffer);
             }
+
             let count = self.transport.read(buffer)?;
             self.check(&mut buffer[..count]).map_err(|violation| {
                 let _ = self.wire.violation.set(violation);
                 io::Error::new(io::ErrorKind::InvalidData, violation.description())
             })?;
+
             if count == 0 || !self.outbound.early_replies.is_sorting() {
                 return Ok(count);
             }
@@ -215,6 +227,7 @@ impl Write for GuardedStream {
         let replies = &mut self.outbound.early_replies;
         replies.is_pipelined |= self.wire.pipelined.get().is_some()
             && (replies.is_pending || self.inbound.is_between_frames());
+
         if self.replacement.is_none() {
             match self.outbound.next(buffer, self.inbound.frame_max()) {
                 Outgoing::Pass(len) => {
@@ -237,6 +250,7 @@ impl Write for GuardedStream {
                 }
             }
         }
+
         self.write_replacement()
     }
 

@@ -82,10 +82,12 @@ impl Outbound {
         let max_len = bytes.len().min(LOOK_AHEAD);
         let mut offset = self.frame_remaining;
         let mut incomplete = self.incomplete;
+
         while offset < max_len {
             let Some(frame) = Frame::complete(&bytes[offset..]) else {
                 break;
             };
+
             let early_reply = self.early_replies.reply_to(frame);
             let is_special =
                 frame.is(CHANNEL_OPEN) || frame.is(CHANNEL_CLOSE_OK) || early_reply.is_some();
@@ -93,6 +95,7 @@ impl Outbound {
                 // This frame may be replaced, so it must start a write of its own.
                 return Outgoing::Pass(offset);
             }
+
             let end = offset + frame.len;
             let replacement = match incomplete {
                 Some(IncompleteMessage { channel, missing })
@@ -114,15 +117,18 @@ impl Outbound {
                     bytes[..end].to_vec()
                 }),
             };
+
             if let Some(replacement) = replacement {
                 return Outgoing::Replace {
                     bytes: replacement,
                     original_len: end,
                 };
             }
+
             incomplete = incomplete_after(frame, incomplete);
             offset = end;
         }
+
         Outgoing::Pass(max_len)
     }
 
@@ -137,6 +143,7 @@ impl Outbound {
             self.incomplete = incomplete_after(frame, self.incomplete);
             offset += frame.len;
         }
+
         self.frame_remaining = offset.saturating_sub(count);
     }
 }
@@ -151,7 +158,11 @@ fn incomplete_after(
         channel: frame.channel,
         missing,
     };
-    let with_body = |size: u64| (size > 0).then_some(lacking(Missing::Body(size)));
+    let with_body = |size: u64| match size {
+        0 => None,
+        _ => Some(lacking(Missing::Body(size))),
+    };
+
     match (frame.kind, incomplete) {
         _ if frame.is(BASIC_PUBLISH) => Some(lacking(Missing::Header)),
         _ if frame.is(CHANNEL_CLOSE_OK) => {
@@ -180,6 +191,7 @@ fn padding(channel: u16, missing: Missing, frame_max: u32) -> Option<Vec<u8>> {
         Missing::Body(size) if size > MAX_PADDING => return None,
         Missing::Body(size) => usize::try_from(size).ok()?,
     };
+
     let max_len = (frame_max as usize).saturating_sub(HEADER_LEN + 1).max(1);
     let body = vec![0; size];
     let frames = body

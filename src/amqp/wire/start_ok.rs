@@ -23,6 +23,7 @@ pub(super) fn rewrite(original: Frame<'_>, connection_name: &str) -> Option<Vec<
     let table_len = u32::from_be_bytes(original.payload.get(4..8)?.try_into().ok()?);
     // Keep the mechanism, response and locale that follow the properties.
     let rest = original.payload.get(8 + table_len as usize..)?;
+
     let payload = [&START_OK, &client_properties(connection_name)[..], rest].concat();
     Some(frame(METHOD, 0, &payload))
 }
@@ -37,6 +38,7 @@ fn client_properties(connection_name: &str) -> Vec<u8> {
     ];
     let texts = texts.map(|(name, text)| field(name, b'S', &length_prefixed(text.as_bytes())));
     let capabilities = field("capabilities", b'F', &length_prefixed(&capabilities));
+
     length_prefixed(&[texts.concat(), capabilities].concat())
 }
 

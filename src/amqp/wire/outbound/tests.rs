@@ -258,7 +258,8 @@ fn the_channel_of_an_abandoned_consumer_is_muted_until_it_closes() {
     let cancel = frame(METHOD, 2, &[0, 60, 0, 30, 1, b't', 0]);
     let cancel_ok = frame(METHOD, 2, &[0, 60, 0, 31, 1, b't']);
     let close_ok = frame(METHOD, 2, &CHANNEL_CLOSE_OK);
-    let (late, other) = (frame(BODY, 2, b"late"), frame(BODY, 1, b"other"));
+    let late = frame(BODY, 2, b"late");
+    let other = frame(BODY, 1, b"other");
     let mut stream = Stream::new(None);
     stream.outbound.early_replies.is_pipelined = true;
     stream.write(&cancel, 5);
