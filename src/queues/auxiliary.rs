@@ -159,15 +159,21 @@ impl Auxiliary<'_> {
             let mut objects = Self::SINGLETONS.into_iter().chain([Self::Results("")]);
             objects.any(|object| word(&object.name("")) == word(suffix))
         };
+
         let splits = name.match_indices('.').map(|(at, _)| name.split_at(at));
-        splits.filter_map(move |(owner, suffix)| is_suffix(suffix).then_some(owner))
+        splits
+            .filter(move |(_, suffix)| is_suffix(suffix))
+            .map(|(owner, _)| owner)
     }
 
     /// Returns the delay of `queue`, if that is the name of a delay queue of `work`.
     pub fn delay_of(queue: &str, work: impl AsRef<str>) -> Option<Duration> {
         let (_, milliseconds) = queue.rsplit_once('.')?;
         let delay = Duration::from_millis(milliseconds.parse().ok()?);
-        (Self::Delay(delay).name(work) == queue).then_some(delay)
+        if Self::Delay(delay).name(work) != queue {
+            return None;
+        }
+        Some(delay)
     }
 
     pub fn object_type(self) -> ObjectType {

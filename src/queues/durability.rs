@@ -39,6 +39,7 @@ pub fn make_durable(channel: Channel, queue: &str) -> Result<Option<Channel>, Fa
         thread::sleep(FLUSH_INTERVAL);
         return Ok(Some(channel));
     }
+
     match channel.declare_and_delete_exchange(&exchange) {
         Ok(()) => Ok(Some(channel)),
         Err(fault) if fault.reply().is_none() => Err(fault),

@@ -6,6 +6,7 @@ use super::request::{
     DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, refusal,
 };
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
+use crate::amqp::QueueArguments;
 
 impl Destination {
     /// Ensures that the destination's queue exists. A missing dead-letter queue is created with
@@ -21,52 +22,71 @@ impl Destination {
         match (self, work.declare) {
             (Self::Work, Declare::Yes) => work.ensure(care, request),
             (Self::Delay(_), Declare::Yes) => {
-                let is_newly_declared = is_new(request, &name)?;
-                let is_declared = is_newly_declared || care == Thoroughness::Thorough;
-                if is_declared {
-                    let arguments = self.arguments(work, queue_type);
-                    request(DeclareRequest::new(&name, DeclareMode::Declare(arguments)))?;
-                }
-                Ok(KnownQueue {
-                    is_newly_declared,
-                    is_declared,
-                    ..KnownQueue::default()
-                })
+                ensure_delay_queue(&name, self.arguments(work, queue_type), care, request)
             }
-            (Self::Dead(_), Declare::Yes) => {
-                let is_new = is_new(request, &name)?;
-                let other_type = match queue_type {
-                    QueueType::Classic => QueueType::Quorum,
-                    QueueType::Quorum => QueueType::Classic,
-                };
-                for of_type in [queue_type, other_type] {
-                    let arguments = self.arguments(work, of_type);
-                    let what = match of_type {
-                        QueueType::Classic if is_new => DeclareMode::Create(arguments),
-                        _ => DeclareMode::Declare(arguments),
-                    };
-                    let Some(refused) = refusal(request, &name, what)? else {
-                        return Ok(KnownQueue {
-                            is_newly_declared: is_new && of_type == QueueType::Quorum,
-                            ..KnownQueue::unverified()
-                        });
-                    };
-                    match mismatch(&refused).map(|found| found.argument) {
-                        Some(argument) if argument == "x-queue-type" => {}
-                        Some(argument) if argument.starts_with("x-") => break,
-                        _ => return Err(Stop::Refused(refused)),
-                    }
-                }
-                // The queue has arguments that someone else chose: use it unchanged.
-                request(DeclareRequest::new(&name, DeclareMode::Passive))?;
-                Ok(KnownQueue::unverified())
-            }
+            (Self::Dead(_), Declare::Yes) => ensure_dead_letter_queue(&name, queue_type, request),
             (Self::Results(_) | Self::Reply(_), _) | (_, Declare::No) => {
                 request(DeclareRequest::new(&name, DeclareMode::Passive))?;
                 Ok(KnownQueue::unverified())
             }
         }
     }
+}
+
+fn ensure_delay_queue(
+    name: &str,
+    arguments: QueueArguments,
+    care: Thoroughness,
+    request: &mut Requester<'_>,
+) -> Result<KnownQueue, Stop> {
+    let is_newly_declared = is_new(request, name)?;
+
+    let is_declared = is_newly_declared || care == Thoroughness::Thorough;
+    if is_declared {
+        request(DeclareRequest::new(name, DeclareMode::Declare(arguments)))?;
+    }
+
+    Ok(KnownQueue {
+        is_newly_declared,
+        is_declared,
+        ..KnownQueue::default()
+    })
+}
+
+/// Declares the queue with `queue_type`, or with the other type if it already has that type.
+fn ensure_dead_letter_queue(
+    name: &str,
+    queue_type: QueueType,
+    request: &mut Requester<'_>,
+) -> Result<KnownQueue, Stop> {
+    let is_new = is_new(request, name)?;
+    let other_type = match queue_type {
+        QueueType::Classic => QueueType::Quorum,
+        QueueType::Quorum => QueueType::Classic,
+    };
+
+    for of_type in [queue_type, other_type] {
+        let what = match of_type {
+            QueueType::Classic if is_new => DeclareMode::Create(of_type.arguments()),
+            _ => DeclareMode::Declare(of_type.arguments()),
+        };
+        let Some(refused) = refusal(request, name, what)? else {
+            return Ok(KnownQueue {
+                is_newly_declared: is_new && of_type == QueueType::Quorum,
+                ..KnownQueue::unverified()
+            });
+        };
+
+        match mismatch(&refused).map(|found| found.argument) {
+            Some(argument) if argument == "x-queue-type" => {}
+            Some(argument) if argument.starts_with("x-") => break,
+            _ => return Err(Stop::Refused(refused)),
+        }
+    }
+
+    // The queue has arguments that someone else chose: use it unchanged.
+    request(DeclareRequest::new(name, DeclareMode::Passive))?;
+    Ok(KnownQueue::unverified())
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ impl QueueName {
         if program == "worker" && JOB.get() == Some(self) {
             return format!("{program} {arguments} {}", self.as_option("--job"));
         }
+
         let default = std::env::var_os("TASK_QUEUE");
         if self.as_str() == DEFAULT_QUEUE && default.is_none_or(|name| name == DEFAULT_QUEUE) {
             return format!("{program} {arguments}");

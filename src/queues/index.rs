@@ -67,6 +67,7 @@ impl Index {
     /// Whether the existing queue with the index's name really is the index, and not an unrelated queue.
     pub fn is_own(self, connection: &mut Connection, work: &QueueName) -> Result<bool, Fault> {
         let queue = self.object().name(work);
+
         // Declares the queue, and returns the broker's refusal if the queue has other arguments.
         let mut conflict = |arguments: &QueueArguments| match connection
             .channel()?
@@ -76,10 +77,12 @@ impl Index {
             Err(fault) if fault.reply().is_some_and(|reply| reply.code == 406) => Ok(Some(fault)),
             Err(fault) => Err(fault),
         };
+
         let arguments = self.object().arguments(work);
         let Some(fault) = conflict(&arguments)? else {
             return Ok(true);
         };
+
         // An index of results that differs only by `x-expires` is ours too, because release 0.2.0 set that argument.
         let expiry =
             mismatch(&fault).filter(|found| self == Self::Results && found.argument == "x-expires");
@@ -133,6 +136,7 @@ impl Index {
                 format!("queue `{queue}` is busy; try again"),
             )
         };
+
         let options = ConsumeOptions::new(Prefetch::Unlimited);
         let mut consumer = channel.consume(connection, &queue, options)?;
         let mut entries = match consumer.wait(&never::<()>(), timeout) {
@@ -142,13 +146,16 @@ impl Index {
             _ if channel.inspect(&queue)?.consumers > 1 => return Err(busy()),
             _ => Vec::new(),
         };
+
         let deadline = Instant::now() + timeout;
         while channel.inspect(&queue)?.ready > 0 {
             if Instant::now() > deadline {
                 return Err(busy());
             }
         }
+
         entries.extend(consumer.cancel()?);
+
         let entries = entries
             .into_iter()
             .map(|entry| String::from_utf8(entry.body));

@@ -18,6 +18,7 @@ pub fn lock(connection: &mut Connection, name: &str) -> Result<Channel, Fault> {
             return Ok(channel);
         };
         drop(channel);
+
         // 405 means that the lock is taken. RabbitMQ 3.10 replies 404 while the previous holder is deleting the queue.
         let is_taken = fault
             .reply()
@@ -25,6 +26,7 @@ pub fn lock(connection: &mut Connection, name: &str) -> Result<Channel, Fault> {
         if !is_taken || Instant::now() > deadline {
             return Err(fault);
         }
+
         thread::sleep(POLL_INTERVAL);
     }
 }

@@ -40,26 +40,32 @@ pub fn verify_zeros(
     counts: Declared,
 ) -> Result<Declared, Fault> {
     let unknown = |kind, why| Fault::new(kind, format!("queue `{work}` cannot be counted: {why}"));
+
     if !counts.is_blank() {
         return Ok(counts);
     }
+
     if !accepts_changes(connection, work) {
         let why = "the cluster may have lost its majority";
         return Err(unknown(Kind::Unavailable, why));
     }
+
     let down = nodes_down(connection);
     if down == 0 {
         return Ok(counts);
     }
+
     // A node is down, so get the count from the queue's leader. That the cluster still accepts changes does not prove
     // that the queue has a leader: Mnesia (the older metadata store) accepts changes even in a minority, and the queue
     // may be replicated on only some of the nodes.
     let name = work.clone();
     let request = move |shared: &mut Connection| shared.channel()?.count_by_leader(name.as_str());
     let no_leader = "it has no leader, or has lost a majority of its nodes";
+
     // Whether so many of the nodes in the user's URLs are down that the cluster has probably lost its majority. One
     // node is never enough, because a list of two URLs usually names only a part of a larger cluster.
     let is_in_minority = down > 1 && 2 * down > connection.other_nodes.len();
+
     match connection.request_briefly(work.as_str(), request) {
         Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
         Some(Err(fault)) if fault.is_transient() => Err(unknown(fault.kind, no_leader)),
@@ -95,6 +101,7 @@ fn nodes_down(connection: &Connection) -> usize {
             Some(Ok(true))
         )
     };
+
     let nodes = connection.other_nodes.iter();
     nodes.filter(|node| !is_up(node)).count()
 }

@@ -48,6 +48,7 @@ impl FromStr for QueueName {
         if text.starts_with("amq.") {
             return Err("names that begin with `amq.` are reserved for the broker".to_owned());
         }
+
         reject_line_breaks(text)?
             .parse()
             .map(|ShortString(name)| Self(name))

@@ -81,6 +81,7 @@ impl DeclareRequest {
                 channel.declare(&self.queue, arguments)
             }
         };
+
         match (requested, &self.what) {
             (Err(fault), _) => (Err(fault), None),
             (Ok(counts), DeclareMode::Create(_)) if may_lose_new_queue(version) => {
@@ -135,6 +136,7 @@ pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<De
     let counted = connection.request_briefly(queue, move |shared| {
         if_exists(shared, &name, Channel::count)
     });
+
     match counted {
         // This 404 does not mean a missing queue: RabbitMQ 3.10 also sends it for a classic queue whose node is down.
         Some(Err(mut fault)) if fault.reply().is_some_and(|reply| reply.code == 404) => {
@@ -155,7 +157,9 @@ pub fn inspect_all(
     connection: &Connection,
     queues: impl IntoIterator<Item = impl AsRef<str> + Send>,
 ) -> Vec<Result<Option<Declared>, Fault>> {
-    connection.batch(queues, |it, queue| inspect_briefly(it, queue.as_ref()))
+    connection.batch(queues, |shared, queue| {
+        inspect_briefly(shared, queue.as_ref())
+    })
 }
 
 fn if_exists(
@@ -166,6 +170,7 @@ fn if_exists(
     if queue.len() > SHORT_STRING_MAX {
         return Ok(None);
     }
+
     match declare(&connection.channel()?, queue) {
         Ok(declared) => Ok(Some(declared)),
         Err(fault) if reports_missing(&fault, queue) => Ok(None),

@@ -31,7 +31,10 @@ impl ResultsName {
         let name = Auxiliary::Results(&self.0).name(work);
         // Check the length of the lock queue's name, which is the longest of the names derived from `name`.
         let longest = Auxiliary::ResultsLock.name(Auxiliary::ResultsState.name(&name));
-        (longest.len() <= SHORT_STRING_MAX).then_some(name)
+        if longest.len() > SHORT_STRING_MAX {
+            return None;
+        }
+        Some(name)
     }
 }
 
@@ -42,6 +45,7 @@ impl FromStr for ResultsName {
         if text.is_empty() {
             return Err("it is empty".to_owned());
         }
+
         let state = Auxiliary::ResultsState.name("");
         if text.ends_with(&state) {
             return Err(format!("names of results must not end with `{state}`"));
@@ -49,6 +53,7 @@ impl FromStr for ResultsName {
         if text.len() > SHORT_STRING_MAX {
             return Err(format!("it is longer than {SHORT_STRING_MAX} bytes"));
         }
+
         reject_line_breaks(text).map(|name| Self(name.to_owned()))
     }
 }
@@ -91,7 +96,11 @@ impl ResultsQueue {
 /// unless the queue is a quorum queue of RabbitMQ 4.3 or later, because no other queue accepts the argument.
 pub fn consumer_timeout(queue_type: QueueType, version: BrokerVersion) -> Option<Duration> {
     const LONGEST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-    (queue_type == QueueType::Quorum && version >= (4, 3)).then_some(LONGEST)
+    if queue_type == QueueType::Quorum && version >= (4, 3) {
+        Some(LONGEST)
+    } else {
+        None
+    }
 }
 
 /// The `reply_to` addresses that a worker accepts, so that a task cannot make it write to an
@@ -124,9 +133,13 @@ impl ReplyPolicy {
         if transient.iter().any(|prefix| reply_to.starts_with(prefix)) {
             return Some(Destination::Reply(reply_to.to_owned()));
         }
+
         let is_ours = reply_to.starts_with(&self.results) && !reply_to.ends_with(&self.state);
         let is_allowed = is_ours || self.named.iter().any(|name| name.as_str() == reply_to);
-        is_allowed.then(|| Destination::Results(reply_to.to_owned()))
+        if !is_allowed {
+            return None;
+        }
+        Some(Destination::Results(reply_to.to_owned()))
     }
 
     /// Whether a sender is blocked until a result arrives at `reply_to`. False for the queue of

@@ -31,6 +31,7 @@ pub fn declare_stream_nowait(
     let name = usable_name(connection, stream, work)?;
     let channel = connection.channel()?;
     channel.declare_nowait(&name, &stream.arguments(work))?;
+
     connection.spare = Some(channel);
     Ok(())
 }
@@ -41,6 +42,7 @@ fn usable_name(
     work: &QueueName,
 ) -> Result<String, Fault> {
     let name = stream.name(work);
+
     if connection.is_amazon_mq && inspect(connection, &name)?.is_none() {
         let text = format!(
             "refusing to create the stream `{}`: the broker is Amazon MQ, where AWS warns that \
@@ -49,5 +51,6 @@ fn usable_name(
         );
         return Err(Fault::new(Kind::Config, text));
     }
+
     Ok(name)
 }

@@ -20,5 +20,6 @@ pub fn version_warning(version: BrokerVersion, queue: &QueueName) -> Option<Stri
     } else {
         return None;
     };
+
     Some(format!("RabbitMQ {major}.{minor} {problem}"))
 }

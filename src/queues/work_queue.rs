@@ -48,7 +48,11 @@ impl WorkQueue {
     fn other_type(&self, fault: &Fault) -> Option<String> {
         let mismatch = mismatch(fault)?;
         let adoptable = self.queue_type.is_none() && mismatch.argument == "x-queue-type";
-        adoptable.then_some(mismatch.current)
+        if adoptable {
+            Some(mismatch.current)
+        } else {
+            None
+        }
     }
 
     /// Declares the work queue. If it already exists with another type, it is used as it is, unless the user required a
@@ -64,10 +68,12 @@ impl WorkQueue {
         if !is_new && care == Thoroughness::Quick {
             return Ok(KnownQueue::default());
         }
+
         let what = match self.queue_type {
             None | Some(QueueType::Classic) if is_new => DeclareMode::Create(self.arguments()),
             _ => DeclareMode::Declare(self.arguments()),
         };
+
         let known = match refusal(request, name, what)? {
             None => self.detect_type(request)?,
             Some(fault) => match self.other_type(&fault).as_deref() {
@@ -80,6 +86,7 @@ impl WorkQueue {
                 None => return Err(Stop::Refused(fault)),
             },
         };
+
         Ok(KnownQueue {
             was_created: is_new,
             is_newly_declared: is_new && known.queue_type != Some(QueueType::Classic),
@@ -95,17 +102,20 @@ impl WorkQueue {
         if let Some(stated) = self.queue_type {
             return Ok(KnownQueue::of(stated));
         }
+
         let classic = QueueType::Classic;
         let arguments = self.arguments().with_text("x-queue-type", classic.name());
         let Some(fault) = refusal(request, self.name.as_str(), DeclareMode::Declare(arguments))?
         else {
             return Ok(KnownQueue::of(classic));
         };
+
         // LavinMQ refuses without naming an argument, because it compares the arguments literally.
         // It has no quorum queues, so the queue is classic.
         if fault.reply().is_some_and(is_unexplained_mismatch) {
             return Ok(KnownQueue::of(classic));
         }
+
         let queue_type = mismatch(&fault).and_then(|found| match found.current.as_str() {
             // With a long queue name, the broker's error text is cut off before the type. The queue
             // is not classic, so assume quorum.
@@ -125,20 +135,24 @@ impl WorkQueue {
             );
             return Err(Stop::Refused(Fault::new(Kind::Queue, text)));
         }
+
         let adopted = KnownQueue {
             queue_type: QueueType::named(current),
             is_declared: true,
             ..KnownQueue::default()
         };
+
         // Redeclaring with the actual type reveals whether the queue is durable.
         let arguments = self.arguments().with_text("x-queue-type", current);
         let Some(fault) = refusal(request, name, DeclareMode::Declare(arguments))? else {
             return Ok(adopted);
         };
+
         let differs = mismatch(&fault).map(|found| found.argument);
         if !differs.is_some_and(|name| name.starts_with("x-") && name != "x-queue-type") {
             return Err(Stop::Refused(fault));
         }
+
         // The queue has further arguments, such as a delivery limit: use it unchanged.
         request(DeclareRequest::new(name, DeclareMode::Passive))?;
         Ok(KnownQueue {
@@ -151,6 +165,7 @@ impl WorkQueue {
     pub fn open(&self, connection: &mut Connection) -> Result<(Channel, KnownQueue), Fault> {
         let mut channel = Some(connection.channel()?);
         let mut known = KnownQueue::unverified();
+
         if self.declare == Declare::Yes {
             let version = connection.version();
             let ensured = self.ensure(Thoroughness::Thorough, &mut |request| {
@@ -164,6 +179,7 @@ impl WorkQueue {
             });
             known = ensured.map_err(|stop| connection.diagnose(stop.into()))?;
         }
+
         let channel = match channel {
             Some(channel) => channel,
             None => connection.channel()?,

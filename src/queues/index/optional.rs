@@ -61,6 +61,7 @@ impl OptionalQueue {
             Self::Index(_) => return None,
             Self::Unlisted => "a paused or draining worker",
         };
+
         Some(format!(
             "`worker wait`, `status` and `delete` may overlook {hidden}: `{}` was deleted to make \
              room; raise the broker's `max-queues`",

@@ -45,6 +45,7 @@ impl IndexWriter {
         let name = name.as_str().to_owned();
         let appended = self
             .try_briefly(move |connection, work| append(connection, work, Index::Results, &name));
+
         if matches!(appended, Ok(Some(Lifetime::Expiring))) {
             // The index (the queue that lists results queues) was created with an expiry, so recreate it without one.
             // No overall timeout applies, because stopping halfway would lose entries. A hang is unlikely, since the
@@ -60,6 +61,7 @@ impl IndexWriter {
         let mut writer = self.clone();
         writer.connector.options.when_interrupted = never();
         let properties = Properties::persistent().with_expiration(NOTICE_LIFETIME.as_millis());
+
         let _ = writer.try_briefly(move |connection, work| {
             append_with(connection, work, Index::Delays, &entry, &properties)
         });
@@ -72,9 +74,12 @@ impl IndexWriter {
         let entry = delay.as_millis().to_string();
         let recorded = self
             .try_briefly(move |connection, work| append(connection, work, Index::Delays, &entry));
-        let fault = recorded
-            .err()
-            .filter(|_| !GUESSED_DELAYS.contains(&delay))?;
+
+        let fault = recorded.err()?;
+        if GUESSED_DELAYS.contains(&delay) {
+            return None;
+        }
+
         let index = Auxiliary::DelayIndex.name(work);
         let cause = match fault.kind {
             Kind::Interrupted => return None,
@@ -83,6 +88,7 @@ impl IndexWriter {
             }
             _ => format!("their delay queue could not be recorded in `{index}`: {fault}"),
         };
+
         Some(format!(
             "`worker wait`, `status` and `delete` may overlook tasks that are delayed by {}: {cause}",
             format_duration(delay)
@@ -110,11 +116,13 @@ impl IndexWriter {
         mut warn: impl FnMut(String),
     ) -> (Result<Declared, Fault>, Option<Channel>) {
         let (mut result, channel) = request.put(channel, version);
+
         let fault = result.as_ref().err();
         let new_delay = fault.and_then(|fault| self.missing_delay(request, fault));
         if let Some(warning) = new_delay.and_then(|delay| self.record_delay(delay)) {
             warn(warning);
         }
+
         for optional in OptionalQueue::DELETION_ORDER {
             if result
                 .as_ref()
@@ -129,6 +137,7 @@ impl IndexWriter {
                 });
             }
         }
+
         (result, channel)
     }
 
@@ -137,7 +146,10 @@ impl IndexWriter {
     fn missing_delay(&self, request: &DeclareRequest, fault: &Fault) -> Option<Duration> {
         let is_missing =
             request.what == DeclareMode::Passive && is_missing(fault.reply()?, &request.queue);
-        Auxiliary::delay_of(&request.queue, &self.work.name).filter(|_| is_missing)
+        if !is_missing {
+            return None;
+        }
+        Auxiliary::delay_of(&request.queue, &self.work.name)
     }
 
     /// Deletes the queue `optional`, so that the broker's `max-queues` allows a more important one.
@@ -158,6 +170,7 @@ impl IndexWriter {
     ) -> bool {
         let work = &self.work.name;
         let queue = optional.name(work);
+
         let mut has_deleted = false;
         let _ = self.with_connection(|connection| {
             if inspect_briefly(connection, &queue)?.is_none()
@@ -165,14 +178,17 @@ impl IndexWriter {
             {
                 return Ok(());
             }
+
             let warning = optional.warning(connection, work);
             delete(connection.channel()?, &queue)?;
             has_deleted = true;
+
             if let Some(warning) = warning {
                 warn(warning);
             }
             Ok(())
         });
+
         has_deleted
     }
 
@@ -184,6 +200,7 @@ impl IndexWriter {
         let writer = self.clone();
         let timeout = TIMEOUT + self.connector.options.route.time_for(ROUND_TRIPS);
         let when_interrupted = &self.connector.options.when_interrupted;
+
         let changed = run_with_timeout(timeout, when_interrupted, move || {
             writer.with_connection(|connection| change(connection, &writer.work.name))
         });
@@ -198,6 +215,7 @@ impl IndexWriter {
         if self.work.declare == Declare::No {
             return Ok(None);
         }
+
         let mut connection = self.connector.connect()?;
         let changed = change(&mut connection);
         let _ = connection.close();
@@ -226,6 +244,7 @@ fn append_with(
     let queue = index.object().name(work);
     let arguments = index.object().arguments(work);
     let mut failure = Fault::new(Kind::Queue, "it was deleted");
+
     // Try twice, because `new_task --collect` may delete the index between the declare and the publish.
     for _ in 0..2 {
         let mut lifetime = Lifetime::Permanent;
@@ -238,10 +257,12 @@ fn append_with(
             }
             Err(fault) => return Err(fault),
         }
+
         if connection.publish(&queue, properties.clone(), entry.as_bytes(), TIMEOUT)? {
             return Ok(lifetime);
         }
     }
+
     Err(failure)
 }
 
@@ -250,15 +271,18 @@ fn append_with(
 fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
     let object = Auxiliary::ResultsIndex;
     let queue = object.name(work);
+
     let channel = connection.channel()?;
     let Some(mut entries) = Index::Results.hold(&channel, connection, work)? else {
         return Ok(());
     };
+
     // Delete the index queue so that it can be recreated. Its entries, which this channel holds unacknowledged, are
     // saved in `entries`, and the broker counts the queue as empty despite them. If another process has appended an
     // entry meanwhile, the queue is not empty and the deletion fails, so no entry is lost.
     channel.delete_empty(&queue)?;
     channel.declare(&queue, &object.arguments(work))?;
+
     let last = entries.pop_last();
     let mut burst = channel.burst(TIMEOUT);
     for entry in entries {
@@ -266,6 +290,7 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     }
     drop(burst);
     drop(channel);
+
     // The confirm of the last entry shows that the queue has written the other entries too.
     last.map_or(Ok(()), |last| {
         append(connection, work, Index::Results, &last).map(drop)
@@ -277,13 +302,16 @@ fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
     if inspect(connection, &queue)?.is_none() || !Index::Results.is_own(connection, work)? {
         return Ok(());
     }
+
     let channel = connection.channel()?;
     let options = ConsumeOptions::new(Prefetch::from(1));
     let mut consumer = channel.consume(connection, &queue, options)?;
+
     while let ConsumerEvent::Delivery(entry) = consumer.wait(&never::<()>(), TIMEOUT) {
         if results_exist(connection, work, &entry.body)? {
             break;
         }
+
         // The entry just received is obsolete. If no other entry is left, delete the whole index queue. The deletion
         // fails, as it should, if another process has appended an entry meanwhile.
         if channel.inspect(&queue)?.ready == 0 {
@@ -291,6 +319,7 @@ fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
         }
         channel.ack_all([entry.token])?;
     }
+
     Ok(())
 }
 
@@ -304,6 +333,7 @@ fn results_exist(
     let Some(queue) = name.ok().and_then(|name| name.queue(work)) else {
         return Ok(false);
     };
+
     Ok(inspect(connection, &queue)?.is_some()
         || inspect(connection, &Auxiliary::ResultsState.name(&queue))?.is_some())
 }
