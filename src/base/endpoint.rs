@@ -77,6 +77,7 @@ impl Endpoint {
                  URL, and write %2C for a comma within a URL",
             ));
         }
+
         let url = Url::parse(text).map_err(|error| invalid_url(&syntax_hint(text, error)))?;
         let (scheme, port) = match url.scheme() {
             "amqp" => (Scheme::Tcp, AMQP_PORT),
@@ -90,29 +91,25 @@ impl Endpoint {
                 ));
             }
         };
+
         if url.fragment().is_some() {
             return Err(invalid_url(
                 "it contains a `#`; write %23 for a `#` in a password, or use --password-file",
             ));
         }
-        // Reject `.` and `..` in the path. The URL parser resolves such segments, which would silently select another
-        // vhost.
-        let before_query = text.split('?').next().unwrap_or_default();
-        let path = before_query.to_ascii_lowercase().replace("%2e", ".");
-        if path
-            .split('/')
-            .skip(3)
-            .any(|part| [".", ".."].contains(&part))
-        {
+
+        if has_dot_segment(text) {
             return Err(invalid_url(
                 "a vhost named `.` or `..` cannot be written in a URL",
             ));
         }
+
         let user = match url.username() {
             "" => "guest",
             user => user,
         };
         let password = url.password().unwrap_or("guest");
+
         let query = url
             .query()
             .map(Query::parse)
@@ -123,6 +120,7 @@ impl Endpoint {
                 "`verify` is for TLS, but amqp:// is not encrypted; write amqps://",
             ));
         }
+
         Ok(Self {
             scheme,
             auth_mechanism: query.auth_mechanism.unwrap_or(AuthMechanism::Password),
@@ -173,9 +171,11 @@ impl fmt::Display for Endpoint {
             Scheme::Tcp => "amqp://",
             Scheme::Tls => "amqps://",
         })?;
+
         if self.auth_mechanism == AuthMechanism::Password {
             write!(f, "{}@", utf8_percent_encode(&self.user, RESERVED))?;
         }
+
         f.write_str(&self.address())?;
         match self.vhost.as_str() {
             "/" => Ok(()),
@@ -210,17 +210,29 @@ fn has_stray_comma(url: &str) -> bool {
     after_credentials.contains(',')
 }
 
+/// Whether the URL's path contains `.` or `..`. The URL parser resolves such segments, which would silently select
+/// another vhost.
+fn has_dot_segment(url: &str) -> bool {
+    let before_query = url.split('?').next().unwrap_or_default();
+    let path = before_query.to_ascii_lowercase().replace("%2e", ".");
+    path.split('/')
+        .skip(3)
+        .any(|part| [".", ".."].contains(&part))
+}
+
 /// Splits a comma-separated list of URLs. Only a comma that precedes a scheme is a separator, so a
 /// password may contain commas.
 pub fn split_urls(list: &str) -> Vec<&str> {
     let mut urls = Vec::new();
     let mut start = 0;
+
     for (comma, _) in list.match_indices(',') {
         if starts_with_scheme(list[comma + 1..].trim_start()) {
             urls.push(list[start..comma].trim());
             start = comma + 1;
         }
     }
+
     urls.push(list[start..].trim());
     urls
 }
@@ -275,18 +287,21 @@ fn syntax_hint(text: &str, error: url::ParseError) -> String {
     if !text.contains("://") {
         return "it should look like amqp://user:password@host:5672/vhost".to_owned();
     }
+
     let address = text.rsplit(['@']).next().unwrap_or_default();
     let address = address.rsplit("://").next().unwrap_or_default();
     let address = address.split('/').next().unwrap_or_default();
     if !address.starts_with('[') && address.matches(':').count() > 1 {
         return "an IPv6 address needs brackets: amqp://[::1]:5672".to_owned();
     }
+
     if text.contains('@') {
         return format!(
             "{error}; if the password contains one of # / ? % [ ] @ : then percent-encode it (%23 \
              for #), or use --password-file"
         );
     }
+
     error.to_string()
 }
 
@@ -303,12 +318,15 @@ pub fn with_password(url: &str, password: &Password) -> String {
     let Ok(mut url) = Url::parse(url) else {
         return url.to_owned();
     };
+
     if url.username().is_empty() {
         let _ = url.set_username("guest");
     }
+
     // Commas in the password are percent-encoded too, because commas separate the URLs in a list.
     let password = utf8_percent_encode(password.reveal(), NON_ALPHANUMERIC).to_string();
     let _ = url.set_password(Some(&password));
+
     url.into()
 }
 

@@ -89,6 +89,7 @@ impl Reply {
         let detail = self.detail();
         let is_reached = detail.ends_with(") is reached");
         let is_truncated = detail.ends_with("...");
+
         match self.code {
             530 if detail.starts_with("number of channels opened") => Some(Limit::Channels),
             530 if is_reached || detail.starts_with("connection refused") => {

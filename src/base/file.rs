@@ -13,6 +13,7 @@ pub fn read_bounded(path: &Path, max_kib: u64) -> io::Result<Vec<u8>> {
     let mut reader = File::open(path)?.take(max_kib * 1024 + 1);
     let mut content = Vec::new();
     reader.read_to_end(&mut content)?;
+
     if reader.limit() == 0 {
         let text = format!("it is larger than {max_kib} KiB");
         return Err(io::Error::new(ErrorKind::FileTooLarge, text));
@@ -45,6 +46,7 @@ pub fn working_directory() -> Result<PathBuf, Fault> {
         let text = format!("cannot find the working directory: {error}");
         Fault::new(Kind::Other, text)
     })?;
+
     let is_same = |path: &PathBuf| path.canonicalize().is_ok_and(|path| path == physical);
     let logical = env::var_os("PWD").map(PathBuf::from);
     let logical = logical.filter(|path| path.is_absolute() && is_same(path));
@@ -59,6 +61,7 @@ pub fn state_home() -> Result<PathBuf, Fault> {
             .map(PathBuf::from)
             .filter(|path| path.is_absolute())
     };
+
     let path = absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")));
     let text = "a directory for state is needed: set XDG_STATE_HOME or HOME to an absolute path";
     let path = path.ok_or_else(|| Fault::new(Kind::Config, text))?;

@@ -27,25 +27,32 @@ pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
     if !is_ignored(SIGHUP) {
         numbers.push(SIGHUP);
     }
+
     let mut signals = Signals::new(numbers)?;
+
     let mut command = Command::new(env::current_exe()?);
     if let Some((name, rest)) = arguments.split_first() {
         command.arg0(name).args(rest);
     }
     let child = Pid::from_child(&command.spawn()?);
-    let code = signals.forever().find_map(|number| {
+
+    for number in signals.forever() {
         if number == SIGCHLD {
-            return reap(child).map(exit_code);
+            if let Some(status) = reap(child) {
+                return Ok(exit_code(status));
+            }
+        } else if !is_sent_by_terminal(number) {
+            forward(number, child);
         }
-        if let Some(signal) =
-            Signal::from_named_raw(number).filter(|_| !is_sent_by_terminal(number))
-        {
-            // The error can be ignored: forwarding fails only if the child has exited, which SIGCHLD reports.
-            let _ = kill_process(child, signal);
-        }
-        None
-    });
-    Ok(code.unwrap_or(1))
+    }
+    Ok(1)
+}
+
+fn forward(number: i32, child: Pid) {
+    if let Some(signal) = Signal::from_named_raw(number) {
+        // The error can be ignored: forwarding fails only if the child has exited, which SIGCHLD reports.
+        let _ = kill_process(child, signal);
+    }
 }
 
 /// Reaps exited children. Returns the status of `child` if it is among them.

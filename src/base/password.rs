@@ -24,13 +24,16 @@ impl Password {
             let text = format!("cannot read the password file {}: {reason}", path.display());
             Fault::new(Kind::Config, text)
         };
+
         let bytes = read_bounded(path, MAX_FILE_KIB).map_err(|error| invalid(error.to_string()))?;
         let text = strip_bom(&bytes).map_err(invalid)?;
         let text = std::str::from_utf8(text).map_err(|_| invalid("it is not UTF-8".into()))?;
+
         let password = match text.strip_suffix('\n') {
             Some(line) => line.strip_suffix('\r').unwrap_or(line),
             None => text,
         };
+
         let reason = match password {
             _ if password.contains('\0') => "it contains a NUL byte",
             "" => "it is empty, or its first line is empty",
@@ -46,17 +49,17 @@ impl Password {
         let text = self.0.as_str();
         let is_blank = |c: char| c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}');
         let is_quoted = |quote| text.starts_with(quote) && text.ends_with(quote);
+
         if text.contains(['\n', '\r']) {
             Some("contains a line break")
         } else if text.ends_with(is_blank) {
             Some("ends with a space or other whitespace")
         } else if text.starts_with(is_blank) {
             Some("begins with a space or other whitespace")
+        } else if ['"', '\''].into_iter().any(is_quoted) {
+            Some("is in quotes")
         } else {
-            ['"', '\'']
-                .into_iter()
-                .any(is_quoted)
-                .then_some("is in quotes")
+            None
         }
     }
 

@@ -26,6 +26,7 @@ pub fn is_running(directory: &Path) -> io::Result<bool> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         file => file?,
     };
+
     // A running broker holds an exclusive lock on the file. Test for it with a shared lock, so that two concurrent
     // checks do not mistake each other for the broker.
     match flock(file, FlockOperation::NonBlockingLockShared) {

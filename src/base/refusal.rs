@@ -24,12 +24,14 @@ impl Mismatch {
         let (_, text) = text.split_once("inequivalent arg '")?;
         let (argument, text) = text.split_once("' for queue '")?;
         let (queue, text) = text.split_once("' in vhost '").unwrap_or((text, ""));
+
         let (_, current) = text.rsplit_once(" but current is ").unwrap_or_default();
         let current = match current.split_once('\'') {
             Some((_, value)) => value.split_once('\'').map_or("", |(value, _)| value),
             None if current.ends_with("...") => "",
             None => current,
         };
+
         Some(Self {
             argument: argument.to_owned(),
             queue: queue.to_owned(),
@@ -47,8 +49,13 @@ pub fn is_missing(reply: &Reply, queue: &str) -> bool {
 fn after_missing_queue(reply: &Reply) -> Option<&str> {
     // How the reply for a missing queue starts: RabbitMQ's two wordings, then that of LavinMQ, another AMQP broker.
     const PREFIXES: [&str; 3] = ["no queue '", "No queue '", "Queue '"];
-    let mut prefixes = PREFIXES.iter().filter(|_| reply.code == 404);
-    prefixes.find_map(|prefix| reply.detail().strip_prefix(prefix))
+
+    if reply.code != 404 {
+        return None;
+    }
+    PREFIXES
+        .iter()
+        .find_map(|prefix| reply.detail().strip_prefix(prefix))
 }
 
 /// Whether `reply` names `queue`. If the broker truncated the text to 255 bytes, which it marks
@@ -58,6 +65,7 @@ pub fn names_queue(reply: &Reply, queue: &str) -> bool {
     let Some(name) = after_missing_queue(reply).or_else(elsewhere) else {
         return false;
     };
+
     let is_exact = name
         .strip_prefix(queue)
         .is_some_and(|rest| rest.starts_with('\''));
@@ -115,6 +123,7 @@ pub fn explain(reply: Reply) -> Fault {
     // Look only at the text before the first quote, because the quoted names are chosen by users and must not affect
     // the classification.
     let before_names = reply.text.split('\'').next().unwrap_or_default();
+
     let (kind, message) = match reply.code {
         403 => (Kind::Refused, describe_access_refused(&reason)),
         404 if is_temporarily_unavailable(&reply) => (
@@ -175,6 +184,7 @@ pub fn explain(reply: Reply) -> Fault {
             format!("the broker closed the channel: {reason}"),
         ),
     };
+
     Fault::new(kind, message).with_reply(reply)
 }
 
@@ -193,6 +203,7 @@ fn describe_access_refused(reason: &str) -> String {
 fn describe_mismatch(mismatch: &Mismatch) -> String {
     let texts = [&mismatch.queue, &mismatch.argument, &mismatch.current];
     let [queue, argument, current] = texts.map(|text| escape(text.as_bytes()));
+
     let state = match (argument.as_str(), current.as_str()) {
         ("durable", _) => "is not durable: its tasks would be lost when the broker stops".into(),
         ("x-queue-type", "") => "is of another type".into(),
@@ -202,6 +213,7 @@ fn describe_mismatch(mismatch: &Mismatch) -> String {
         (_, "") => format!("has another `{argument}`"),
         (_, current) => format!("has `{argument}` set to {current}"),
     };
+
     let advice = match (argument.as_str(), current.as_str()) {
         ("x-queue-type", _) => "omit --queue-type to use it as it is".into(),
         ("x-max-priority", "none") => {
@@ -214,6 +226,7 @@ fn describe_mismatch(mismatch: &Mismatch) -> String {
         }
         _ => "use another name with --queue, or delete that queue first".into(),
     };
+
     format!(
         "queue `{queue}` exists and {state}; a queue's properties cannot be changed afterwards \
          (RabbitMQ's 406 PRECONDITION_FAILED): {advice}"
@@ -226,9 +239,11 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
     let user = escape(endpoint.user.as_bytes());
     let vhost = escape(endpoint.vhost.as_bytes());
     let address = endpoint.address();
+
     // Count only permanent errors as refusals: a failed login (403), or a 530 that is not about a connection limit.
     // Other errors, such as that limit or a vhost that is down (541), may pass and are worth a retry.
     let is_refused = reply.code == 403 || reply.code == 530 && reply.limit().is_none();
+
     let message = match reply.code {
         _ if !is_refused => format!("cannot connect to {endpoint}: {reason}"),
         // RabbitMQ rejects a remote login of `guest` with the same text as a wrong password, so name the likely cause.
@@ -260,6 +275,7 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
              grants it with `rabbitmqctl set_permissions` ({reason})"
         ),
     };
+
     let kind = if is_refused {
         Kind::Refused
     } else {

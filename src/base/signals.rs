@@ -66,12 +66,17 @@ pub fn on_signal(
         notify: Box::new(notify),
         interrupt_handle: Some(interrupt_handle),
     };
+
     let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
     if handler.subscribers.is_empty() {
         install()?;
     }
-    (1..=handler.count).for_each(|count| subscriber.handle_signal(count));
+
+    for count in 1..=handler.count {
+        subscriber.handle_signal(count);
+    }
     handler.subscribers.push(subscriber);
+
     Ok(when_interrupted)
 }
 
@@ -106,6 +111,7 @@ pub fn keep_hangup_ignored() {
 
 fn install() -> Result<(), Fault> {
     keep_hangup_ignored();
+
     let handle = || {
         let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
         handler.handle_signal();
@@ -130,6 +136,7 @@ impl Handler {
         if last_signal.is_some_and(|last_signal| now < last_signal + DEBOUNCE_INTERVAL) {
             return;
         }
+
         self.count = self.count.saturating_add(1);
         for subscriber in &mut self.subscribers {
             subscriber.handle_signal(self.count);
@@ -163,6 +170,7 @@ pub fn is_ignored(signal: i32) -> bool {
     let mut status = [0; 8192];
     let read = File::open("/proc/self/status").and_then(|mut file| file.read(&mut status));
     let status = String::from_utf8_lossy(&status[..read.unwrap_or_default()]);
+
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
     mask.is_some_and(|mask| mask & (1 << (signal - 1)) != 0)

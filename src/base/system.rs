@@ -61,6 +61,7 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
         })
     });
     let mut all = machine.ok_or_else(|| unreadable("the memory", "--min-memory", &path))?;
+
     let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     for line in groups.lines() {
         let mut parts = line.splitn(3, ':').skip(1);
@@ -69,6 +70,7 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
             (Some("memory"), Some(path)) => (&CGROUP_V1, path),
             _ => continue,
         };
+
         // Apply the memory limits of the cgroup and all its ancestors. The last ancestor is the root of the cgroup
         // mount. That is where a container finds its own limits if `path` is the host's name for the cgroup and does
         // not exist inside.
@@ -79,6 +81,7 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
             }
         }
     }
+
     Ok(all)
 }
 
@@ -89,6 +92,7 @@ fn cgroup_memory(directory: &Path, files: &CgroupFiles) -> Option<Memory> {
     // A cgroup without a limit has `max` here, which does not parse.
     let total: u64 = read(files.limit)?.trim().parse().ok()?;
     let usage: u64 = read(files.usage)?.trim().parse().ok()?;
+
     let statistics = read("memory.stat").unwrap_or_default();
     let caches = files
         .cache_keys

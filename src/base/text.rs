@@ -17,10 +17,12 @@ pub fn escape(bytes: &[u8]) -> String {
         } else {
             valid.chars().for_each(|c| push_escaped(&mut out, c));
         }
+
         for byte in chunk.invalid() {
             let _ = write!(out, "\\x{byte:02x}");
         }
     }
+
     out
 }
 
@@ -70,10 +72,12 @@ pub fn quoted(word: &[u8]) -> String {
         });
         return format!("$'{}'", bytes.collect::<String>());
     }
+
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"%+,-./:=@_".contains(byte);
     if !word.is_empty() && word.iter().all(is_plain) {
         return escaped;
     }
+
     format!("'{}'", escaped.replace('\'', r"'\''"))
 }
 

@@ -47,6 +47,7 @@ pub fn run_with_timeout<T: Send + 'static>(
     if let Err(fault) = spawned {
         return Some(Err(fault));
     }
+
     select! {
         recv(result) -> result => Some(result.unwrap_or_else(|_| {
             Err(Fault::new(Kind::Unreachable, "a thread ended unexpectedly"))
@@ -80,12 +81,15 @@ pub fn concurrently<A: Send, B>(
     first: impl FnOnce() -> A + Send,
     second: impl FnOnce() -> B,
 ) -> (A, B) {
-    let (mut job, mut result) = (Some(first), None);
+    let mut job = Some(first);
+    let mut result = None;
+
     let other = thread::scope(|scope| {
         let run = || result = job.take().map(|job| job());
         let _ = thread::Builder::new().spawn_scoped(scope, run);
         second()
     });
+
     match (result, job) {
         (Some(result), _) => (result, other),
         (None, Some(job)) => (job(), other),

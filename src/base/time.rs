@@ -35,6 +35,7 @@ fn parse(text: &str) -> Option<Duration> {
     let text = text.trim();
     let end = text.find(|c: char| !(c.is_ascii_digit() || c == '.'));
     let (number, unit) = text.split_at(end.unwrap_or(text.len()));
+
     let unit = match unit.trim() {
         "" => Duration::from_secs(1),
         unit if unit.contains(|c: char| c.is_ascii_digit()) => {
@@ -42,6 +43,7 @@ fn parse(text: &str) -> Option<Duration> {
         }
         unit => humantime::parse_duration(&format!("1{unit}")).ok()?,
     };
+
     if let Ok(whole) = number.parse() {
         return unit.checked_mul(whole);
     }
@@ -60,6 +62,7 @@ pub fn rounded(elapsed: Duration) -> humantime::FormattedDuration {
     } else {
         Duration::from_secs(1)
     };
+
     let units = elapsed.as_millis() / unit.as_millis();
     humantime::format_duration(unit * u32::try_from(units).unwrap_or(u32::MAX))
 }

@@ -46,6 +46,7 @@ impl UrlOptions {
             "cacertfile",
             urls().filter_map(|url| url.cacert.clone()),
         )?;
+
         // A key belongs to its certificate, so with `--cert` the URL's `certfile` and `keyfile` are both ignored.
         if self.cert.is_none() {
             fill(
@@ -59,6 +60,7 @@ impl UrlOptions {
                 urls().filter_map(|url| url.key.clone()),
             )?;
         }
+
         if self.key.is_some() && self.cert.is_none() {
             return Err(invalid_url("`keyfile` requires `certfile`"));
         }
@@ -75,12 +77,14 @@ fn fill<T: PartialEq>(
     if option.is_some() {
         return Ok(());
     }
+
     *option = values.next();
     if values.any(|value| Some(value) != *option) {
         return Err(invalid_url(&format!(
             "`{name}` differs between the nodes; one value applies to all of them"
         )));
     }
+
     Ok(())
 }
 
@@ -104,11 +108,13 @@ impl Query {
                  `@` in a query parameter",
             ));
         }
+
         let mut query = Self::default();
         for parameter in text.trim_end_matches('&').split('&') {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             query.set(&name.to_ascii_lowercase(), &decode(value, "query")?)?;
         }
+
         Ok(query)
     }
 
@@ -173,5 +179,9 @@ fn number<T: FromStr>(name: &str, value: &str, unit: &str) -> Result<T, Fault> {
 }
 
 fn non_zero(duration: Duration) -> Option<Duration> {
-    (!duration.is_zero()).then_some(duration)
+    if duration.is_zero() {
+        None
+    } else {
+        Some(duration)
+    }
 }
