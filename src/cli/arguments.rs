@@ -30,11 +30,13 @@ const SCHEMES: [&str; 4] = ["amqp://", "amqps://", "http://", "https://"];
 /// Call this first in `main`, before any thread is started.
 pub fn take() -> Vec<OsString> {
     disable_process_inspection();
+
     let masked: Vec<OsString> = env::args_os().collect();
     let concealed = env::var(CONCEALED).ok();
     if let Some(original) = concealed.and_then(|text| restore(&masked, &text, process::id())) {
         return original;
     }
+
     reexec_masked(&masked);
     masked
 }
@@ -52,22 +54,19 @@ pub fn disable_process_inspection() {
 /// continues with the passwords visible in `ps`, which is better than not running at all.
 fn reexec_masked(arguments: &[OsString]) {
     let mut concealed = BTreeMap::new();
-    let masked: Vec<OsString> = arguments
-        .iter()
-        .enumerate()
-        .map(|(index, argument)| {
-            let text = argument.to_str().unwrap_or_default();
-            let masked = mask_urls(text);
-            if masked == text {
-                return argument.clone();
-            }
+    let mut masked = arguments.to_vec();
+    for (index, argument) in arguments.iter().enumerate() {
+        let text = argument.to_str().unwrap_or_default();
+        let masked_text = mask_urls(text);
+        if masked_text != text {
             concealed.insert(index, text);
-            masked.into()
-        })
-        .collect();
+            masked[index] = masked_text.into();
+        }
+    }
     if concealed.is_empty() {
         return;
     }
+
     let Some((name, rest)) = masked.split_first() else {
         return;
     };
@@ -77,6 +76,7 @@ fn reexec_masked(arguments: &[OsString]) {
     let Ok(concealed) = serde_json::to_string(&(process::id(), &concealed)) else {
         return;
     };
+
     // `exec` returns only on failure.
     let _ = Command::new(program)
         .arg0(name)
@@ -93,6 +93,7 @@ fn restore(masked: &[OsString], concealed: &str, pid: u32) -> Option<Vec<OsStrin
     if owner != pid {
         return None;
     }
+
     let mut original = masked.to_vec();
     for (index, argument) in concealed {
         *original.get_mut(index)? = argument.into();
@@ -109,26 +110,35 @@ fn mask_urls(text: &str) -> String {
         .flat_map(|scheme| lower.match_indices(scheme).map(|(index, _)| index))
         .collect();
     starts.sort_unstable();
+
     let mut masked = text[..starts.first().copied().unwrap_or(text.len())].to_owned();
     for (number, start) in starts.iter().enumerate() {
         let end = starts.get(number + 1).copied().unwrap_or(text.len());
         masked.push_str(&without_password(&text[*start..end]));
     }
+
     masked
 }
 
 /// Masks everything in `url` that could belong to the password, even if an unencoded `@` or `#`
 /// makes the URL invalid.
 pub fn without_password(url: &str) -> String {
-    let parts = url.split_once("://").and_then(|(scheme, rest)| {
-        let (credentials, address) = rest.rsplit_once('@')?;
-        let (user, _) = credentials.split_once(':')?;
-        (credentials != DEFAULT_CREDENTIALS).then_some((scheme, user, address))
-    });
-    match parts {
+    match split_at_password(url) {
         Some((scheme, user, address)) => format!("{scheme}://{user}:{MASK}@{address}"),
         None => url.to_owned(),
     }
+}
+
+/// Returns the scheme, user and address of a URL whose password is a secret.
+fn split_at_password(url: &str) -> Option<(&str, &str, &str)> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (credentials, address) = rest.rsplit_once('@')?;
+    if credentials == DEFAULT_CREDENTIALS {
+        return None;
+    }
+
+    let (user, _) = credentials.split_once(':')?;
+    Some((scheme, user, address))
 }
 
 /// Returns a `(secret, replacement)` pair for each argument that has a URL with a password, for redacting error
@@ -139,7 +149,10 @@ pub(super) fn secrets(arguments: &[OsString]) -> Vec<(String, String)> {
     let found = texts.filter_map(|text| {
         let masked = without_password(text);
         let start = text.find("://")? + 3;
-        (masked != text).then(|| (text[start..].to_owned(), masked[start..].to_owned()))
+        if masked == text {
+            return None;
+        }
+        Some((text[start..].to_owned(), masked[start..].to_owned()))
     });
     found.collect()
 }

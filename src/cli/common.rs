@@ -181,6 +181,7 @@ impl Common {
             // The error (an invalid URL) can be ignored here, because `Self::connector` reports it.
             Err(_) => (&self.cacert, &self.cert, &self.key),
         };
+
         [
             ("--password-file", &self.password_file),
             ("--cacert", cacert),
@@ -234,9 +235,13 @@ impl Common {
         let Some(path) = &self.password_file else {
             return Ok(self.url());
         };
+
         let password = Password::read(path)?;
-        let urls = self.urls()?.into_iter();
-        let urls: Vec<_> = urls.map(|url| with_password(url, &password)).collect();
+        let urls: Vec<_> = self
+            .urls()?
+            .into_iter()
+            .map(|url| with_password(url, &password))
+            .collect();
         Ok(urls.join(","))
     }
 
@@ -265,27 +270,8 @@ impl Common {
         management_scheme: Option<Scheme>,
     ) -> Result<Connector, Fault> {
         let mut endpoints = self.endpoints()?;
-        let options = self.connection_options()?;
-        let schemes = endpoints.iter().map(|endpoint| endpoint.scheme);
-        let any_tls = schemes
-            .chain(management_scheme)
-            .any(|scheme| scheme == Scheme::Tls);
-        let tls_options = [
-            ("--cacert", &self.cacert),
-            ("--cert", &self.cert),
-            ("cacertfile", &options.cacert),
-            ("certfile", &options.cert),
-        ];
-        let unused = tls_options
-            .into_iter()
-            .find(|(_, path)| path.is_some() && !any_tls);
-        if let Some((option, _)) = unused {
-            let text = format!(
-                "{option} is for TLS, but the broker's URL is amqp://, which would not be \
-                 encrypted; write amqps://, or leave {option} out"
-            );
-            return Err(Fault::new(Kind::Config, text));
-        }
+        self.reject_unused_tls_options(&endpoints, management_scheme)?;
+
         if let Some(path) = &self.password_file {
             let path = path.clone();
             let password = interruptible(&when_interrupted, move || Password::read(&path))?;
@@ -293,10 +279,43 @@ impl Common {
                 endpoint.password = password.clone();
             }
         }
+
         Ok(Connector {
             password_file: self.password_file.clone(),
             ..self.connector_for(endpoints, connection_name, retry_for, when_interrupted)?
         })
+    }
+
+    /// Fails if a certificate is given although no connection would use TLS.
+    fn reject_unused_tls_options(
+        &self,
+        endpoints: &[Endpoint],
+        management_scheme: Option<Scheme>,
+    ) -> Result<(), Fault> {
+        let options = self.connection_options()?;
+        let schemes = endpoints.iter().map(|endpoint| endpoint.scheme);
+        if schemes
+            .chain(management_scheme)
+            .any(|scheme| scheme == Scheme::Tls)
+        {
+            return Ok(());
+        }
+
+        let tls_options = [
+            ("--cacert", &self.cacert),
+            ("--cert", &self.cert),
+            ("cacertfile", &options.cacert),
+            ("certfile", &options.cert),
+        ];
+        let Some((option, _)) = tls_options.into_iter().find(|(_, path)| path.is_some()) else {
+            return Ok(());
+        };
+
+        let text = format!(
+            "{option} is for TLS, but the broker's URL is amqp://, which would not be \
+             encrypted; write amqps://, or leave {option} out"
+        );
+        Err(Fault::new(Kind::Config, text))
     }
 
     /// Builds a connector for `endpoints`, which must already contain their passwords.
@@ -309,6 +328,7 @@ impl Common {
     ) -> Result<Connector, Fault> {
         let options = self.connection_options()?.clone();
         let (timeout, heartbeat) = self.timeouts()?;
+
         Ok(Connector {
             endpoints,
             password_file: None,

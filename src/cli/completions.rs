@@ -5,11 +5,11 @@ use clap_complete::Shell;
 
 /// Generates the completion script of `command` for `shell`.
 pub(super) fn completions(shell: Shell, command: Command) -> String {
-    let mut runs_another = false;
-    let mut command = command.mut_args(|argument| {
-        runs_another |= argument.get_value_hint() == ValueHint::CommandWithArguments;
-        without_files(argument)
-    });
+    let runs_another = command
+        .get_arguments()
+        .any(|argument| argument.get_value_hint() == ValueHint::CommandWithArguments);
+    let mut command = command.mut_args(without_files);
+
     let name = command.get_name().to_owned();
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, &name, &mut script);
@@ -17,6 +17,7 @@ pub(super) fn completions(shell: Shell, command: Command) -> String {
     if !runs_another {
         return script;
     }
+
     // Add shell code that completes the words after `--` as a command line of their own.
     let insert_after =
         |anchor: &str, code: &str| script.replacen(anchor, &format!("{anchor}{code}"), 1);
@@ -40,6 +41,7 @@ fn without_files(argument: Arg) -> Arg {
         }
         hint => hint == ValueHint::CommandWithArguments,
     };
+
     if is_no_file && argument.get_action().takes_values() {
         argument.value_hint(ValueHint::Other)
     } else {

@@ -2,6 +2,7 @@
 
 use super::common::Common;
 use super::given::GivenOption;
+use anstyle::Style;
 use clap::{Arg, Args as _, Command, Parser};
 use std::ffi::OsString;
 
@@ -68,9 +69,11 @@ pub(super) fn command<P: CommandLine>() -> Command {
     if !command.has_subcommands() {
         return command;
     }
+
     let common = Common::augment_args(Command::new("common"));
     let mut global: Vec<&str> = common.get_arguments().filter_map(Arg::get_long).collect();
     global.extend(P::GLOBAL_OPTIONS);
+
     command.mut_args(|arg| {
         let is_global = arg.get_long().is_some_and(|long| global.contains(&long));
         arg.global(is_global)
@@ -81,14 +84,13 @@ pub(super) fn command<P: CommandLine>() -> Command {
 pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Command {
     let command = P::describe(command::<P>());
     let style = *command.get_styles().get_header();
-    let sections = P::HELP.lines().map(|line| match line {
-        heading if is_heading(heading) => format!("{style}{heading}{style:#}\n"),
-        line => format!("{line}\n"),
-    });
-    let command = command.after_long_help(sections.collect::<String>().trim_end().to_owned());
+
+    let command = command.after_long_help(with_styled_headings(P::HELP, style));
+
     let about = command.get_about().cloned().unwrap_or_default();
     let examples = P::FIRST_EXAMPLES;
     let command = command.about(format!("{about}\n\n{style}Examples:{style:#}\n{examples}"));
+
     // `-h` must fit on one screen, so only `--help` has headings between the options.
     let has_headings = arguments.iter().any(|word| word == "--help");
     let placed = |arg: Arg| {
@@ -102,6 +104,7 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
         let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
         arg.hide_short_help(!is_common)
     });
+
     let global = command.get_arguments().filter(|arg| arg.is_global_set());
     let inherited: Vec<Arg> = global.cloned().map(abridged).collect();
     let hint = format!(
@@ -114,6 +117,7 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
                 .get_arguments()
                 .any(|own| own.get_id() == arg.get_id())
         };
+
         let mut missing = inherited.clone();
         missing.retain(|arg| !is_own(arg));
         if P::STANDALONE_SUBCOMMANDS.contains(&subcommand.get_name()) {
@@ -123,6 +127,14 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
             subcommand.args(missing).after_help(&hint)
         }
     })
+}
+
+fn with_styled_headings(help: &str, style: Style) -> String {
+    let lines = help.lines().map(|line| match line {
+        heading if is_heading(heading) => format!("{style}{heading}{style:#}\n"),
+        line => format!("{line}\n"),
+    });
+    lines.collect::<String>().trim_end().to_owned()
 }
 
 /// Adapts the global option `arg` for a subcommand's help: the options in `REPEATED_OPTIONS` get only their short

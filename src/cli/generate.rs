@@ -33,6 +33,7 @@ pub(super) fn install<C: CommandLine>(prefix: &Path) -> Result<ExitCode> {
             Fault::new(Kind::InputOutput, text)
         })?;
     }
+
     Ok(ExitCode::DONE)
 }
 

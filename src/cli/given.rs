@@ -51,12 +51,17 @@ impl GivenOption {
             let subcommand = command.find_subcommand(name);
             return subcommand.map_or_else(Vec::new, |command| Self::all(matches, command));
         }
+
         let mut options = Vec::new();
         for arg in command.get_arguments() {
             let id = arg.get_id().as_str();
-            let Some(name) = arg.get_long().filter(|_| is_given(matches, id)) else {
+            let Some(name) = arg.get_long() else {
                 continue;
             };
+            if !is_given(matches, id) {
+                continue;
+            }
+
             match arg.get_action() {
                 ArgAction::Count => {
                     options.extend(vec![Self::flag(name); matches.get_count(id).into()]);
@@ -68,6 +73,7 @@ impl GivenOption {
                 _ => options.push(Self::flag(name)),
             }
         }
+
         options
     }
 }
@@ -79,22 +85,26 @@ pub(super) fn is_given(matches: &ArgMatches, id: &str) -> bool {
 
 /// Parses `options`, and `command` after `--`, as if they had been typed. Fails with a usage error.
 pub fn parse_options<T: Args>(options: &[GivenOption], command: &[OsString]) -> Result<T, String> {
-    let separator = (!command.is_empty()).then_some("--".as_ref());
-    let options = options.iter().map(|option| &*option.word);
-    let words = options
-        .chain(separator)
-        .chain(command.iter().map(|word| &**word));
+    let mut words: Vec<&OsStr> = options.iter().map(|option| &*option.word).collect();
+    if !command.is_empty() {
+        words.push("--".as_ref());
+        words.extend(command.iter().map(OsString::as_os_str));
+    }
+
     let parser = T::augment_args(Command::new("worker")).no_binary_name(true);
-    let parsed = parser.try_get_matches_from(words);
-    parsed
+    parser
+        .try_get_matches_from(words)
         .and_then(|matches| T::from_arg_matches(&matches))
-        .map_err(|error| {
-            let text = error.render().to_string();
-            let message = text.split("\n\n").next().unwrap_or_default();
-            let words: Vec<_> = message
-                .trim_start_matches("error: ")
-                .split_whitespace()
-                .collect();
-            words.join(" ")
-        })
+        .map_err(|error| one_line(&error))
+}
+
+/// The first paragraph of clap's message, on one line and without the `error:` prefix.
+fn one_line(error: &clap::Error) -> String {
+    let text = error.render().to_string();
+    let message = text.split("\n\n").next().unwrap_or_default();
+    let words: Vec<_> = message
+        .trim_start_matches("error: ")
+        .split_whitespace()
+        .collect();
+    words.join(" ")
 }

@@ -34,23 +34,27 @@ pub fn main<P: CommandLine>(
 ) -> ProcessExitCode {
     let arguments = arguments::take();
     let (args, note) = parse::parse::<P>(&arguments);
+
     if args.runs_commands() && is_pid_1() {
         // If the child cannot be started, continue in this process, without an init process that reaps orphans.
         if let Ok(code) = supervise(&arguments) {
             return code.into();
         }
     }
+
     let common = args.common();
     silence_client_panics();
     let mut report = common.report(secrets(&arguments));
     if let Some(note) = note {
         report.note(&note);
     }
+
     let result = match (common.generate, &common.generate_to) {
         (Some(what), _) => generate::print::<P>(what),
         (None, Some(prefix)) => generate::install::<P>(prefix),
         (None, None) => run(&args, &mut report),
     };
+
     let code = result.unwrap_or_else(|error| {
         report.error(&error);
         error

@@ -23,6 +23,7 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
         Ok(words) => (words, None),
         Err(text) => (arguments.to_vec(), Some(text)),
     };
+
     let arguments = &arguments[..];
     let parsed = read::<P>(&mut command, arguments);
     let usage_error = |text| Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command);
@@ -33,23 +34,31 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
             None => Ok((parsed, month_note(&matches, &command))),
         }
     });
+
     parsed.unwrap_or_else(|error| {
         if error.kind() == ErrorKind::DisplayHelp {
             let help = command_for_help::<P>(arguments).try_get_matches_from(arguments);
             help.err().unwrap_or(error).exit();
         }
-        let error = clarified::<P>(error, &command, arguments);
-        let text = error.render().to_string();
-        let is_plain = text.lines().all(|line| escape(line.as_bytes()) == line);
-        let secrets = secrets(arguments);
-        if error.use_stderr() && (!is_plain || !secrets.is_empty()) {
-            let text = redact(text, &secrets);
-            let lines = text.lines().map(|line| escape(line.as_bytes()) + "\n");
-            let _ = io::stderr().write_all(lines.collect::<String>().as_bytes());
-            process::exit(error.exit_code());
-        }
-        error.exit()
+
+        exit_with(&clarified::<P>(error, &command, arguments), arguments)
     })
+}
+
+/// Prints the error and exits. A usage error may quote the arguments, so passwords are redacted and control
+/// characters are escaped.
+fn exit_with(error: &Error, arguments: &[OsString]) -> ! {
+    let text = error.render().to_string();
+    let is_plain = text.lines().all(|line| escape(line.as_bytes()) == line);
+    let secrets = secrets(arguments);
+
+    if error.use_stderr() && (!is_plain || !secrets.is_empty()) {
+        let text = redact(text, &secrets);
+        let lines = text.lines().map(|line| escape(line.as_bytes()) + "\n");
+        let _ = io::stderr().write_all(lines.collect::<String>().as_bytes());
+        process::exit(error.exit_code());
+    }
+    error.exit()
 }
 
 fn read<P: CommandLine>(
@@ -69,6 +78,7 @@ fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
     let option = local
         .find(|arg| is_given(matches, arg.get_id().as_str()))?
         .get_long()?;
+
     let name = command.get_name();
     Some(format!(
         "--{option} cannot be used before `{subcommand}`; see `{name} {subcommand} --help`"
@@ -79,12 +89,14 @@ fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
 /// missing.
 fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[OsString]) -> Error {
     error.insert(ContextKind::Usage, ContextValue::None);
+
     let runs_commands = command.get_positionals().any(Arg::is_last_set);
     let unexpected = match error.kind() {
         ErrorKind::UnknownArgument if runs_commands => ContextKind::InvalidArg,
         ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
         _ => return error,
     };
+
     let lenient = command
         .clone()
         .ignore_errors(true)
@@ -95,6 +107,7 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => None,
     };
     let own = word.and_then(|word| P::tip(word, subcommand, arguments));
+
     // Decide whether the unknown option is a typo of the "similar option" that clap suggests: it must be a prefix of
     // the suggestion, or one edit away from it. Otherwise it may be an option of another program, for which clap's
     // suggestion is mostly unrelated.
@@ -104,27 +117,36 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         }
         _ => false,
     };
+
     let hides_similar = own.is_some() || (subcommand == Some("run") && !is_typo);
     let tip = own.or_else(|| match word {
         Some(word) if !word.starts_with(DASHES) && subcommand.is_none() => {
-            let name = command.get_name();
-            Some(match similar_subcommand(command, word) {
-                Some(similar) => format!("did you mean `{name} {similar}`?"),
-                None => format!("put `--` before the command: {name} [OPTIONS] -- {word}"),
-            })
+            Some(stray_word_tip(command, word))
         }
         _ => None,
     });
+
     // Replace or remove clap's own tip, which is to put `--` before the unknown word. Following that tip would make the
     // worker run a mistyped option as its command.
     let tip = tip.map_or(ContextValue::None, |text| {
         ContextValue::StyledStrs(vec![StyledStr::from(text)])
     });
     error.insert(ContextKind::Suggested, tip);
+
     if hides_similar {
         error.remove(ContextKind::SuggestedArg);
     }
+
     error
+}
+
+/// The tip for a word that is neither an option nor a subcommand.
+fn stray_word_tip(command: &Command, word: &str) -> String {
+    let name = command.get_name();
+    match similar_subcommand(command, word) {
+        Some(similar) => format!("did you mean `{name} {similar}`?"),
+        None => format!("put `--` before the command: {name} [OPTIONS] -- {word}"),
+    }
 }
 
 /// Returns the subcommand that is one typo away from `word`.
@@ -142,6 +164,7 @@ fn month_note(matches: &ArgMatches, command: &Command) -> Option<String> {
         let option = arg.get_long()?;
         Some(format!("--{option} {text} is a month; a minute is `1m`"))
     });
+
     note.or_else(|| {
         let (name, matches) = matches.subcommand()?;
         month_note(matches, command.find_subcommand(name)?)
