@@ -39,6 +39,10 @@ pub fn decode<T: DeserializeOwned>(body: &[u8], max_bytes: usize) -> Option<T> {
     if body.len() > max_bytes {
         return None;
     }
+
     let envelope: Envelope<T> = serde_json::from_slice(body).ok()?;
-    (envelope.protocol == PROTOCOL).then_some(envelope.message)
+    if envelope.protocol != PROTOCOL {
+        return None;
+    }
+    Some(envelope.message)
 }

@@ -65,6 +65,7 @@ impl Buffer {
                 self.bytes += chunk.lines.len() - before;
             }
         }
+
         self.count += 1;
         self.has_news = true;
     }
@@ -86,10 +87,12 @@ impl Buffer {
         if !std::mem::take(&mut self.has_news) && !is_sending {
             return VecDeque::new();
         }
+
         // Make sure that there is a last chunk. If the latest records were dropped because the buffer was full, this
         // adds an empty chunk, whose starting sequence number shows readers how many records are missing.
         self.open_chunk();
         self.bytes = 0;
+
         let chunks = std::mem::take(&mut self.chunks);
         let last = chunks.len() - 1;
         let messages = chunks.into_iter().enumerate().map(|(index, chunk)| {
@@ -99,6 +102,7 @@ impl Buffer {
                 last: self.header.last && index == last,
                 ..self.header.clone()
             };
+
             let mut message = Vec::new();
             push_line(&mut message, &header);
             message.extend_from_slice(&chunk.lines);

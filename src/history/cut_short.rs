@@ -55,7 +55,8 @@ impl CutShort {
 impl fmt::Display for CutShort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(self.time.into()));
-        let (sender, tasks) = (&self.sender, counted(self.confirmed, "task"));
+        let sender = &self.sender;
+        let tasks = counted(self.confirmed, "task");
         write!(
             f,
             "the list of sender {sender} was cut short after {tasks}, at {time}"

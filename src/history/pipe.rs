@@ -14,7 +14,10 @@ use std::{iter, process};
 type Pipe = (u64, u64);
 
 fn pipe(file: &Metadata) -> Option<Pipe> {
-    file.file_type().is_fifo().then(|| (file.dev(), file.ino()))
+    if !file.file_type().is_fifo() {
+        return None;
+    }
+    Some((file.dev(), file.ino()))
 }
 
 fn boot_id() -> Option<String> {
@@ -44,9 +47,14 @@ pub fn feeds(name: &str) -> bool {
 fn fed_pipes() -> BTreeSet<Pipe> {
     let own = Path::new("/proc").join(process::id().to_string());
     let ancestors = iter::successors(parent(&own), |process| parent(process));
+
     let mut pipes: BTreeSet<Pipe> = outputs(&own).collect();
     let mut visited = BTreeSet::new();
-    for ancestor in ancestors.take_while(|it| visited.insert(it.clone())) {
+    for ancestor in ancestors {
+        if !visited.insert(ancestor.clone()) {
+            break;
+        }
+
         // An ancestor process that is waiting for its child keeps all its pipes open until then, so include them all.
         // Any other ancestor may close its pipes at any time, so include only its stdout.
         if awaits_child(&ancestor) {
@@ -55,23 +63,25 @@ fn fed_pipes() -> BTreeSet<Pipe> {
             pipes.extend(pipe_at(&ancestor.join("fd/1")));
         }
     }
+
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let processes = processes
-        .map(|it| it.path())
-        .filter(|it| !visited.contains(it));
+        .map(|entry| entry.path())
+        .filter(|process| !visited.contains(process));
     let mut filters: Vec<_> = processes
         .filter_map(|process| Some((pipe_at(&process.join("fd/0"))?, process)))
         .collect();
     while let Some(next) = filters.iter().position(|(input, _)| pipes.contains(input)) {
         pipes.extend(outputs(&filters.swap_remove(next).1));
     }
+
     pipes
 }
 
 fn parent(process: &Path) -> Option<PathBuf> {
     let status = fs::read(process.join("status")).ok()?;
     let status = String::from_utf8_lossy(&status);
-    let id = status.lines().find_map(|it| it.strip_prefix("PPid:"))?;
+    let id = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
     Some(Path::new("/proc").join(id.trim()))
 }
 

@@ -170,10 +170,11 @@ impl Header {
         let counts = header.batch.iter();
         let counts = counts.flat_map(|batch| [batch.published, batch.confirmed]);
         let mut numbers = counts.chain([header.time_ms, header.first]);
+
         let is_valid = header.version == VERSION
             && header.writer.len().max(header.host.len()) <= MAX_NAME_BYTES
             && numbers.all(|number| number <= MAX_NUMBER);
-        is_valid.then_some(header)
+        if is_valid { Some(header) } else { None }
     }
 }
 
@@ -186,9 +187,12 @@ impl<'a> Attempt<'a> {
             digest,
         } = RecordedBody::of(&task.body);
         let key = task.properties.header(headers::KEY);
-        let key = key
-            .filter(|key| Uuid::try_parse(key).is_ok())
-            .or_else(|| (!task.has_generated_id()).then(|| fingerprint(task)));
+        let key = match key {
+            Some(key) if Uuid::try_parse(&key).is_ok() => Some(key),
+            _ if task.has_generated_id() => None,
+            _ => Some(fingerprint(task)),
+        };
+
         Self {
             id: task.id().into(),
             key,
@@ -204,7 +208,10 @@ impl<'a> Attempt<'a> {
     /// Parses an attempt from a JSON `line`. Returns `None` if the line is malformed or too large.
     pub fn decode(line: &'a [u8]) -> Option<Self> {
         let attempt: Self = decode(line)?;
-        (attempt.start_ms.max(attempt.duration_ms()) <= MAX_NUMBER).then_some(attempt)
+        if attempt.start_ms.max(attempt.duration_ms()) > MAX_NUMBER {
+            return None;
+        }
+        Some(attempt)
     }
 
     /// Returns a number that identifies the task, and is the same for all its attempts. Its low bits are the ID of the
@@ -220,8 +227,10 @@ impl<'a> Attempt<'a> {
 
     /// Returns the ID of the task's batch (the `new_task` call that sent it), if it has one.
     pub fn batch(&self) -> Option<String> {
-        let batch = batch_of(self.task_number());
-        (batch != 0).then(|| format!("{batch:012x}"))
+        match batch_of(self.task_number()) {
+            0 => None,
+            batch => Some(format!("{batch:012x}")),
+        }
     }
 
     /// Returns the batch ID and the time in milliseconds at which the task was sent. Both are parts of
@@ -230,7 +239,11 @@ impl<'a> Attempt<'a> {
         let number = self.task_number();
         let sent_ms = u64::try_from(number >> (128 - TIME_BITS)).ok()?;
         let batch = batch_of(number);
-        (batch != 0 && sent_ms <= MAX_NUMBER).then_some((batch, sent_ms))
+
+        if batch == 0 || sent_ms > MAX_NUMBER {
+            return None;
+        }
+        Some((batch, sent_ms))
     }
 
     /// Returns a key for sorting the attempts of one task: first by how often the task was sent again from the
@@ -247,8 +260,10 @@ impl<'a> Attempt<'a> {
 
     /// Returns the exit code, including the 0 of a success.
     pub fn exit_status(&self) -> Option<i32> {
-        self.exit_code
-            .or((self.outcome == Outcome::Done).then_some(0))
+        match self.exit_code {
+            None if self.outcome == Outcome::Done => Some(0),
+            code => code,
+        }
     }
 
     pub fn end_ms(&self) -> u64 {
@@ -280,14 +295,19 @@ pub struct RecordedBody<'a> {
 impl<'a> RecordedBody<'a> {
     pub fn of(body: &'a [u8]) -> Self {
         let start = body_start(body);
-        let digest = (start.as_bytes() != body).then(|| {
-            let bytes = digest(&SHA256, body);
-            let first = bytes.as_ref().first_chunk().copied().unwrap_or_default();
-            format!("{:016x}", u64::from_be_bytes(first))
-        });
+        let size = if body.len() > BODY_BYTES {
+            Some(body.len() as u64)
+        } else {
+            None
+        };
+        let digest = if start.as_bytes() == body {
+            None
+        } else {
+            Some(short_digest(body))
+        };
         Self {
             start,
-            size: (body.len() > BODY_BYTES).then_some(body.len() as u64),
+            size,
             digest,
         }
     }
@@ -322,6 +342,13 @@ impl<'a> RecordedBody<'a> {
     }
 }
 
+/// The first 64 bits of the body's SHA-256, in hexadecimal.
+fn short_digest(body: &[u8]) -> String {
+    let bytes = digest(&SHA256, body);
+    let first = bytes.as_ref().first_chunk().copied().unwrap_or_default();
+    format!("{:016x}", u64::from_be_bytes(first))
+}
+
 /// Returns the milliseconds since 1970.
 pub fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -340,7 +367,10 @@ fn stable_hash(value: impl std::hash::Hash) -> u64 {
 }
 
 fn decode<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Option<T> {
-    (line.len() <= MAX_LINE_BYTES).then(|| serde_json::from_slice(line).ok())?
+    if line.len() > MAX_LINE_BYTES {
+        return None;
+    }
+    serde_json::from_slice(line).ok()
 }
 
 /// Appends `record` to `message` as one line of JSON.

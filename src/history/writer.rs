@@ -84,14 +84,17 @@ impl Writer {
             awaited_by: None,
             keeps_connection: true,
         }));
+
         let mut connector = connector.without_retries();
         // Ignore the user's interrupt, because the last records must be written even after a signal.
         connector.options.when_interrupted = never();
         connector.options.connection_name += " history";
         let route = connector.options.route.clone();
+
         let (wake, woken) = bounded(1);
         let (report, closed) = bounded(1);
-        let (thread_shared, queue) = (Arc::clone(&shared), queue.clone());
+        let thread_shared = Arc::clone(&shared);
+        let queue = queue.clone();
         spawn("history", move || {
             let mut sink = Sink {
                 shared: thread_shared,
@@ -104,6 +107,7 @@ impl Writer {
             drop(sink);
             let _ = report.send(result);
         })?;
+
         Ok(Self {
             shared,
             wake,
@@ -148,13 +152,16 @@ impl Writer {
     pub fn resume_and_wait(&self, timeout: Duration) {
         let (sender, written) = bounded(0);
         let mut shared = lock(&self.shared);
-        (shared.awaited_by, shared.is_suspended) = (Some(sender), false);
+        shared.awaited_by = Some(sender);
+        shared.is_suspended = false;
         drop(shared);
         self.wake();
-        let is_late = |timeout| written.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout);
+
         // Wait up to `timeout` for the write, and if it is still not done, for some round trips to the broker more. The
         // extra time is computed only after the first wait, because the round-trip time is unknown before connecting.
-        let _ = is_late(timeout) && is_late(self.route.time_for(FINAL_ROUND_TRIPS));
+        if written.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout) {
+            let _ = written.recv_timeout(self.route.time_for(FINAL_ROUND_TRIPS));
+        }
     }
 
     pub fn is_suspended(&self) -> bool {
@@ -213,29 +220,35 @@ impl Sink {
             if woken.recv_timeout(interval) == Err(RecvTimeoutError::Disconnected) {
                 return Ok(());
             }
+
             let mut shared = lock(&self.shared);
             let awaited_by = shared.awaited_by.take();
             if shared.buffer.is_finished() {
                 drop(shared);
                 return self.write_last();
             }
-            let (is_suspended, keeps_connection) = (shared.is_suspended, shared.keeps_connection);
+            let is_suspended = shared.is_suspended;
+            let keeps_connection = shared.keeps_connection;
             drop(shared);
+
             let fault = if is_suspended {
                 None
             } else {
                 self.write().err()
             };
             let refusal = fault.filter(|fault| !fault.is_transient() || fault.is_limit());
+
             if is_suspended || !keeps_connection {
                 self.connection = OptionalConnection::default();
             }
             drop(awaited_by);
+
             let is_usual = keeps_connection && refusal.is_none();
             interval = if is_usual { INTERVAL } else { SLOW_INTERVAL };
-            if let Some((fault, on_refusal)) = refusal.and_then(|it| Some((it, on_refusal.take()?)))
-            {
-                on_refusal(&fault);
+            if let Some(fault) = refusal {
+                if let Some(on_refusal) = on_refusal.take() {
+                    on_refusal(&fault);
+                }
             }
         }
     }
@@ -256,6 +269,7 @@ impl Sink {
             self.messages = lock(&self.shared).buffer.take();
             self.publish_all()
         });
+
         if result.is_err() {
             // Drop the connection, so that the next write reconnects and declares the stream again.
             self.connection = OptionalConnection::default();
@@ -267,8 +281,12 @@ impl Sink {
         let name = Auxiliary::History.name(&self.queue.name);
         check_name(&name)?;
         while let Some(message) = self.messages.front() {
-            let is_new = !self.connection.current().is_some_and(|it| it.is_alive());
+            let is_new = !self
+                .connection
+                .current()
+                .is_some_and(|connection| connection.is_alive());
             let connection = self.connection.get(&self.connector)?;
+
             let declare = if connection.hide_latency() {
                 declare_stream_nowait
             } else {
@@ -277,10 +295,12 @@ impl Sink {
             if is_new && self.queue.declare == Declare::Yes {
                 declare(connection, Auxiliary::History, &self.queue.name)?;
             }
+
             if !connection.publish(&name, Properties::persistent(), message, CONFIRM_TIMEOUT)? {
                 let kind = if is_new { Kind::Queue } else { Kind::Lost };
                 return Err(Fault::new(kind, format!("there is no stream `{name}`")));
             }
+
             self.messages.pop_front();
         }
         Ok(())

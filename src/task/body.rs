@@ -49,6 +49,7 @@ impl TaskBody {
         let text = result.header(BODY).map(String::into_bytes);
         let bytes = text.or_else(|| BASE64_STANDARD.decode(result.header(BODY_BASE64)?).ok())?;
         let size = result.header(SIZE).and_then(|size| size.parse().ok());
+
         // Do not trust the size header: the body is at least as large as the part that was copied.
         let size = size.unwrap_or(0).max(bytes.len());
         let bytes = prefix(&bytes).to_vec();

@@ -25,10 +25,12 @@ fn visible(bytes: &[u8]) -> String {
     let text = escape(bytes);
     let seen = text.trim_end_matches(' ');
     let spaces = "\\x20".repeat(text.len() - seen.len());
+
     let is_invisible = |c: char| matches!(c, '\u{ad}' | '\u{200b}' | '\u{2060}' | '\u{feff}');
     if !seen.contains(is_invisible) {
         return seen.to_owned() + &spaces;
     }
+
     let parts = seen.chars().map(|c| match c {
         c if is_invisible(c) => c.escape_unicode().to_string(),
         c => c.to_string(),

@@ -86,6 +86,7 @@ pub fn sent_since(task: &Task) -> u64 {
         0 if count(task, REPLAYS) > 0 => u64::MAX,
         at => at,
     };
+
     sent.unwrap_or(0).max(replayed)
 }
 
@@ -179,6 +180,7 @@ pub fn replayed(task: &Task, now: SystemTime) -> Task {
     {
         properties = properties.without_header(name);
     }
+
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     properties = properties.with_header(REPLAYED_AT, now.as_secs().to_string());
     without_placement(task.with(properties.with_header(REPLAYS, replays.to_string())))

@@ -41,7 +41,11 @@ impl Task {
     /// Returns the task's position among the tasks that were actually sent with the batch ID `batch`, from 1. Unlike
     /// [`Self::number`], this position leaves no gap for an input that was too large to send.
     pub fn position_in(&self, batch: &str) -> Option<u64> {
-        let position = position_of_id(self.id(), batch).filter(|_| self.has_generated_id())?;
+        if !self.has_generated_id() {
+            return None;
+        }
+
+        let position = position_of_id(self.id(), batch)?;
         let laps = self.number()?.checked_sub(position)? / MAX_POSITION_OF_ID;
         Some(position + laps * MAX_POSITION_OF_ID)
     }
@@ -60,13 +64,19 @@ impl Task {
         let id = Uuid::try_parse(self.id()).ok()?;
         let (seconds, nanos) = id.get_timestamp()?.to_unix();
         let id_time = Duration::new(seconds, nanos);
-        (id_time.abs_diff(timestamp) <= Duration::from_secs(2)).then_some(id_time)
+
+        if id_time.abs_diff(timestamp) > Duration::from_secs(2) {
+            return None;
+        }
+        Some(id_time)
     }
 
     /// Returns the ID of the task's batch (the `new_task` call that sent it), if `new_task` generated the task's ID.
     pub fn batch(&self) -> Option<&str> {
-        let id = self.id();
-        self.has_generated_id().then(|| id.rsplit('-').next())?
+        if !self.has_generated_id() {
+            return None;
+        }
+        self.id().rsplit('-').next()
     }
 
     /// Returns when the task was sent. The time is accurate to the millisecond if `new_task` generated the task's ID,

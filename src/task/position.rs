@@ -9,7 +9,11 @@ pub const MAX_POSITION_OF_ID: u64 = 1 << 26;
 /// Returns the position, from 1, that the generated task ID `id` holds. Returns `None` if `id` was not generated for
 /// the batch (the `new_task` call) with the ID `batch`.
 pub fn position_of_id(id: &str, batch: &str) -> Option<u64> {
-    let uuid = Uuid::try_parse(id.ends_with(batch).then_some(id)?).ok()?;
+    if !id.ends_with(batch) {
+        return None;
+    }
+
+    let uuid = Uuid::try_parse(id).ok()?;
     let (high, low) = uuid.as_u64_pair();
     Some((((high & 0xfff) << 14) | ((low >> 48) & 0x3fff)) + 1)
 }

@@ -79,6 +79,7 @@ impl Template {
         for header in &options.headers {
             properties = properties.with_header(&header.name, header.value.clone());
         }
+
         Self {
             id: options.id.clone(),
             has_key: options.has_key && options.id.is_some(),
@@ -91,12 +92,14 @@ impl Template {
     /// Generates a UUID v7 from the time, a sequence number and the batch ID.
     pub(super) fn new_id(&self) -> String {
         let count = self.count.replace(self.count.get().wrapping_add(1));
+
         let mut rest = [0; 10];
         // Store 26 bits of `count` in bytes 0 to 3, avoiding the top 4 bits of byte 0 and the top 2 bits of byte 2,
         // which the UUID's version and variant overwrite.
         rest[..2].copy_from_slice(&(count >> 14).to_be_bytes()[2..]);
         rest[2..4].copy_from_slice(&count.to_be_bytes()[2..]);
         rest[4..].copy_from_slice(&self.batch.to_be_bytes()[2..]);
+
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         let millis = u64::try_from(since.unwrap_or_default().as_millis());
         let id = Builder::from_unix_timestamp_millis(millis.unwrap_or(u64::MAX), &rest);
@@ -120,10 +123,12 @@ impl Template {
             Some(id) => id.0.clone(),
             None => self.new_id(),
         };
+
         let mut properties = self.properties.clone().with_id(id);
         if self.has_key {
             properties = properties.with_header(headers::KEY, self.new_id());
         }
+
         let properties = properties.with_timestamp(seconds_since_1970());
         Task {
             body: body.into(),

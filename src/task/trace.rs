@@ -26,14 +26,15 @@ pub fn trace_headers(given: &[Header], variable: impl Fn(&str) -> Option<String>
             .iter()
             .any(|header| header.name.eq_ignore_ascii_case(name))
     };
+
     // If the user gave a `traceparent` header, ignore the environment's `tracestate`, which belongs to another trace.
     let is_another_trace = is_given("traceparent");
     let wanted = TRACE_CONTEXT
         .into_iter()
         .filter(|(header, _)| !(is_given(header) || is_another_trace && *header == "tracestate"));
     let found = wanted.filter_map(|(header, name)| {
-        let value = variable(name)?;
-        is_valid_trace_value(&value).then(|| Header {
+        let value = variable(name).filter(|value| is_valid_trace_value(value))?;
+        Some(Header {
             name: header.to_owned(),
             value,
         })

@@ -39,6 +39,7 @@ impl FromStr for Header {
             return Err("it should look like NAME=VALUE".to_owned());
         };
         let ShortString(name) = name.parse().map_err(|why| format!("its name: {why}"))?;
+
         // Reject the reserved names. RabbitMQ routes by `CC` and `BCC`, which must be lists, and writes `x-` headers
         // such as `x-death`. `worker` writes `task-` headers.
         let lower = name.to_ascii_lowercase();
@@ -48,6 +49,7 @@ impl FromStr for Header {
         if lower.starts_with("task-") {
             return Err("headers that begin with `task-` are reserved for the worker".to_owned());
         }
+
         Ok(Self {
             name,
             value: value.to_owned(),

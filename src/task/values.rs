@@ -10,6 +10,7 @@ pub fn join_values<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
         if !body.is_empty() {
             body.push(b' ');
         }
+
         let is_plain = |byte: &u8| *byte > b' ' && !br"'\".contains(byte);
         if !value.is_empty() && value.iter().all(is_plain) {
             body.extend(value);
@@ -20,12 +21,14 @@ pub fn join_values<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
             body.push(b'\'');
         }
     }
+
     body
 }
 
 /// Splits `body` into its values. Returns `None` if it is malformed or does not hold exactly `count` values.
 pub fn split_values(body: &[u8], count: usize) -> Option<Vec<Vec<u8>>> {
-    let (mut values, mut value) = (Vec::new(), Vec::new());
+    let mut values = Vec::new();
+    let mut value = Vec::new();
     let mut is_quoted = false;
     let mut bytes = body.iter().copied();
     while let Some(byte) = bytes.next() {
@@ -38,8 +41,12 @@ pub fn split_values(body: &[u8], count: usize) -> Option<Vec<Vec<u8>>> {
             _ => value.push(byte),
         }
     }
+
     values.push(value);
-    (!is_quoted && values.len() == count).then_some(values)
+    if is_quoted || values.len() != count {
+        return None;
+    }
+    Some(values)
 }
 
 #[cfg(test)]

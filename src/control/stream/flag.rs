@@ -27,18 +27,22 @@ pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<
     if !has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
         return Ok(());
     }
+
     // Take a lock before replacing the exchange, so that two processes that both replace it do not delete each other's
     // new exchange. If locking fails (a missing permission, a broker limit or a frozen lock holder), go on without the
     // lock, because storing the cancellation or pause matters more.
     let lock_name = Auxiliary::StreamLock.name(work);
     let is_locked = lock(connection, &lock_name).is_ok();
+
     // Loop, because a worker may recreate the exchange as `direct` between this deletion and the next declaration.
     while has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
         connection.channel()?.delete_exchange(name)?;
     }
+
     if is_locked {
         connection.channel()?.delete(&lock_name)?;
     }
+
     Ok(())
 }
 

@@ -40,6 +40,7 @@ impl<'a> Reader<'a> {
         let name = Auxiliary::Stream.name(work);
         let end = end_offset(connection, channel, &name)?;
         let mut consumer = channel.consume_stream(connection, &name, "first")?;
+
         let mut position = None;
         while position < end {
             let delivery =
@@ -49,6 +50,7 @@ impl<'a> Reader<'a> {
                 on_record(record);
             }
         }
+
         Ok(Self { name, consumer })
     }
 
@@ -90,10 +92,12 @@ pub fn read_from(
     if end.is_none() || end < start {
         return Ok(());
     }
+
     let mut consumer = match start {
         Some(start) => channel.consume_stream_at(connection, name, start)?,
         None => channel.consume_stream(connection, name, "first")?,
     };
+
     loop {
         let delivery =
             receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)?;
@@ -114,7 +118,9 @@ pub fn find_latest(
 ) -> Result<Option<u64>, Fault> {
     let channel = connection.channel()?;
     let mut unread = end_offset(connection, &channel, name)?.map_or(0, |end| end + 1);
-    let (mut window, mut found) = (FIRST_WINDOW, None);
+
+    let mut window = FIRST_WINDOW;
+    let mut found = None;
     while unread > 0 && found.is_none() {
         let start = unread.saturating_sub(window);
         read_from(connection, name, Some(start), |offset, message| {
@@ -127,8 +133,11 @@ pub fn find_latest(
                 ControlFlow::Break(())
             }
         })?;
-        (unread, window) = (start, window.saturating_mul(WINDOW_GROWTH));
+
+        unread = start;
+        window = window.saturating_mul(WINDOW_GROWTH);
     }
+
     Ok(found)
 }
 
@@ -142,10 +151,12 @@ pub fn read_recent(
     let channel = connection.channel()?;
     let start = format!("{}s", period.as_secs());
     let mut consumer = channel.consume_stream(connection, name, &start)?;
+
     // Find the stream's last offset, which takes a second, temporary consumer. The channel serves its consumers in
     // turn, so when this call returns, the consumer that was started earlier has its first message, if there is any to
     // read.
     let end = end_offset(connection, &channel, name)?;
+
     let mut next = receive(&mut consumer, &never::<()>(), Duration::ZERO)?;
     while let Some(delivery) = next {
         on_message(&delivery.body);
@@ -155,6 +166,7 @@ pub fn read_recent(
         let received = receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?;
         next = Some(received.ok_or_else(timed_out)?);
     }
+
     consumer.abandon();
     Ok(())
 }
@@ -166,6 +178,7 @@ fn end_offset(
     name: &str,
 ) -> Result<Option<u64>, Fault> {
     let mut consumer = channel.consume_stream(connection, name, "last")?;
+
     let started = Instant::now();
     let mut empty_checks = 0;
     let mut end = None;
@@ -178,6 +191,7 @@ fn end_offset(
             None => empty_checks += u32::from(channel.inspect(name)?.ready == 0),
         }
     }
+
     // The first delivery need not be the stream's last message, because the consumer started at the last chunk, which
     // may hold several messages. The broker delivers the whole chunk before it confirms a cancel, so cancelling the
     // consumer returns the remaining messages.

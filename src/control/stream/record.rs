@@ -76,6 +76,7 @@ impl StreamRecord {
         let properties = Properties::persistent().with_timestamp(self.at);
         let batch = |id: &str| properties.clone().with_header(BATCH_HEADER, id.to_owned());
         let json = |json: Json| vec![(batch(JSON_MARKER), envelope::encode(json))];
+
         let mut messages = match &self.change {
             Change::Cancel(Cancelled::Ids(ids)) => ids
                 .chunks(IDS_PER_MESSAGE)
@@ -90,9 +91,11 @@ impl StreamRecord {
             Change::Pause { host } => json(Json::Pause { host: host.clone() }),
             Change::Resume => json(Json::Resume),
         };
+
         if let Some((last, _)) = messages.last_mut() {
             *last = last.clone().with_id(self.id.clone());
         }
+
         messages
     }
 
@@ -120,6 +123,7 @@ impl StreamRecord {
             },
             Some(batch) => Change::Cancel(Cancelled::Batch(batch.to_owned())),
         };
+
         Some(Self {
             id: delivery.properties.id().unwrap_or_default().to_owned(),
             at: delivery.properties.timestamp().unwrap_or_default(),

@@ -49,11 +49,13 @@ fn try_append(
     let is_new = inspect(connection, &name)?.is_none();
     declare_stream(connection, Auxiliary::Stream, work)?;
     flag::announce(connection, work)?;
+
     let mut exchange = "";
     if change.is_privileged() {
         connection.channel()?.bind(&name, &name)?;
         exchange = &name;
     }
+
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
@@ -68,15 +70,18 @@ fn try_append(
             return Err(Fault::new(Kind::Lost, text));
         }
     }
+
     let wait = match record.change {
         _ if is_new => NEW_QUEUE_SYNC_TIME,
         Change::Cancel(_) => Duration::from_secs(record.at + 1).saturating_sub(now),
         Change::Pause { .. } | Change::Resume => Duration::ZERO,
     };
     let final_at = Instant::now() + wait;
+
     if may_lose_new_queue(connection.version()) {
         make_durable(connection.channel()?, &name)?;
     }
+
     Ok(Appended {
         id: record.id,
         final_at,
