@@ -68,12 +68,14 @@ impl SpillBuffer {
             Some(file) => file,
             none => none.insert(tempfile::tempfile()?),
         };
+
         while !self.memory.is_empty() {
             match file.write(&self.memory)? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 count => drop(self.memory.drain(..count)),
             }
         }
+
         Ok(())
     }
 }

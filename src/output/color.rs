@@ -18,8 +18,11 @@ pub(super) fn style_of(when: Color, color: AnsiColor, is_terminal: bool) -> Styl
         Color::Always => true,
         Color::Never => false,
         // `NO_COLOR` disables colours only if it is set and not empty (https://no-color.org).
-        Color::Auto => is_terminal && std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty()),
+        Color::Auto => {
+            is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+        }
     };
+
     if is_enabled {
         Style::new().bold().fg_color(Some(color.into()))
     } else {

@@ -83,10 +83,12 @@ impl Splitter {
             if !output.is_empty() {
                 pieces.push(Piece::Output(output.to_vec()));
             }
+
             let Some(end) = memchr(b'\n', marked) else {
                 self.undecided = marked.to_vec();
                 return pieces;
             };
+
             pieces.extend(self.parse(&String::from_utf8_lossy(&marked[..end])));
             rest = &marked[end + 1..];
         }
@@ -123,7 +125,8 @@ mod tests {
         let stream = b"error: a\n50% MAMARKnote b c\n done\nMARKerror \nMAR";
         for size in 1..=stream.len() {
             let mut splitter = Splitter::new("MARK");
-            let (mut output, mut messages) = (Vec::new(), Vec::new());
+            let mut output = Vec::new();
+            let mut messages = Vec::new();
             for piece in stream.chunks(size).flat_map(|chunk| splitter.push(chunk)) {
                 match piece {
                     Piece::Output(bytes) => output.extend(bytes),

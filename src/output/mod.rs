@@ -30,6 +30,7 @@ pub fn to_line(value: &Value) -> String {
     let text = value.to_string();
     let mut line = String::with_capacity(text.len() + 1);
     let mut copied = 0;
+
     for (index, c) in text.char_indices().filter(|(_, c)| is_terminal_control(*c)) {
         line.push_str(&text[copied..index]);
         for unit in c.encode_utf16(&mut [0; 2]) {
@@ -37,6 +38,7 @@ pub fn to_line(value: &Value) -> String {
         }
         copied = index + c.len_utf8();
     }
+
     line.push_str(&text[copied..]);
     line.push('\n');
     line

@@ -137,9 +137,11 @@ impl Report {
             }
             let line = to_line(&event);
             self.pending.extend_from_slice(line.as_bytes());
-        } else if let Some(line) = (!self.is_quiet()).then(line).flatten() {
-            self.pending.extend_from_slice(line.as_bytes());
-            self.pending.push(b'\n');
+        } else if !self.is_quiet() {
+            if let Some(line) = line() {
+                self.pending.extend_from_slice(line.as_bytes());
+                self.pending.push(b'\n');
+            }
         }
     }
 
@@ -170,6 +172,7 @@ impl Report {
         if self.pending.is_empty() {
             return;
         }
+
         if std::mem::take(&mut self.is_line_open) {
             let line_end = if self.is_terminal {
                 fresh_line(&Term::stdout())
@@ -178,11 +181,13 @@ impl Report {
             };
             self.pending.splice(..0, line_end);
         }
+
         let written = self.on_stdout(|stdout| {
             stdout.write_all(&self.pending)?;
             stdout.flush()
         });
         self.pending.clear();
+
         if let Err(error) = written {
             self.output_failed(&error);
         }
@@ -222,11 +227,13 @@ impl Report {
         if self.mark.is_none() {
             return self.bar.suspend(write);
         }
+
         let announce = |tag| {
             // An error is ignored here, because `write` reports a failure of stdout itself.
             let _ = writeln!(io::stdout(), "{}", self.tagged(tag, ""));
             self.tell_launcher(tag, "");
         };
+
         announce(Tag::Begin);
         let result = write();
         announce(Tag::End);
@@ -308,6 +315,7 @@ impl Report {
         if fault.is_some_and(|fault| fault.kind == Kind::StdoutClosed) {
             return;
         }
+
         let text = format!("{error:#}");
         self.message(Verbosity::Quiet, Tag::Error, AnsiColor::Red, &text);
         for command in fault.map_or(&[][..], Fault::commands) {
@@ -320,10 +328,12 @@ impl Report {
         if self.verbosity < min_verbosity {
             return;
         }
+
         let style = style_of(self.color, color, io::stderr().is_terminal());
         // Redact passwords, and escape control characters in the whole text. Callers already escape the untrusted text
         // that they quote, but this also covers file names and anything that they missed. Escaping twice does no harm.
         let text = escape(redact(text.to_owned(), &self.secrets).as_bytes());
+
         let line = match self.mark {
             Some(_) => self.tagged(tag, &text),
             None => format!("{style}{}:{style:#} {text}", tag.as_ref()),

@@ -18,11 +18,14 @@ pub fn stdout_fault(error: &io::Error) -> Fault {
 /// Returns a handle to stdout if stdout is redirected to a regular file.
 pub fn stdout_file() -> Option<File> {
     let file = File::from(io::stdout().as_fd().try_clone_to_owned().ok()?);
-    file.metadata().ok()?.is_file().then_some(file)
+    if !file.metadata().ok()?.is_file() {
+        return None;
+    }
+    Some(file)
 }
 
 /// Whether another program reads stdout. Some shells connect a pipeline with sockets.
 pub fn is_stdout_piped() -> bool {
-    let kind = fstat(io::stdout()).map(|it| FileType::from_raw_mode(it.st_mode));
+    let kind = fstat(io::stdout()).map(|status| FileType::from_raw_mode(status.st_mode));
     matches!(kind, Ok(FileType::Fifo | FileType::Socket))
 }

@@ -48,6 +48,7 @@ impl fmt::Display for Totals {
         if self.failed > 0 {
             write!(f, ", {}", counted(self.failed, "failed attempt"))?;
         }
+
         let others = [
             (
                 self.dead_lettered,
@@ -58,8 +59,12 @@ impl fmt::Display for Totals {
             (self.returned, "returned"),
             (self.skipped, "skipped"),
         ];
-        let mut others = others.iter().filter(|(count, _)| *count > 0);
-        others.try_for_each(|(count, label)| write!(f, ", {count} {label}"))
+        for (count, label) in others {
+            if count > 0 {
+                write!(f, ", {count} {label}")?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -37,6 +37,7 @@ impl ForegroundBar {
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
             self.is_on_screen.set(true);
         }
+
         Some(&self.bar)
     }
 
@@ -46,7 +47,11 @@ impl ForegroundBar {
         if self.is_on_screen.get() && is_in_background(io::stderr()) {
             self.forget();
         }
-        self.is_on_screen.get().then_some(&self.bar)
+        if self.is_on_screen.get() {
+            Some(&self.bar)
+        } else {
+            None
+        }
     }
 
     /// Erases the bar until the next redraw.

@@ -32,15 +32,17 @@ impl JobBar {
     pub fn enable(&self, quiet: bool) -> bool {
         let mut state = self.state();
         let is_visible = is_drawn(quiet) && !is_dumb() && !state.is_ruled_out;
-        state.rows = is_visible.then(Rows::new);
+        state.rows = if is_visible { Some(Rows::new()) } else { None };
         is_visible
     }
 
     /// Draws the lines that `render` returns. `render` receives the terminal's height and width.
     pub fn draw(&self, render: impl FnOnce((usize, usize)) -> Vec<String>) {
         let mut state = self.state();
-        let has_meter = state.has_meter;
-        if let Some(rows) = state.rows.as_mut().filter(|_| !has_meter) {
+        if state.has_meter {
+            return;
+        }
+        if let Some(rows) = &mut state.rows {
             rows.draw(render);
         }
     }
@@ -84,11 +86,15 @@ impl JobBar {
             }
             print(has_meter)
         };
-        let is_shown = |_: &&Rows| !is_in_background(io::stderr());
-        let Some(rows) = state.rows.as_ref().filter(is_shown) else {
-            drop(state);
-            return print();
+
+        let rows = match &state.rows {
+            Some(rows) if !is_in_background(io::stderr()) => rows,
+            _ => {
+                drop(state);
+                return print();
+            }
         };
+
         rows.suspend(|| {
             let result = print();
             // Move to a new line before the display is redrawn, because a command's last line may lack a newline.
@@ -117,7 +123,10 @@ impl JobBar {
 
     /// Erases the progress display and disables it permanently.
     pub fn rule_out(&self) {
-        self.hide_during(|state| (state.rows, state.is_ruled_out) = (None, true));
+        self.hide_during(|state| {
+            state.rows = None;
+            state.is_ruled_out = true;
+        });
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -34,6 +34,7 @@ pub(super) fn rows(
     } else {
         available - 1
     };
+
     let mut rows: Vec<String> = (slots.iter().take(visible).enumerate())
         .map(|(slot, task)| row(slot + 1, task.as_ref(), now, columns))
         .collect();
@@ -42,6 +43,7 @@ pub(super) fn rows(
         let more = format!("   + {} more, {running} running", slots.len() - visible);
         rows.push(dim(&fit(&more, columns)));
     }
+
     rows.push(dim(&fit(status, columns)));
     rows
 }
@@ -50,9 +52,11 @@ fn row(slot: usize, task: Option<&StartedTask>, now: Instant, columns: usize) ->
     let Some(task) = task else {
         return dim(&fit(&format!("{slot:>4} idle"), columns));
     };
+
     let green = Style::new().fg_color(Some(AnsiColor::Green.into()));
     let elapsed = now.saturating_duration_since(task.started_at);
     let clock = clock(elapsed);
+
     // Shorten the bar on a narrow terminal.
     let cells = if columns < 50 { 8 } else { 20 };
     let (open, indicator, close) = match task.expected {
@@ -64,12 +68,14 @@ fn row(slot: usize, task: Option<&StartedTask>, now: Instant, columns: usize) ->
     } else {
         1
     };
+
     let head = format!("{slot:>4} ");
     let tail = format!(" {clock:>4} ");
     let used = head.len() + indicator_width + tail.len();
     if used > columns {
         return fit(&head, columns);
     }
+
     let body = fit(&task.body, columns - used);
     format!("{head}{open}{green}{indicator}{green:#}{close}{tail}{body}")
 }
@@ -93,6 +99,7 @@ fn clock(elapsed: Duration) -> String {
     let hours = seconds / 3600;
     let minutes = seconds / 60 % 60;
     let rest = seconds % 60;
+
     match (hours, minutes) {
         (0, 0) => format!("{rest}s"),
         (0, _) => format!("{minutes}:{rest:02}"),
@@ -116,6 +123,7 @@ fn fit(text: &str, columns: usize) -> String {
         available = remaining.unwrap_or(0);
         remaining.is_some()
     };
+
     if width(text) <= columns {
         text.to_owned()
     } else if text.contains('/') {

@@ -109,16 +109,19 @@ impl SendBar {
         let Some(bar) = self.bar.for_drawing() else {
             return;
         };
+
         let template = if progress.is_some() {
             "[{bar:20.green}] {percent:>3} %{left}: {wide_msg}"
         } else {
             "{spinner:.green} {elapsed}: {wide_msg}"
         };
         bar.set_style(style(template).with_key("left", time_left));
+
         if let Some((position, length)) = progress {
             bar.set_length(length);
             bar.set_position(position);
         }
+
         bar.set_message(text());
         bar.tick();
         park_cursor();

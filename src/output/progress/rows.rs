@@ -29,15 +29,18 @@ impl Rows {
         if self.bar.on_screen().is_none() {
             self.widths.clear();
         }
+
         let Some(bar) = self.bar.for_drawing() else {
             return;
         };
         if self.widths.is_empty() {
             bar.set_style(style("{msg}"));
         }
+
         let rows = render(self.update_size(bar));
         let width = |row: &String| console::measure_text_width(row);
         self.widths = rows.iter().map(width).collect();
+
         bar.set_message(rows.join("\n"));
         bar.tick();
         park_cursor();
@@ -48,6 +51,7 @@ impl Rows {
         let Some(bar) = self.bar.on_screen() else {
             return print();
         };
+
         self.update_size(bar);
         let result = bar.suspend(print);
         park_cursor();
@@ -66,6 +70,7 @@ impl Rows {
         let (rows, columns) = Term::stderr().size_checked().unwrap_or((24, 80));
         let rows = usize::from(rows);
         let columns = usize::from(columns);
+
         if columns < self.columns.replace(columns) {
             self.clear_wrapped_rows(bar, columns);
         }

@@ -62,8 +62,8 @@ impl TaskBars {
     /// Redraws the progress display if a redraw is due. `text` supplies the status row at the bottom.
     pub fn tick(&mut self, text: impl FnOnce() -> String) {
         if self.is_visible && is_due(&mut self.last_draw) {
-            let (slots, now) = (&self.slots, Instant::now());
-            self.rows.draw(|size| rows(size, slots, now, &text()));
+            let now = Instant::now();
+            self.rows.draw(|size| rows(size, &self.slots, now, &text()));
         }
     }
 
