@@ -5,11 +5,11 @@ use super::kill_switch::KillSwitch;
 use super::route::Route;
 use super::stalls::Stalls;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
-use crate::base::{Endpoint, Fault, Kind, Limit, escape, spawn};
+use crate::base::{Endpoint, Fault, Kind, Limit, escape, lock, spawn};
 use amiquip::{AmqpValue, ConnectionBlockedNotification};
 use crossbeam_channel::{Receiver, bounded, select};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 /// RabbitMQ's major and minor version, such as `(4, 3)`. An unknown version is `(0, 0)`.
@@ -63,7 +63,7 @@ impl Connection {
     }
 
     fn client(&self) -> MutexGuard<'_, Option<amiquip::Connection>> {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.client)
     }
 
     /// Returns the broker's address as `host:port`.

@@ -2,13 +2,13 @@
 
 use super::connect_errors;
 use crate::amqp::{self, Connection, OpenOptions};
-use crate::base::{Backoff, Endpoint, Fault, Kind, Password, duration, jittered, spawn};
+use crate::base::{Backoff, Endpoint, Fault, Kind, Password, duration, jittered, lock, spawn};
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 /// How long to keep trying while the broker cannot be reached.
@@ -208,8 +208,7 @@ impl Connector {
     }
 
     fn preferred_node(&self) -> MutexGuard<'_, Option<String>> {
-        let address = self.preferred_node.lock();
-        address.unwrap_or_else(PoisonError::into_inner)
+        lock(&self.preferred_node)
     }
 
     /// Whether `node` responds promptly to a connection attempt. A refused login also counts as a response.

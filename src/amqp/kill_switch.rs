@@ -6,11 +6,11 @@
 
 use super::wire::WireState;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT};
-use crate::base::{Fault, WhenInterrupted, spawn};
+use crate::base::{Fault, WhenInterrupted, lock, spawn};
 use crossbeam_channel::{Receiver, Sender, bounded, never, select};
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 /// The number of bytes that the connection must write to restart the timeout of a call that is waiting for the broker.
@@ -159,7 +159,7 @@ impl KillSwitch {
 
     /// Locks the state. Poisoning is ignored because no critical section can panic.
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Aborts the connection if the deadline of a pending call has passed. Returns the time of the next check, or

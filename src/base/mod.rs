@@ -28,6 +28,6 @@ pub use text::is_terminal_control;
 pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{
     InterruptHandle, WhenInterrupted, concurrently, interrupt_handle, interruptible,
-    is_interrupted, run_with_timeout, sleep_until, spawn,
+    is_interrupted, lock, run_with_timeout, sleep_until, spawn,
 };
 pub use time::{Backoff, duration, duration_in, jittered, milliseconds, rounded};

@@ -1,13 +1,13 @@
 //! Handles SIGINT, SIGTERM and SIGHUP, escalating with each repeated signal.
 
 use super::fault::{ExitCode, Fault, Kind};
-use super::threads::{InterruptHandle, WhenInterrupted, interrupt_handle};
+use super::threads::{InterruptHandle, WhenInterrupted, interrupt_handle, lock};
 use nix::sys::signal::SigSet;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::fs::File;
 use std::io::Read as _;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// How a process reacts to repeated stop signals, such as Ctrl+C. Each field says at which signal, counted from 1, a
@@ -67,7 +67,7 @@ pub fn on_signal(
         interrupt_handle: Some(interrupt_handle),
     };
 
-    let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut handler = lock(&HANDLER);
     if handler.subscribers.is_empty() {
         install()?;
     }
@@ -83,7 +83,7 @@ pub fn on_signal(
 /// Acts as if the process had received a stop signal, such as SIGINT. Does nothing if the process has already received
 /// such a signal.
 pub fn request_stop() {
-    let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut handler = lock(&HANDLER);
     if handler.count == 0 {
         handler.handle_signal();
     }
@@ -113,7 +113,7 @@ fn install() -> Result<(), Fault> {
     keep_hangup_ignored();
 
     let handle = || {
-        let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut handler = lock(&HANDLER);
         handler.handle_signal();
     };
     ctrlc::set_handler(handle).map_err(|error| {

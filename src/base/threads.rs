@@ -1,7 +1,8 @@
-//! Thread helpers that give blocking calls a timeout and make them cancellable.
+//! Thread helpers: they lock a mutex, give blocking calls a timeout and make them cancellable.
 
 use super::fault::{Fault, Kind};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -95,4 +96,9 @@ pub fn concurrently<A: Send, B>(
         (None, Some(job)) => (job(), other),
         (None, None) => unreachable!("the scope passes on a panic of its thread"),
     }
+}
+
+/// Locks `mutex` even if it is poisoned, so that one thread's panic does not spread to the others.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,11 +5,11 @@ use super::buffer::Buffer;
 use super::record::{Attempt, Batch, Header, VERSION};
 use crate::amqp::connector::Connector;
 use crate::amqp::{OptionalConnection, Properties, Route, check_name};
-use crate::base::{Fault, Kind, spawn};
+use crate::base::{Fault, Kind, lock, spawn};
 use crate::queues::{Auxiliary, Declare, WorkQueue, declare_stream, declare_stream_nowait};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, never};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -305,8 +305,4 @@ impl Sink {
         }
         Ok(())
     }
-}
-
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

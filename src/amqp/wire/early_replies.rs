@@ -10,8 +10,9 @@
 //!   channel closes.
 
 use super::frames::{Frame, METHOD, frame};
+use crate::base::lock;
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The channel number that amiquip gives to the first channel of a connection.
 const CHANNEL: u16 = 1;
@@ -53,7 +54,7 @@ impl Abandoned {
     }
 
     fn tags(&self) -> MutexGuard<'_, BTreeSet<Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

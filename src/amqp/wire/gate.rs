@@ -4,7 +4,8 @@
 //! every frame and sends it alone. In bulk publishing this cost half a context switch per message,
 //! and the broker spends up to 0.2 ms of CPU time per packet.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use crate::base::lock;
+use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The longest time that the I/O thread delays a write to the socket so that more AMQP frames can join the write. This
@@ -29,21 +30,21 @@ struct State {
 impl Gate {
     /// Holds back writes until [`Gate::open`], or for at most [`MAX_DELAY`].
     pub(in crate::amqp) fn close(&self) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.is_closed = true;
         state.generation += 1;
     }
 
     /// Lets the I/O thread continue to write.
     pub(in crate::amqp) fn open(&self) {
-        self.lock().is_closed = false;
+        lock(&self.state).is_closed = false;
         self.opened.notify_one();
     }
 
     /// Blocks until the gate is open. If that takes longer than `MAX_DELAY`, opens the gate, which then stays open
     /// until the next [`Gate::close`].
     pub(in crate::amqp) fn wait(&self) {
-        let state = self.lock();
+        let state = lock(&self.state);
         if !state.is_closed {
             return;
         }
@@ -59,11 +60,6 @@ impl Gate {
         if is_still_closed(&state) {
             state.is_closed = false;
         }
-    }
-
-    /// Locks the state. Poisoning is ignored because no critical section can panic.
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -107,12 +103,12 @@ mod tests {
         let gate = Gate::default();
         gate.close();
         gate.open();
-        assert!(!gate.lock().is_closed);
+        assert!(!lock(&gate.state).is_closed);
         gate.close();
         let started = Instant::now();
         gate.wait();
         assert!(started.elapsed() >= MAX_DELAY);
-        assert!(!gate.lock().is_closed);
+        assert!(!lock(&gate.state).is_closed);
     }
 
     #[test]
@@ -122,6 +118,6 @@ mod tests {
         let started = Instant::now();
         gate.wait();
         assert!(started.elapsed() >= MAX_DELAY);
-        assert!(!gate.lock().is_closed);
+        assert!(!lock(&gate.state).is_closed);
     }
 }

@@ -2,10 +2,11 @@
 
 use super::rows::Rows;
 use super::{AfterMeter, erase_line, fresh_line, is_drawn, is_dumb, is_in_background};
+use crate::base::lock;
 use crate::output::is_stdout_piped;
 use console::Term;
 use std::io::{self, Write as _};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 
 /// Whether another program may be drawing its own progress display on the terminal's current line. That is assumed if
 /// stderr is a terminal and stdout is piped to another program.
@@ -130,6 +131,6 @@ impl JobBar {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
