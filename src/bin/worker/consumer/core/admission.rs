@@ -70,10 +70,12 @@ impl Worker {
         if let Some(cause) = self.admission.holds.keys().next() {
             return Err(Blocker::Hold(*cause));
         }
+
         let remaining = self.budget.remaining();
         if remaining == 0 {
             return Err(Blocker::MaxTasks);
         }
+
         if self.health.blocks_starts() {
             return Err(Blocker::CircuitBreaker);
         }
@@ -86,6 +88,7 @@ impl Worker {
         if self.lacks_permit() {
             return Err(Blocker::RateLimit);
         }
+
         if self.settings.start_interval.is_some() || self.health.is_probing() {
             return Ok(1);
         }
@@ -139,7 +142,11 @@ impl Worker {
     /// future.
     pub(super) fn lone_task_deadline(&self) -> Option<Instant> {
         let deadline = self.admission.vacated_at? + LONE_TASK_DELAY;
-        (self.now < deadline).then_some(deadline)
+        if self.now < deadline {
+            Some(deadline)
+        } else {
+            None
+        }
     }
 
     /// If a task must run alone because it may be killing its workers, stops consuming and returns all other waiting
@@ -149,8 +156,10 @@ impl Worker {
         if !self.has_lone_task() {
             return;
         }
+
         self.cancel_consumer();
         self.send_acks();
+
         let lone = match self.tasks.first(IN_SLOT) {
             Some(held) if held.runs_alone => None,
             _ => self.tasks.take_first(STARTABLE),
@@ -159,6 +168,7 @@ impl Worker {
         if let Some(held) = lone {
             self.tasks.put_back(held);
         }
+
         if self.holds_one_task() {
             self.admission.vacated_at = vacated_at.or(Some(self.now));
         }
@@ -169,6 +179,7 @@ impl Worker {
         if cause == HoldCause::HostBusy {
             self.prepared.forget_from(0);
         }
+
         let is_pause = matches!(cause, HoldCause::Paused | HoldCause::HostBusy);
         if previous.is_none() && is_pause && !self.is_stopping() {
             self.admission.paused_at.get_or_insert(self.now);
@@ -181,6 +192,7 @@ impl Worker {
     pub(super) fn on_end_hold(&mut self, cause: HoldCause) {
         let was_paused = self.is_paused();
         self.admission.holds.remove(&cause);
+
         if was_paused && !self.is_paused() && !self.is_stopping() {
             // `--idle-timeout` starts again, because tasks may have been waiting in the queue during the pause.
             self.exit.reset_idle_timer(self.now);
@@ -209,6 +221,7 @@ impl Worker {
             }
             self.start_tasks();
         }
+
         self.spend_permit();
     }
 
@@ -238,6 +251,7 @@ impl Worker {
         {
             return None;
         }
+
         Some(self.tasks.first(STARTABLE)?.delivered_at + MAX_PERMIT_WAIT)
     }
 

@@ -24,6 +24,7 @@ impl Worker {
         self.estimator.record_delivery(&job.task);
         self.consumer.delivered(token);
         self.exit.on_delivery(&job.task, job.redelivered, self.now);
+
         // A task can be a repeat without having the redelivered flag: a killed broker may forget a delivery, and
         // RabbitMQ 4.3 counts no redelivery after it has cancelled the consumer itself.
         let may_be_repeat = job.redelivered
@@ -31,6 +32,7 @@ impl Worker {
             || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
         let needs_check = redeliveries(&job) > 0 || (may_be_repeat && job.task.has_generated_id());
         let held = Held::new(job, token, self.now);
+
         if self.settings.is_simulated && held.job.task.properties.header(headers::RUN).is_some() {
             self.leave_input_of_run(held);
         } else if self.finished_inputs.has(&held.job.task) {
@@ -46,6 +48,7 @@ impl Worker {
     /// simulated work would otherwise count as a success of that input.
     fn leave_input_of_run(&mut self, held: Held) {
         self.put(Stage::Ready, held);
+
         let queue = &self.settings.queue;
         let text = format!(
             "queue `{queue}` has the inputs of a `worker run`, and this worker has no COMMAND; to \
@@ -64,6 +67,7 @@ impl Worker {
         if !new.job.task.has_generated_id() {
             return false;
         }
+
         let is_original = |held: &Held| {
             // A task for which the worker is publishing a replacement copy is not matched. The new delivery may be that
             // very copy, which must stay a separate task.
@@ -73,6 +77,7 @@ impl Worker {
         let Some(original) = self.tasks.in_progress().find(|held| is_original(held)) else {
             return false;
         };
+
         let old = std::mem::replace(&mut original.token, new.token);
         self.acknowledge(old.into_iter().collect());
         true
@@ -86,6 +91,7 @@ impl Worker {
         // other task in the worker. The minimum is two redeliveries, because any crash or restart causes one.
         let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
         held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
+
         let task = &held.job.task;
         let may_be_original =
             |other: &Held| other.token.is_none() && is_same_task(&other.job.task, task);
@@ -133,6 +139,7 @@ impl Worker {
         if limit == 0 || (count < limit && !is_near_queue_limit) {
             return None;
         }
+
         let reason = format!("was returned {count} times: its workers died or returned it");
         Some(AttemptReport::not_run(reason))
     }

@@ -38,6 +38,7 @@ impl Worker {
             }
             PublishOutcome::Withdrawn => {}
         }
+
         self.stop_copying();
         self.put(Stage::Ready, held);
     }

@@ -42,12 +42,16 @@ impl CancelledTasks {
 
     fn by_id(&self, task: &Task) -> Option<u64> {
         let at = *self.ids.get(task.id())?;
+
         // A cancellation by ID normally applies whatever the task's timestamp, since generated IDs are unique and the
         // hosts' clocks may disagree. But if the timestamp is later than the time encoded in the ID, the ID was reused
         // with `--id`. The cancellation then applies only if the task was sent before it.
         let timestamp = task.properties.timestamp().unwrap_or(0);
         let is_reused = task.sent_at() < UNIX_EPOCH.checked_add(Duration::from_secs(timestamp));
-        (!is_reused || timestamp <= at).then_some(at)
+        if is_reused && timestamp > at {
+            return None;
+        }
+        Some(at)
     }
 
     fn by_batch(&self, task: &Task) -> Option<u64> {
@@ -63,9 +67,13 @@ impl CancelledTasks {
         if task.item().len() > self.longest_body {
             return None;
         }
+
         let spellings = [&task.body[..], task.item()].map(|body| self.bodies.get(body));
         let at = *spellings.into_iter().flatten().max()?;
-        (task.properties.timestamp()? <= at).then_some(at)
+        if task.properties.timestamp()? > at {
+            return None;
+        }
+        Some(at)
     }
 }
 

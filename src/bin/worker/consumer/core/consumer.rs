@@ -56,6 +56,7 @@ impl Worker {
         self.consumer.requeue_is_free = requeue_is_free;
         self.exit
             .on_opened(self.settings.loss_detection_time, requeue_is_free, self.now);
+
         // Automatic prefetch is turned off if the queue may have `x-single-active-consumer`. Each change of the
         // prefetch replaces the consumer, and such a queue would then switch to another worker while a task still runs
         // here.
@@ -63,6 +64,7 @@ impl Worker {
             self.estimator = Estimator::new(PrefetchMode::Fixed);
             self.long_tasks = LongTasks::default();
         }
+
         self.size_consumer();
     }
 
@@ -73,12 +75,14 @@ impl Worker {
         if slots.get() == previous {
             return;
         }
+
         if let Prefetch::AtMost(count) = &mut self.settings.prefetch {
             *count = slots.saturating_add(count.get().saturating_sub(previous));
         }
         self.settings.slots = slots.get().into();
         self.prepared.forget_from(self.settings.slots);
         self.consumer.request_resize();
+
         self.report(Event::Concurrency {
             slots: self.settings.slots,
         });
@@ -92,6 +96,7 @@ impl Worker {
             self.readiness.on_withheld(on, self.now);
             return;
         }
+
         self.exit.restart_check();
         if on == ConsumeOn::New || self.remaining_deliveries() > 0 {
             self.size_consumer();
@@ -107,6 +112,7 @@ impl Worker {
         self.estimator.on_consumer_requested(self.now);
         self.consumer.sized_for = self.estimator.target();
         self.consumer.needs_resize = false;
+
         let has_long_tasks = self.estimator.is_enabled()
             && (self.long_tasks.blocks_prefetch() || !self.estimator.tasks_are_short());
         let occupied = if has_long_tasks { self.running() } else { 0 };
@@ -121,8 +127,10 @@ impl Worker {
         let Phase::Starting(on) = self.consumer.phase else {
             return;
         };
+
         self.consumer.phase = Phase::Consuming;
         self.estimator.on_consumer_started(self.now);
+
         if self.readiness.is_withheld() || on == ConsumeOn::New {
             // The worker remembers finished tasks for a limited time, to skip their redeliveries. That time starts only
             // here, because nothing can be redelivered before a consumer exists, and a pause may delay that for long.
@@ -130,6 +138,7 @@ impl Worker {
             // `--idle-timeout` starts again, because tasks may have been waiting while the worker had no consumer.
             self.exit.reset_idle_timer(self.now);
         }
+
         if self.readiness.on_consuming(on) {
             self.announce();
         }
@@ -183,11 +192,13 @@ impl Worker {
         } else {
             0
         };
+
         let is_too_low = self.settings.ack == Ack::After
             && self.needs_task()
             && consumer.is_starved(stalled, wanted);
         let is_too_high = self.long_tasks.blocks_prefetch()
             && (self.tasks.has(STARTABLE) || (self.is_full() && consumer.credit() > 0));
+
         is_too_low
             || is_too_high
             || consumer.needs_resize
@@ -237,11 +248,13 @@ impl Worker {
         self.consumer.is_counting = false;
         self.exit.restart_check();
         self.long_tasks.forget_other_consumers();
+
         if self.settings.ack != Ack::Auto {
             for held in self.tasks.take_all(WAITING) {
                 self.nack(held.token);
             }
         }
+
         if !self.is_stopping() {
             self.send_acks();
             self.warn(reason);
@@ -253,10 +266,12 @@ impl Worker {
     /// tokens of all other tasks.
     fn invalidate_deliveries(&mut self) {
         self.tasks.take_all(WAITING);
+
         for mut held in self.tasks.take_all(&[Stage::AckPending]) {
             held.token = None;
             self.queue_ack(held);
         }
+
         for held in self.tasks.in_progress() {
             held.token = None;
             // The broker will redeliver this task, so an unsent copy of it (such as a retry) would be a duplicate. The
@@ -278,20 +293,24 @@ impl Worker {
             self.exit
                 .on_deliveries_lost(delivered.map(|held| &*held.job.task), self.now);
         }
+
         let detection_time = match fault.reply() {
             Some(_) => Duration::ZERO,
             None => self.settings.loss_detection_time,
         };
         self.exit.on_connection_lost(detection_time, self.now);
+
         self.consumer = Consumer::default();
         self.readiness.reset();
         self.exit.restart_check();
         self.long_tasks.forget_other_consumers();
         self.recently_finished.disconnected(self.now);
+
         // With `--ack auto` the broker redelivers nothing, so the worker keeps its tasks.
         if self.settings.ack != Ack::Auto {
             self.invalidate_deliveries();
         }
+
         if self.is_stopping() {
             self.stop.record_connection_loss(fault);
         } else if fault.is_transient() {

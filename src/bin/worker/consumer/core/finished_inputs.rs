@@ -50,7 +50,10 @@ impl FinishedInputs {
             Some(position) => self.positions.get(position),
             // A task from an outdated input list of the job counts as finished, so that it is skipped. This loses
             // nothing: if the latest list contains the same input, `worker run` has sent it again as a new task.
-            None => self.batches.as_ref().is_some_and(|it| it.is_stale(task)),
+            None => self
+                .batches
+                .as_ref()
+                .is_some_and(|batches| batches.is_stale(task)),
         }
     }
 

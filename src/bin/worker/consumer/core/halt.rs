@@ -10,6 +10,7 @@ impl Worker {
         self.withdraw_starts();
         self.stop(StopReason::Failed);
         self.stop.forbid_starts();
+
         if halt == Halt::Terminate && !self.stop.is_forced() {
             self.terminate_commands();
         }
@@ -23,6 +24,7 @@ impl Worker {
             _ => None,
         });
         let slots: Vec<usize> = starts.collect();
+
         self.actions.retain(|action| match action {
             Action::Start(..) => false,
             Action::Report(Event::Task(job, TaskEvent::Received)) => {
@@ -30,6 +32,7 @@ impl Worker {
             }
             _ => true,
         });
+
         for slot in slots {
             if let Some(mut held) = self.tasks.take_from_slot(slot) {
                 held.job.slot = None;

@@ -74,6 +74,7 @@ impl LongTasks {
             && load.is_prefetching
             && load.may_count
             && next_poll.is_none_or(|at| at <= now);
+
         let keeps_tasks = load.is_prefetching && !self.should_release(load, now);
         self.blocks_prefetch = is_long && !keeps_tasks;
         self.next_check = if is_long {
@@ -81,6 +82,7 @@ impl LongTasks {
         } else {
             load.becomes_long
         };
+
         must_count
     }
 

@@ -46,6 +46,7 @@ pub(super) fn next(
         .into_iter()
         .fold(without_deferrals(copy), with_failure_on),
     };
+
     match (&settlement.reply, settlement.disposition) {
         (Some(to), _) => (to.clone(), result(settings, task, settlement, now)),
         (_, Disposition::Retry(delay)) => (
@@ -82,27 +83,32 @@ fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: System
         }
         _ => task.properties.for_reply(),
     };
+
     let report = &settlement.report;
     let mut body = Bytes::new();
     let mut headers = vec![("task-id", task.id().into()), (HOST, settings.host.clone())];
     let word = settlement.disposition.result_label();
     headers.extend(word.map(|word| ("task-outcome", word.to_owned())));
-    headers.extend(
-        (settlement.disposition != Disposition::Done).then(|| (ERROR, report.reason.clone())),
-    );
+    if settlement.disposition != Disposition::Done {
+        headers.push((ERROR, report.reason.clone()));
+    }
     if settings.is_simulated {
         headers.push(("task-simulated", "true".to_owned()));
     }
+
     if let Some(outcome) = &report.outcome {
         headers.push(("task-duration-ms", report.elapsed.as_millis().to_string()));
         headers.push((STARTED_AT, report.started.as_millis().to_string()));
-        headers.extend(outcome.is_truncated.then(|| (TRUNCATED, "true".to_owned())));
+        if outcome.is_truncated {
+            headers.push((TRUNCATED, "true".to_owned()));
+        }
         match outcome.status {
             ExitStatus::Exit(code) => headers.push(("task-exit-code", code.to_string())),
             ExitStatus::Signal(signal) => headers.push(("task-signal", signal.to_string())),
             _ => {}
         }
     }
+
     if settlement.is_reduced {
         properties = without_body(properties);
         headers.push((TRUNCATED, "true".to_owned()));
@@ -110,6 +116,7 @@ fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: System
         body = report.stdout.clone();
         headers.push((STDERR, report.stderr()));
     }
+
     let properties = properties.with_id(unique_id(settings, task, settlement.number, now));
     with_headers(Task { body, properties }, headers)
 }
@@ -120,6 +127,7 @@ fn unique_id(settings: &Settings, task: &Task, number: u64, now: SystemTime) -> 
     let hash = hash((&settings.host, std::process::id(), task.id(), number));
     let mut rest = [0; 10];
     rest[2..].copy_from_slice(&hash.to_be_bytes());
+
     let id = Builder::from_unix_timestamp_millis(milliseconds(since_epoch(now)), &rest);
     id.into_uuid().to_string()
 }
@@ -143,6 +151,7 @@ pub(super) fn dead_letter(
         .as_ref()
         .and_then(|outcome| outcome.log.clone());
     let failure = failure.into_iter().chain(log.map(|path| (LOG, path)));
+
     with_headers(without_placement(with_failed_attempt(task)), failure)
 }
 

@@ -167,12 +167,14 @@ impl Worker {
     pub fn handle(&mut self, now: Moment, input: Input) {
         self.now = now.instant;
         self.wall = now.wall;
+
         if matches!(input, Input::NotAcknowledged(_) | Input::OutputLost(_)) {
             self.retract_exit();
         }
         if self.stop.has_exited() {
             return;
         }
+
         match input {
             Input::Connected if !self.is_stopping() => {
                 self.exit.on_connected(self.now);
@@ -248,8 +250,10 @@ impl Worker {
             Input::Stalled => self.exit.reset_idle_timer(self.now),
             Input::Connected | Input::Time => {}
         }
+
         self.apply_exit_decisions();
         self.step();
+
         if !self.stop.has_exited() {
             self.exit.check_election(self.situation());
             self.apply_exit_decisions();
@@ -263,17 +267,21 @@ impl Worker {
             self.step_stop();
             return;
         }
+
         self.announce_if_due();
         self.health.on_time(self.probe(), self.now);
         self.apply_health_decisions();
+
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_unstarted();
         }
+
         self.expire();
         self.start_tasks();
         self.vacate_if_needed();
         self.flush_batches();
+
         // `is_suspended` is checked a second time because `start_tasks` may have just started the open circuit
         // breaker's trial task. The worker takes no other task while a trial task runs.
         if self.is_suspended() {
@@ -284,6 +292,7 @@ impl Worker {
         if self.has_lone_task() {
             return;
         }
+
         self.release_overdue_for_permit();
         self.check_long_tasks();
         if self.long_tasks.blocks_prefetch() {
@@ -292,6 +301,7 @@ impl Worker {
         if !(self.is_idle() && self.exit.is_confirming_empty()) {
             self.adjust_consumer();
         }
+
         self.check_for_exit();
     }
 
@@ -348,6 +358,7 @@ impl Worker {
         let Some(held) = self.tasks.take_first(&[stage]) else {
             return;
         };
+
         match stage {
             Stage::Duplicate => self.classify_redelivery(held),
             Stage::Stuck => self.retry_stuck(held),

@@ -14,6 +14,7 @@ impl Worker {
             return;
         };
         self.stop_starts_after_long_task(held.since);
+
         // After the worker has signalled a command, even exit code 0 does not mean that the work is
         // complete: the command may have trapped the signal.
         if self.stop.is_forced() {
@@ -52,6 +53,7 @@ impl Worker {
     /// retry or dead-letter its task.
     fn complete_attempt(&mut self, held: Held, outcome: Outcome) {
         let elapsed = self.now.saturating_duration_since(held.since);
+
         // For the prefetch estimate, a task takes at least the interval of `--rate`, since tasks cannot start any
         // faster.
         let pace = elapsed.max(self.settings.start_interval.unwrap_or_default());
@@ -68,6 +70,7 @@ impl Worker {
             still_running: self.running(),
         };
         let disposition = self.health.on_attempt(&attempt, self.now);
+
         let event = match disposition {
             Disposition::Done => TaskEvent::Done {
                 elapsed,
@@ -84,11 +87,13 @@ impl Worker {
             self.warn_about(&held, OUTPUT_CUT);
         }
         self.apply_health_decisions();
+
         if disposition.ends_attempt() && !outcome.is_up_to_date {
             self.budget.on_finish();
         } else {
             self.budget.refund();
         }
+
         if self.settings.ack == Ack::After {
             self.settle(
                 held,
@@ -96,6 +101,7 @@ impl Worker {
                 AttemptReport::of(outcome, elapsed, self.wall),
             );
         }
+
         if self.budget.is_spent() {
             self.stop(StopReason::MaxTasks);
         }

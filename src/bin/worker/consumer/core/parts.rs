@@ -47,6 +47,7 @@ impl Worker {
         let Some(slot) = self.health.probe_slot() else {
             return Probe::None;
         };
+
         let mut running = self.tasks.iter(&[Stage::Running]);
         match running.find(|held| held.job.slot == Some(slot)) {
             Some(held) => Probe::RunningSince(held.since),
@@ -89,6 +90,7 @@ impl Worker {
         if !self.estimator.is_enabled() {
             return;
         }
+
         let in_slots = self.tasks.iter(IN_SLOT);
         let starts = in_slots.map(|held| held.unstarted_since.unwrap_or(held.since));
         let may_prefetch = !self.estimator.has_priorities()
@@ -108,6 +110,7 @@ impl Worker {
             oldest_prefetched: oldest_ready.map(|held| held.delivered_at),
             may_count: self.consumer.may_count(),
         };
+
         if self.long_tasks.update(load, self.now) {
             self.count_queues(Vec::new());
         }
@@ -128,6 +131,7 @@ impl Worker {
         if own > 0 && counts.consumers == 0 && counts.ready == 0 {
             return self.on_counts_unknown();
         }
+
         let others = (counts.consumers as usize).saturating_sub(own);
         self.consumer.set_counting(false);
         self.long_tasks.record_other_consumers(others, self.now);

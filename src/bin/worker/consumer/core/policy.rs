@@ -131,6 +131,7 @@ impl FailurePolicy {
         if self.on_failure != OnFailure::Retry {
             return Vec::new();
         }
+
         let attempts = 1..=u64::from(self.retries).min(MAX_DELAYS);
         let mut delays: Vec<Duration> = attempts.map(|attempt| self.delay_after(attempt)).collect();
         delays.dedup();

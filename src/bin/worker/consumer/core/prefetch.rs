@@ -139,11 +139,13 @@ impl Estimator {
         if !self.is_enabled || (overlaps_consumer_start && elapsed < LONG_TASK) {
             return;
         }
+
         if self.samples.len() == MAX_SAMPLES {
             self.samples.pop_front();
         }
         self.samples.push_back(elapsed);
         self.fresh_samples += 1;
+
         let estimate = self.estimate(slots);
         // Small changes of the estimate are ignored, because each change of the prefetch count restarts the consumer.
         let is_significant = 4 * estimate > 5 * self.target || 2 * estimate < self.target;
@@ -166,6 +168,7 @@ impl Estimator {
         if self.samples.len() < MIN_SAMPLES {
             return None;
         }
+
         let mut samples: Vec<Duration> = self.samples.iter().copied().collect();
         let index = samples.len() * 9 / 10;
         let (below, p90, _) = samples.select_nth_unstable(index);
@@ -185,6 +188,7 @@ impl Estimator {
         else {
             return 0;
         };
+
         let buffer = if self.sends_results {
             BUFFER_TIME_WITH_RESULTS
         } else {
@@ -193,6 +197,7 @@ impl Estimator {
         let period = self.round_trip + self.round_trip / 4 + buffer;
         let slot_time = period.as_nanos().saturating_mul(slots as u128);
         let tasks_at = |run_time: Duration| slot_time.div_ceil(run_time.as_nanos().max(1));
+
         // The number of tasks to prefetch follows from the mean run time, but is capped using the 90th percentile,
         // because the percentile rises sooner than the mean when tasks get longer.
         let tasks = tasks_at(times.mean).min(NORMAL_SPREAD * tasks_at(times.p90));

@@ -31,7 +31,8 @@ impl Ramp {
     /// Records the start of a task. `running` is the number of running tasks, including the new task.
     pub fn on_start(&mut self, running: usize, now: Instant) {
         if running > self.peak {
-            (self.peak, self.rose_at) = (running, Some(now));
+            self.peak = running;
+            self.rose_at = Some(now);
         }
     }
 
@@ -44,7 +45,8 @@ impl Ramp {
         if self.rose_at.is_some_and(|at| now < at + SETTLING_TIME) {
             self.limit = self.limit.map(|old| old.min(limit));
         } else {
-            (self.limit, self.peak) = (Some(limit), running);
+            self.limit = Some(limit);
+            self.peak = running;
         }
     }
 }

@@ -89,8 +89,10 @@ impl RecentlyFinished {
         if !self.expects_any(now) {
             self.expected.clear();
         }
+
         self.connected_at = None;
         self.updated_at = Some(now);
+
         for (at, fingerprint) in std::mem::take(&mut self.recent_acks) {
             if now.saturating_duration_since(at) < self.loss_detection_time {
                 self.insert(now, fingerprint);
@@ -127,6 +129,7 @@ impl RecentlyFinished {
                 self.expected.remove(&oldest);
             }
         }
+
         self.expected.insert(fingerprint, now);
         self.updated_at = Some(now);
     }

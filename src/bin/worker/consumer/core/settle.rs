@@ -30,6 +30,7 @@ impl Worker {
             report,
             ..Settlement::default()
         };
+
         match disposition {
             Disposition::Done | Disposition::Drop | Disposition::Cancel => {
                 self.finished_inputs.add(&held.job.task);
@@ -55,11 +56,13 @@ impl Worker {
                 self.put(Stage::ResultPending, held);
                 return;
             }
+
             let queue = escape(reply_to.as_bytes());
             let details =
                 format!("`{queue}`, which is not allowed; to allow that queue, use --reply-to");
             self.warn_once("a task requests its result in queue ", &details);
         }
+
         self.finish_settlement(held);
     }
 
@@ -67,12 +70,14 @@ impl Worker {
         self.tally.messages += 1;
         let number = self.tally.messages;
         held.settlement.number = number;
+
         let (to, payload) = messages::next(&self.settings, &held.job, &held.settlement, self.wall);
         self.act(Action::Publish(Box::new(Outgoing {
             number,
             to,
             payload,
         })));
+
         match held.settlement.disposition {
             // With `--ack auto` the broker has deleted the original task, so the worker must not give up publishing the
             // copy. The task therefore avoids `Stage::Copying`, which gives up after a timeout.
@@ -167,6 +172,7 @@ impl Worker {
     fn on_failed_task_refused(&mut self, mut held: Held, fault: &Fault) {
         const STAYS: &str = "a failed task cannot be moved to a delay queue or the dead-letter queue \
             and stays in the work queue";
+
         let is_body_too_large = fault.reply().is_some_and(|reply| reply.code == 406);
         if affects_all_messages(fault) {
             self.requeue(held);
@@ -196,9 +202,11 @@ impl Worker {
     fn on_copy_refused(&mut self, mut held: Held, fault: &Fault) {
         let text = "cannot count redeliveries or release prefetched tasks to other workers: ";
         self.warn_once(text, &fault.to_string());
+
         if affects_all_messages(fault) {
             self.stop_copying();
         }
+
         let settlement = std::mem::take(&mut held.settlement);
         if settlement.disposition == Disposition::CountRedelivery {
             self.run_uncounted(held);
@@ -229,6 +237,7 @@ impl Worker {
     /// Reports and acknowledges a task, once the broker has confirmed any retry, dead letter, copy or result of it.
     fn finish_settlement(&mut self, mut held: Held) {
         self.exit.reset_idle_timer(self.now);
+
         let Settlement {
             disposition,
             report,
@@ -251,6 +260,7 @@ impl Worker {
         if let Some(event) = event {
             self.report_task(&held, event);
         }
+
         if disposition.ends_attempt() {
             self.queue_ack(held);
         } else {
@@ -268,6 +278,7 @@ impl Worker {
         if held.token.is_none() && self.finished_inputs.has(&held.job.task) {
             return;
         }
+
         if held.has_copy || held.token.is_none() {
             self.recently_finished
                 .expect_redelivery(self.now, &held.job.task);
@@ -276,6 +287,7 @@ impl Worker {
             self.put(Stage::AckPending, held);
             return;
         }
+
         self.tally.unacknowledged += u64::from(!self.is_connected());
         let text = "done, but the connection was lost, so it cannot be acknowledged; the broker \
             will deliver it again";
@@ -340,7 +352,10 @@ impl Worker {
 
     /// Requeues a delivery without reporting an event. Does nothing if the delivery's connection is lost.
     pub(super) fn nack(&mut self, token: Option<AckToken>) {
-        if let Some(token) = token.filter(|_| self.settings.ack != Ack::Auto) {
+        if self.settings.ack == Ack::Auto {
+            return;
+        }
+        if let Some(token) = token {
             self.consumer.settled(token);
             self.act(Action::Requeue(token));
         }

@@ -109,8 +109,10 @@ impl Worker {
         let running = self.tasks.iter(IN_SLOT);
         let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();
         tasks.sort_by_key(|task| Reverse(task.age_ms));
+
         let settling = self.tasks.count(SETTLING) + self.tasks.count(&[Stage::AckPending]);
         let (done, failed) = self.health.attempts();
+
         WorkerStatus {
             id: self.settings.worker_id.clone(),
             host: self.settings.host.clone(),

@@ -33,12 +33,14 @@ impl Worker {
             let Some(next) = self.tasks.first(stages) else {
                 return;
             };
+
             if self.finished_inputs.has(&next.job.task) {
                 if let Some(held) = self.tasks.take_first(stages) {
                     self.skip_finished(held);
                 }
                 continue;
             }
+
             let is_cancelled = self.cancelled.has(&next.job.task);
             let need = self.output_check.need(&next.job.task);
             match self.may_start() {
@@ -65,6 +67,7 @@ impl Worker {
                 Err(Blocker::Memory) => return self.explain_ramp(),
                 Err(_) => return,
             }
+
             match self.tasks.take_first(stages) {
                 Some(held) if is_cancelled => self.skip_cancelled(held),
                 Some(held) => {
@@ -101,6 +104,7 @@ impl Worker {
         if !self.settings.is_persistent || self.settings.start_interval.is_none() {
             return true;
         }
+
         if !self.is_stopping() {
             let room = self.settings.slots.saturating_sub(self.running());
             let wanted = room.min(self.tasks.count(STARTABLE));
@@ -108,6 +112,7 @@ impl Worker {
             let slots = self.prepared.prepare(free, wanted);
             self.actions.extend(slots.into_iter().map(Action::Prepare));
         }
+
         self.prepared.first_ready().is_some()
     }
 
@@ -156,7 +161,12 @@ impl Worker {
             let text = format!("keeping the last attempt for another {WORKER}, which is busy");
             self.report(Event::Note(format!("{text}: {}", held.job.task.line())));
         }
-        let delay = (deferrals >= IMMEDIATE_DEFERRALS).then(|| self.settings.policy.delay_after(1));
+
+        let delay = if deferrals >= IMMEDIATE_DEFERRALS {
+            Some(self.settings.policy.delay_after(1))
+        } else {
+            None
+        };
         self.settle(held, Disposition::Defer { delay }, AttemptReport::default());
     }
 
@@ -165,6 +175,7 @@ impl Worker {
     pub(super) fn on_deferral_refused(&mut self, mut held: Held, fault: &Fault) {
         let text = "cannot leave the last attempt of a task to another worker: ";
         self.warn_once(text, &fault.to_string());
+
         held.settlement = Settlement::default();
         held.is_placed = true;
         if held.token.is_some() {
@@ -180,10 +191,12 @@ impl Worker {
             && self.is_full()
             && !self.tasks.occupies_beyond(self.settings.slots)
             && self.prefetched() == self.tasks.count(&[Stage::Ready]);
+
         let count = match self.may_start() {
             Ok(count) if is_order_certain => count,
             _ => 0,
         };
+
         self.tasks
             .iter(&[Stage::Ready])
             .take(count)
@@ -206,10 +219,12 @@ impl Worker {
         self.spend_permit();
         self.stop.on_task_start(self.now);
         self.ramp.on_start(self.running() + 1, self.now);
+
         held.job.slot = Some(slot);
         held.unstarted_since = None;
         held.is_probe = self.health.on_start(slot);
         let job = held.job.clone();
+
         let followed = std::mem::replace(&mut self.admission.follows_lone_task, held.runs_alone);
         if followed && !held.runs_alone {
             self.consumer.request_resize();
@@ -219,6 +234,7 @@ impl Worker {
                         and may be killing the workers that run it";
             self.warn_about(&held, text);
         }
+
         self.report_task(&held, TaskEvent::Received);
         self.put(Stage::Running, held);
         job
@@ -230,11 +246,13 @@ impl Worker {
             .tasks
             .iter(IN_SLOT)
             .all(|held| held.unstarted_since.is_none());
+
         let Some(mut held) = self.tasks.take_from_slot(slot) else {
             return;
         };
         let since = *held.unstarted_since.get_or_insert(self.now);
         self.put(Stage::Unstarted, held);
+
         let reason = match cause {
             CannotRun::ForNow(reason) => format!("cannot start a command for now: {reason}"),
             CannotRun::Missing(fault) if self.now < since + REPLACEMENT_TIMEOUT => {
@@ -246,6 +264,7 @@ impl Worker {
                 return;
             }
         };
+
         if is_first && !self.is_stopping() {
             self.warn(format!("{reason}; the task waits while the worker retries"));
         }
@@ -258,10 +277,12 @@ impl Worker {
             self.cancel(held);
             return;
         }
+
         if self.lacks_permit() {
             self.request_permit();
             return self.put(Stage::Unstarted, held);
         }
+
         self.spend_permit();
         let slot = held.job.slot.unwrap_or_default();
         self.act(Action::Start(slot, held.job.clone()));
@@ -283,11 +304,13 @@ impl Worker {
     pub(super) fn on_cancellation(&mut self, cancellation: Cancellation) {
         let cancelled_at = cancellation.at;
         self.cancelled.add(cancellation);
+
         for held in self.tasks.running() {
             if !held.is_terminated && self.cancelled.has(&held.job.task) {
                 held.is_terminated = true;
                 let terminate = |slot| Action::TerminateTask(slot, held.job.task.clone());
                 self.actions.extend(held.job.slot.map(terminate));
+
                 let task = TerminatedTask {
                     id: held.job.task.id().to_owned(),
                     body: body_preview(&held.job.task),

@@ -150,6 +150,7 @@ impl Tasks {
             }
             self.occupied[slot] = true;
         }
+
         // The `redelivered` flag is set here because the broker may not have set it. A worker counts a redelivery by
         // publishing a copy of the task, and the broker treats that copy as a new message.
         held.job.redelivered |= stage == Redelivered;

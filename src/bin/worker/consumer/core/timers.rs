@@ -25,6 +25,7 @@ impl Worker {
             ];
             timers.into_iter().flatten().min()
         };
+
         let stages = self.stage_deadlines().map(|(_, at)| at);
         stages
             .chain(timers)

@@ -33,14 +33,15 @@ impl PreparedSlots {
         let missing = wanted.saturating_sub(self.0.len());
         let unprepared = free.filter(|slot| !self.0.contains_key(slot));
         let slots: Vec<usize> = unprepared.take(missing).collect();
+
         self.0
             .extend(slots.iter().map(|slot| (*slot, State::Preparing)));
         slots
     }
 
     pub fn first_ready(&self) -> Option<usize> {
-        let is_ready = |(slot, state): (&usize, &State)| (*state == State::Ready).then_some(*slot);
-        self.0.iter().find_map(is_ready)
+        let (slot, _) = self.0.iter().find(|(_, state)| **state == State::Ready)?;
+        Some(*slot)
     }
 
     /// Removes and returns a slot whose persistent command is ready. The slot must be prepared again after its task.
@@ -75,7 +76,11 @@ impl OutputCheck {
     /// `--output` file.
     pub fn need(&self, task: &Arc<Task>) -> Option<Need> {
         let (checked, need) = self.0.as_ref()?;
-        Arc::ptr_eq(checked, task).then_some(*need)
+        if Arc::ptr_eq(checked, task) {
+            Some(*need)
+        } else {
+            None
+        }
     }
 
     pub fn on_request(&mut self, task: Arc<Task>) {
@@ -83,7 +88,10 @@ impl OutputCheck {
     }
 
     pub fn on_reply(&mut self, task: &Arc<Task>, needs_process: bool) {
-        if let Some((_, need)) = self.0.as_mut().filter(|it| Arc::ptr_eq(&it.0, task)) {
+        let Some((checked, need)) = &mut self.0 else {
+            return;
+        };
+        if Arc::ptr_eq(checked, task) {
             *need = if needs_process {
                 Need::Turn
             } else {

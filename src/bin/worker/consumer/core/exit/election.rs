@@ -136,26 +136,37 @@ impl Election {
         if situation.has_consumed {
             self.joined_at.get_or_insert(now);
         }
+
         self.is_working = situation.has_consumed
             && situation.phase != Phase::Disconnected
             && !situation.is_stopping;
         let is_idle = situation.is_idle && self.is_working;
-        self.idle_since = is_idle.then(|| self.idle_since.unwrap_or(now));
+        self.idle_since = if is_idle {
+            self.idle_since.or(Some(now))
+        } else {
+            None
+        };
         if situation.is_stopping || (self.is_limited && !is_idle) {
             return self.stop_watching();
         }
+
         self.may_count = situation.phase == Phase::Consuming && situation.may_count;
         if self.counts_at().is_some_and(|at| at <= now) {
             self.consumers = Others::Counting;
             return Some(Decision::Count(Vec::new()));
         }
+
         let occupation = match self.idle_at() {
             Some(at) if at <= now => Occupation::Idle,
             _ => Occupation::Busy,
         };
         let is_elected = self.watching.is_some() || self.takes_over_at()? <= now;
-        (is_elected && self.watching.replace(occupation) != Some(occupation))
-            .then_some(Decision::Watch(occupation))
+        if !is_elected || self.watching == Some(occupation) {
+            return None;
+        }
+
+        self.watching = Some(occupation);
+        Some(Decision::Watch(occupation))
     }
 
     /// Returns when [`Self::step`] must next be called.
@@ -176,7 +187,7 @@ impl Election {
     fn counts_at(&self) -> Option<Instant> {
         let is_first = self.announced_at.is_none() && self.watching.is_none();
         let is_due = is_first && self.consumers == Others::Unknown && self.may_count;
-        self.idle_at().filter(|_| is_due)
+        if is_due { self.idle_at() } else { None }
     }
 
     /// Returns when this worker becomes the watcher (the worker that checks whether the job is finished), unless
@@ -189,6 +200,7 @@ impl Election {
         if let (true, Others::Few(others), Some(at)) = (is_first, self.consumers, self.idle_at()) {
             return Some(at + (SPREAD_PER_WORKER * others).mul_f64(rank));
         }
+
         let listened = self.joined_at.filter(|_| self.is_working)? + FIRST_WAIT;
         let extra = TIME_PER_WORKER * self.workers.into();
         let earliest = match self.announced_at {
@@ -226,8 +238,10 @@ impl Election {
 
     pub fn on_counts(&mut self, others: usize) {
         if self.consumers == Others::Counting {
-            let few = u16::try_from(others).ok().filter(|it| *it < SMALL_FLEET);
-            self.consumers = few.map_or(Others::Many, |it| Others::Few(it.into()));
+            self.consumers = match u16::try_from(others) {
+                Ok(count) if count < SMALL_FLEET => Others::Few(count.into()),
+                _ => Others::Many,
+            };
         }
     }
 
@@ -248,15 +262,21 @@ impl Election {
         if watcher == self.id {
             return None;
         }
+
         self.others.insert(watcher);
         self.workers = workers;
+
         // Of two workers that check for the end of the job, the one with the higher ID stops if both are near the
         // broker or both are distant. Otherwise both continue, unless a broker limit leaves no room for two.
         let is_alike = (watcher ^ self.id) & DISTANT_BIT == 0 || self.is_limited;
         if is_alike || watcher & DISTANT_BIT == 0 {
             self.announced_at = Some(now);
         }
-        (is_alike && watcher < self.id).then(|| self.stop_watching())?
+
+        if is_alike && watcher < self.id {
+            return self.stop_watching();
+        }
+        None
     }
 
     /// Handles the report from the worker `watcher` that the job is finished. A worker announces itself before it
@@ -274,9 +294,11 @@ impl Election {
             // job's end will exit on it. So this worker stops waiting for their periodic announcements.
             self.announced_at = None;
         }
+
         if !is_known || situation.is_stopping {
             return Vec::new();
         }
+
         // The job is reported as finished, so this worker stops checking for its end. The worker exits only if it is
         // idle. If it has a task, that task belongs to the next job, and the worker stays for that job.
         let mut decisions = Vec::from_iter(self.stop_watching());

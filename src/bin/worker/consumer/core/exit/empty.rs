@@ -65,16 +65,25 @@ impl EmptyCheck {
                 POLL_INTERVAL
             };
             self.next_poll = Some(now + interval);
-            return (!has_pending_retry).then(|| self.count(Progress::FirstCount, retries));
+
+            if has_pending_retry {
+                return None;
+            }
+            return Some(self.count(Progress::FirstCount, retries));
         }
+
         if !self.has_cancelled(situation) {
             return None;
         }
         if has_pending_retry {
             return Some(Decision::Consume);
         }
+
         let is_due = situation.may_count && self.final_count_at.is_none_or(|at| at <= now);
-        is_due.then(|| self.count(Progress::FinalCount, retries))
+        if !is_due {
+            return None;
+        }
+        Some(self.count(Progress::FinalCount, retries))
     }
 
     /// Returns when [`Self::step`] must next be called.
@@ -133,10 +142,13 @@ impl EmptyCheck {
     fn await_redeliveries(&mut self, now: Instant) -> Option<Decision> {
         self.progress = Progress::Cancelling;
         self.final_count_at = Some(now + SLOW_POLL_INTERVAL);
+
         let text = "the queue is empty, but the broker may still hold tasks for the lost \
                     connection; waiting for them";
-        let is_first = !std::mem::replace(&mut self.has_explained_wait, true);
-        is_first.then(|| Decision::LongWait(text.to_owned()))
+        if std::mem::replace(&mut self.has_explained_wait, true) {
+            return None;
+        }
+        Some(Decision::LongWait(text.to_owned()))
     }
 
     fn has_cancelled(&self, situation: Situation) -> bool {
@@ -146,6 +158,9 @@ impl EmptyCheck {
     fn next_poll(&self, situation: Situation) -> Option<Instant> {
         let may_poll =
             situation.follows_queue && situation.may_count && self.progress == Progress::NotStarted;
-        may_poll.then(|| self.next_poll.unwrap_or(situation.now))
+        if !may_poll {
+            return None;
+        }
+        Some(self.next_poll.unwrap_or(situation.now))
     }
 }

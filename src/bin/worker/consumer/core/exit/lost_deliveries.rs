@@ -45,6 +45,7 @@ impl LostDeliveries {
         if requeue_is_free {
             time = time.max(SILENT_NODE_TIME);
         }
+
         for loss in &mut self.0 {
             loss.requeued_by.get_or_insert(now + time);
         }

@@ -197,9 +197,11 @@ impl ExitWatch {
         if let Some(election) = &mut self.election {
             election.on_connected(now);
         }
+
         if !self.connections.on_connected(now, retry_due) {
             return self.retries.on_broker_activity(now);
         }
+
         if retry_due.is_some() && self.empty_check.is_some() {
             self.retries.on_outage(now + self.hold_time);
             let reason = describe_hold(self.hold_time);
@@ -226,16 +228,22 @@ impl ExitWatch {
     pub fn on_counts(&mut self, counts: Counts, others: usize, situation: Situation) {
         self.retries.on_broker_activity(situation.now);
         self.lost_deliveries.expire(situation.now);
+
         if let Some(election) = &mut self.election {
             election.on_counts(others);
         }
-        let check = self.empty_check.as_mut();
-        let Some(check) = check.filter(|it| it.is_counting() && !situation.is_stopping) else {
+
+        let Some(check) = &mut self.empty_check else {
             return;
         };
+        if !check.is_counting() || situation.is_stopping {
+            return;
+        }
+
         if counts.delayed == 0 {
             self.retries.on_delay_queues_empty(situation.now);
         }
+
         let may_hide_tasks = others > 0 && self.lost_deliveries.are_possible();
         self.decisions
             .extend(check.on_counts(counts, may_hide_tasks, situation));
@@ -283,13 +291,16 @@ impl ExitWatch {
 
     /// Returns when [`Self::check_idle`] must next be called.
     pub fn idle_deadline(&self, situation: Situation) -> Option<Instant> {
+        if !situation.is_idle {
+            return None;
+        }
+
         let check = self.empty_check.as_ref();
         let deadlines = [
             check.and_then(|check| check.deadline(situation)),
             self.idle_timeout_at(situation),
         ];
-        let earliest = deadlines.into_iter().flatten().min();
-        earliest.filter(|_| situation.is_idle)
+        deadlines.into_iter().flatten().min()
     }
 
     /// Under `--until-done`, decides whether this worker starts or stops watching for the end of the job.
@@ -305,9 +316,12 @@ impl ExitWatch {
     }
 
     fn idle_timeout_at(&self, situation: Situation) -> Option<Instant> {
+        if situation.phase != Phase::Consuming {
+            return None;
+        }
+
         let deadline = self.idle_since? + self.idle_timeout?;
-        let deadline = deadline.max(self.lost_deliveries.held_until().unwrap_or(deadline));
-        (situation.phase == Phase::Consuming).then_some(deadline)
+        Some(deadline.max(self.lost_deliveries.held_until().unwrap_or(deadline)))
     }
 }
 

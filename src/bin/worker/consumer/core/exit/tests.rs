@@ -46,7 +46,7 @@ fn count_twice(watch: &mut ExitWatch, others: usize, ms: u64) -> Option<Decision
 
 #[test]
 fn the_queue_is_counted_only_after_the_own_retries_are_due() {
-    let mut watch = watch(|it| it.exit_when_empty = true);
+    let mut watch = watch(|settings| settings.exit_when_empty = true);
     watch.on_retry("q.delay.1000".to_owned(), &task("x"), at(1000));
     watch.check_idle(idle(Phase::Consuming, 1000));
     assert_eq!(watch.poll(), None);
@@ -57,7 +57,8 @@ fn the_queue_is_counted_only_after_the_own_retries_are_due() {
 #[test]
 fn after_an_outage_only_a_retry_that_was_not_seen_again_is_awaited() {
     for has_arrived in [false, true] {
-        let (mut watch, task) = (watch(|it| it.exit_when_empty = true), task("x"));
+        let mut watch = watch(|settings| settings.exit_when_empty = true);
+        let task = task("x");
         watch.on_connected(at(0));
         watch.on_retry("q.delay.1000".to_owned(), &task, at(1000));
         if has_arrived {
@@ -73,7 +74,7 @@ fn after_an_outage_only_a_retry_that_was_not_seen_again_is_awaited() {
 #[test]
 fn a_lost_connection_is_awaited_while_the_broker_counts_other_consumers() {
     for (others, is_awaited) in [(0, false), (1, true)] {
-        let mut watch = watch(|it| it.exit_when_empty = true);
+        let mut watch = watch(|settings| settings.exit_when_empty = true);
         watch.on_deliveries_lost([&task("x")].into_iter(), at(0));
         watch.on_opened(Duration::from_secs(60), false, at(0));
         let decision = count_twice(&mut watch, others, 0);
@@ -83,7 +84,7 @@ fn a_lost_connection_is_awaited_while_the_broker_counts_other_consumers() {
 
 #[test]
 fn the_idle_timeout_runs_only_while_the_worker_consumes() {
-    let mut watch = watch(|it| it.idle_timeout = Some(Duration::from_secs(1)));
+    let mut watch = watch(|settings| settings.idle_timeout = Some(Duration::from_secs(1)));
     watch.reset_idle_timer(at(0));
     assert_eq!(watch.idle_deadline(idle(Phase::Stopped, 0)), None);
     assert_eq!(
@@ -96,7 +97,7 @@ fn the_idle_timeout_runs_only_while_the_worker_consumes() {
 
 #[test]
 fn an_elected_worker_stops_on_its_own_verdict() {
-    let mut watch = watch(|it| it.until_done = Some(0));
+    let mut watch = watch(|settings| settings.until_done = Some(0));
     watch.check_election(idle(Phase::Consuming, 0));
     watch.check_election(idle(Phase::Consuming, 100));
     assert_eq!(watch.poll(), Some(Decision::Count(Vec::new())));

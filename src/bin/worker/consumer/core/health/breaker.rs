@@ -162,6 +162,7 @@ impl Breaker {
             State::Probing { .. } => true,
             _ => false,
         };
+
         if is_due {
             self.state = State::AwaitingProbe { since: now };
         }
@@ -216,6 +217,7 @@ impl Breaker {
     pub fn on_failure(&mut self, failure: &Attempt, has_fresh_survey: bool) {
         self.streak
             .record_failure(failure.task, failure.outcome, failure.elapsed);
+
         let is_over_threshold = self.streak.is_suspicious(failure.still_running);
         match self.state {
             State::Probing { slot } if failure.slot == Some(slot) => {
@@ -230,6 +232,7 @@ impl Breaker {
             }
             _ => return,
         }
+
         self.awaits_survey = true;
     }
 
@@ -241,6 +244,7 @@ impl Breaker {
         if !applies || self.has_hinted {
             return None;
         }
+
         self.has_hinted = true;
         Some(Event::Note(format!(
             "{} {TASK}s failed in a row; to wait out an outage instead of using up retries, add \
@@ -257,10 +261,12 @@ impl Breaker {
         }
         self.checks.is_any_done = true;
         self.checks.is_stranded = false;
+
         if fleet == Fleet::HasHealthyPeer {
             let gap = self.pace.beside_healthy_peer();
             return self.open(now + gap, &format!(" here, but not on another {WORKER}"));
         }
+
         let gap = self.pace.shared_by(probing_peers + 1);
         let reason = match self.mode {
             BreakerMode::Outage(limit) if self.streak.suggests_outage() => {
@@ -275,6 +281,7 @@ impl Breaker {
             }
             _ => format!("no other {WORKER} is healthy"),
         };
+
         if fleet == Fleet::SuccessfulPeersLeft {
             self.checks.is_stranded = true;
             let text = format!(" here, and the {WORKER}s on which {TASK}s succeeded have left");
@@ -286,7 +293,11 @@ impl Breaker {
     fn open(&mut self, until: Instant, circumstances: &str) -> Option<Event> {
         let was_open = self.is_open();
         self.state = State::BackingOff { until };
-        (!was_open).then(|| Event::CircuitOpened {
+        if was_open {
+            return None;
+        }
+
+        Some(Event::CircuitOpened {
             reason: format!(
                 "{} failed in a row{circumstances}",
                 counted(self.failed_tasks() as u64, TASK.as_str())
@@ -299,7 +310,11 @@ impl Breaker {
         let was_open = self.is_open();
         self.state = State::Closed;
         self.pace = Pace::default();
-        was_open.then(|| Event::CircuitClosed {
+        if !was_open {
+            return None;
+        }
+
+        Some(Event::CircuitClosed {
             reason: reason.to_owned(),
         })
     }

@@ -136,6 +136,7 @@ pub(super) fn place(
     if !peers.is_fresh(now.instant) {
         return Placement::Unknown;
     }
+
     let is_better = |peer: &&Peer| Candidate::of(peer).prospect(task) > own;
     let mut better = peers.candidates().filter(is_better);
     if better.any(|peer| wait.lasts(peer, task, now)) {

@@ -38,9 +38,11 @@ impl MissingProgram {
             }
             _ => self.is_refuted = true,
         }
+
         if self.is_refuted {
             return false;
         }
+
         let is_new = self.tasks.insert(messages::hash((task.id(), &task.body)));
         if is_new && self.tasks.len() == THRESHOLD {
             let text = format!(
@@ -51,6 +53,7 @@ impl MissingProgram {
             );
             self.fault = Some(Fault::new(Kind::Config, text));
         }
+
         // The attempt goes uncounted only the first time that this task fails here as if a program were missing. If the
         // task is delivered here again, other workers have had their chance to run it, so the failure counts.
         is_new

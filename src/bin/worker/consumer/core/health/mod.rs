@@ -205,6 +205,7 @@ impl HostHealth {
         if outcome.is_up_to_date {
             return false;
         }
+
         let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
         // If a persistent command keeps exiting before it reads a task, the worker gives up only if it is meant to exit
         // when the job ends. Other workers keep trying, since a service that the command needs may still be starting.
@@ -216,6 +217,7 @@ impl HostHealth {
         } else {
             self.missing_program.on_outcome(task, outcome, blames_task)
         };
+
         let fault = self.missing_program.take_fault();
         self.decisions.extend(fault.map(Decision::Fail));
         is_suspected
@@ -234,6 +236,7 @@ impl HostHealth {
             }
             return Disposition::Done;
         }
+
         self.failed += 1;
         let policy = &self.rules.policy;
         let mut disposition = policy.decide(status, headers::attempt(attempt.task));
@@ -261,6 +264,7 @@ impl HostHealth {
     fn on_failure(&mut self, attempt: &Attempt, now: Instant) {
         let is_fresh = self.peers.is_fresh(now);
         self.breaker.on_failure(attempt, is_fresh);
+
         if self.breaker.awaits_survey() {
             // While the circuit breaker is open, recent status replies of the other workers are reused. A new request
             // would take longer than the short wait between the breaker's first trial tasks, and so delay them.
@@ -270,6 +274,7 @@ impl HostHealth {
                 self.survey(now);
             }
         }
+
         let hint = self.breaker.take_hint();
         self.report(hint);
     }
@@ -295,8 +300,10 @@ impl HostHealth {
         } else {
             Fleet::AllFail
         };
+
         let event = self.breaker.on_survey(fleet, self.peers.probing(), now);
         self.report(event);
+
         if self.breaker.is_stranded() && self.rules.ends_with_job {
             let text = format!(
                 "no task has succeeded on this host, and the workers that ran tasks successfully have left; \
@@ -348,6 +355,7 @@ impl HostHealth {
         if !self.is_last_attempt(task) {
             return Placement::Here;
         }
+
         let own = Candidate {
             id: &self.rules.worker_id,
             host: &self.rules.host,
@@ -363,6 +371,7 @@ impl HostHealth {
                 self.done == 0 && !self.rules.exits_when_empty,
             )
         };
+
         last_attempt::place(task, &own, &self.peers, wait, now)
     }
 

@@ -53,7 +53,8 @@ mod tests {
 
     /// Returns how many probes each of `workers` workers makes within `seconds`.
     fn probes(workers: usize, seconds: u64) -> usize {
-        let (mut pace, mut elapsed) = (Pace::default(), Duration::ZERO);
+        let mut pace = Pace::default();
+        let mut elapsed = Duration::ZERO;
         let times = std::iter::repeat_with(|| {
             elapsed += pace.shared_by(workers);
             elapsed

@@ -51,11 +51,16 @@ impl Peer {
             .and_then(|earlier| earlier.idle_since);
         let is_idle = matches!(status.state, WorkerState::Active | WorkerState::HostBusy)
             && status.running == 0;
+
         Self {
             status,
             seen_at: survey.start,
             unchanged_since: unchanged_since.unwrap_or(now),
-            idle_since: is_idle.then(|| idle_since.unwrap_or(now)),
+            idle_since: if is_idle {
+                idle_since.or(Some(now))
+            } else {
+                None
+            },
             missed_surveys: 0,
         }
     }
@@ -158,6 +163,7 @@ impl Peers {
             let peer = Peer::new(self.by_id.get(&status.id), status, &during);
             self.by_id.insert(peer.status.id.clone(), peer);
         }
+
         self.by_id.retain(|_, peer| {
             peer.missed_surveys == 0
                 || (!survey.is_conclusive && peer.missed_surveys <= MAX_MISSED_SURVEYS)

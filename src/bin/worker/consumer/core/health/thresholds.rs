@@ -59,6 +59,7 @@ impl Streak {
         let length = self.len().min(FIRST_ATTEMPTS_TO_TRIP + self.allowance());
         self.usual_length =
             (self.usual_length * (AVERAGE_SPAN - 1) + length * AVERAGE_SCALE) / AVERAGE_SPAN;
+
         self.first_attempts = 0;
         self.tasks.clear();
         self.longest_failure = Duration::ZERO;

@@ -50,6 +50,7 @@ impl Worker {
     /// requeued when a signal is sent but when the command exits, so that no task runs twice at once.
     pub(super) fn escalate(&mut self) {
         self.stop.forbid_starts();
+
         match self.stop.escalation {
             Escalation::None | Escalation::Idle => {
                 if self.running() > 0 {

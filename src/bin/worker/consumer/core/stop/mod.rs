@@ -121,6 +121,7 @@ impl Worker {
             );
             self.stop.fault = Some(Fault::new(Kind::NotAccepted, text));
         }
+
         self.stop.starts_until = match self.settings.ack {
             _ if reason != StopReason::Signal => None,
             Ack::After => Some(self.now + START_WINDOW),
@@ -128,14 +129,17 @@ impl Worker {
             // With `--ack never` the prefetched tasks are redelivered anyway, so running them first gains nothing.
             Ack::Never => None,
         };
+
         if !self.stop.is_forced() {
             self.stop.escalates_at = self.settings.exit.grace.map(|grace| self.now + grace);
         }
+
         if self.is_connected() && (self.running() > 0 || self.phase() != Phase::Stopped) {
             self.report(Event::Draining {
                 running: self.running(),
             });
         }
+
         self.send_results();
         // The consumer is cancelled before any task is acknowledged or requeued, or the broker would deliver new tasks.
         self.cancel_consumer();
@@ -194,6 +198,7 @@ impl Worker {
     pub(super) fn on_output_lost(&mut self, fault: Fault) {
         self.stop.has_lost_output = true;
         self.stop.forbid_starts();
+
         // Ctrl+C on `worker … | tee log` stops both programs, which is not an error.
         if !self.was_signalled() {
             self.discard_pending_acks();
@@ -205,6 +210,7 @@ impl Worker {
                 self.escalate();
             }
         }
+
         self.fail(fault);
     }
 
@@ -231,6 +237,7 @@ impl Worker {
     /// Advances the shutdown.
     pub(super) fn step_stop(&mut self) {
         self.interrupt_all(&[Stage::Unstarted]);
+
         let is_window_over = self.stop.starts_until.is_some_and(|at| at <= self.now);
         let has_nothing_to_start = self.phase() == Phase::Stopped && !self.tasks.has(WAITING);
         if is_window_over || has_nothing_to_start || self.may_start().is_err() {
@@ -239,9 +246,11 @@ impl Worker {
         if self.stop.escalates_at.is_some_and(|at| at <= self.now) {
             self.on_escalation_due();
         }
+
         self.expire();
         self.send_results();
         self.start_tasks();
+
         if self.settings.ack == Ack::Auto {
             self.republish_waiting();
         } else if self.may_start().is_err() && self.phase() == Phase::Stopped {
@@ -251,6 +260,7 @@ impl Worker {
             self.requeue_waiting();
         }
         self.send_acks();
+
         // A worker that has given up waiting for its commands does not wait for the broker to cancel its consumer
         // either.
         let has_stopped = self.stop.escalation == Escalation::Abandoned
@@ -298,6 +308,7 @@ impl Worker {
         if !self.tasks.has(SETTLING) || !can_settle || is_hurried {
             return false;
         }
+
         let deadline = self
             .stop
             .confirm_deadline
@@ -318,6 +329,7 @@ impl Worker {
 
     fn exit(&mut self) {
         let is_forced = self.stop.is_forced();
+
         if self.settings.ack == Ack::Auto {
             self.report_lost_tasks();
         }
@@ -325,6 +337,7 @@ impl Worker {
             let text = "the broker does not accept retries and dead letters";
             self.warn(format!("{text}; the failed tasks are requeued"));
         }
+
         for held in self.tasks.take_all(SETTLING) {
             if held.settlement.disposition == Disposition::Done {
                 self.tally.requeued_done += 1;
@@ -333,16 +346,10 @@ impl Worker {
             self.nack(held.token);
         }
         self.requeue_waiting();
+
         self.stop.has_exited = true;
-        let mut fault = self.stop.fault.take();
-        if self.tally.unacknowledged > 0 && !is_forced {
-            let tasks = counted(self.tally.unacknowledged, "finished task");
-            let text = format!("{tasks} could not be acknowledged and will run again");
-            fault = Some(match fault.or(self.stop.connection_loss.take()) {
-                Some(cause) => Fault::new(cause.kind, format!("{cause}; {text}")),
-                None => Fault::new(Kind::Lost, text),
-            });
-        }
+        let fault = self.take_exit_fault();
+
         let reason = match self.stop.reason {
             _ if fault.is_some() => StopReason::Failed,
             Some(reason) if !is_forced => reason,
@@ -353,5 +360,20 @@ impl Worker {
             fault,
             requeued_done: self.tally.requeued_done,
         }));
+    }
+
+    /// Returns the fault to exit with. Tasks that could not be acknowledged are one, unless the stop was forced.
+    fn take_exit_fault(&mut self) -> Option<Fault> {
+        let fault = self.stop.fault.take();
+        if self.tally.unacknowledged == 0 || self.stop.is_forced() {
+            return fault;
+        }
+
+        let tasks = counted(self.tally.unacknowledged, "finished task");
+        let text = format!("{tasks} could not be acknowledged and will run again");
+        Some(match fault.or(self.stop.connection_loss.take()) {
+            Some(cause) => Fault::new(cause.kind, format!("{cause}; {text}")),
+            None => Fault::new(Kind::Lost, text),
+        })
     }
 }

@@ -156,7 +156,8 @@ fn a_command_that_ignores_signals_is_killed_and_then_abandoned() {
 
 /// A worker whose grace period has expired after a signal, while it had no task.
 fn idle_beyond_the_grace_period() -> Script {
-    let (mut settings, grace) = (settings(), Duration::from_secs(3));
+    let grace = Duration::from_secs(3);
+    let mut settings = settings();
     settings.exit.grace = Some(grace);
     let mut script = Script::new(settings);
     script.on(Input::Signal);
