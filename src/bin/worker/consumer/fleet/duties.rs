@@ -94,8 +94,10 @@ impl Schedule {
     /// Postpones `duty` to `until`, if that is later than planned. Does nothing if the duty is already due, or if its
     /// last attempt failed.
     pub fn extend(&mut self, duty: Duty, until: Instant, now: Instant) {
-        let due = self.not_before.get_mut(&duty).filter(|due| **due > now);
-        if let Some(due) = due.filter(|_| !self.failing.contains_key(&duty)) {
+        if self.failing.contains_key(&duty) {
+            return;
+        }
+        if let Some(due) = self.not_before.get_mut(&duty).filter(|due| **due > now) {
             *due = until.max(*due);
         }
     }
@@ -130,6 +132,7 @@ impl Schedule {
     /// to have caused the loss, the duty is postponed, so that it does not break the next connection too.
     pub fn lost_connection(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
         let has_stalled = now >= started + STALL;
+
         // The duty is not postponed if the cluster itself is failing: a consumer could not be started, or a call hung
         // while the work queue needs a majority. The worker should reply to requests as soon as the cluster recovers.
         if fault.reply().is_some_and(refusal::is_failed_consumer)
@@ -137,6 +140,7 @@ impl Schedule {
         {
             return;
         }
+
         // A channel crash postpones every duty except `Duty::Probe`, the check whether the stream of cancellations
         // exists. That check is postponed only if it hung, because cancelled tasks may run until it is made.
         let has_crashed_channel = duty != Duty::Probe

@@ -40,6 +40,7 @@ pub fn start(
         backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
         last_node: None,
     };
+
     spawn("stream", move || follower.run(access, shared))?;
     Ok(handle)
 }
@@ -64,6 +65,7 @@ impl Follower {
                 Access::Shared => self.follow(&mut shared),
                 Access::Polling => self.with_own_connection(Self::poll),
             };
+
             let wait = match &result {
                 Ok(()) => POLL_INTERVAL,
                 Err(fault) if is_permanent(fault) => PERMANENT_FAILURE_WAIT,
@@ -72,6 +74,7 @@ impl Follower {
             if let Err(fault) = result {
                 self.report(StreamEvent::Unreadable(fault));
             }
+
             if self.stop.recv_timeout(jittered(wait)) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
@@ -86,6 +89,7 @@ impl Follower {
             .connector
             .connect_with(self.last_node.as_deref(), Ok, |_| {})?;
         self.last_node = Some(connection.address().to_owned());
+
         let result = read(self, &mut connection).map_err(|fault| connection.diagnose(fault));
         // An error in closing is ignored, because nothing depends on a clean close.
         let _ = connection.close();
@@ -101,6 +105,7 @@ impl Follower {
             self.forward(record, &mut pause);
         })?;
         self.backoff.reset();
+
         loop {
             self.report(StreamEvent::UpToDate(pause.clone()));
             match reader.next(&self.stop)? {
@@ -116,12 +121,14 @@ impl Follower {
             self.report(StreamEvent::Absent);
             return Ok(());
         }
+
         self.report(StreamEvent::Exists);
         let channel = connection.channel()?;
         let mut pause = None;
         Reader::replay(connection, &channel, &self.queue, |record| {
             self.forward(record, &mut pause);
         })?;
+
         self.backoff.reset();
         self.report(StreamEvent::UpToDate(pause));
         Ok(())

@@ -57,6 +57,7 @@ pub fn start(
     let (sender, orders) = unbounded();
     let mut schedule = Schedule::new(Instant::now());
     schedule.postpone(Duty::Requests, Instant::now() + JOIN_DELAY);
+
     let listener = Listener {
         topology: Topology::new(connector, queue.clone()),
         queue,
@@ -67,6 +68,7 @@ pub fn start(
         next_connection: None,
         recent_requests: VecDeque::new(),
     };
+
     spawn("control", move || listener.run())?;
     Ok(sender)
 }
@@ -103,6 +105,7 @@ impl Listener {
                 }
                 continue;
             };
+
             match connection
                 .channel()
                 .map(|channel| self.serve(connection, &channel))
@@ -158,6 +161,7 @@ impl Listener {
                 Err(TryRecvError::Disconnected) => return Closed::WorkerExited,
                 Err(TryRecvError::Empty) => {}
             }
+
             if self.next_connection.is_some() || !self.needs_channel() {
                 return Closed::Channel;
             }
@@ -176,12 +180,14 @@ impl Listener {
         consumers: &mut Consumers<'a>,
     ) -> Result<(), Closed> {
         self.check_consumers(consumers)?;
+
         if self.topology.has_deletions() {
             return self
                 .topology
                 .delete_scheduled(channel)
                 .map_err(|_| Closed::Channel);
         }
+
         let now = Instant::now();
         match self.schedule.next(|duty| consumers.contains_key(&duty)) {
             Some((due, duty)) if due <= now => {
@@ -251,12 +257,14 @@ impl Listener {
         let Some(request) = Request::decode(&delivery.body) else {
             return;
         };
+
         let id = delivery.properties.correlation_id().unwrap_or_default();
         if !id.is_empty() && self.recent_requests.iter().any(|recent| recent == id) {
             return;
         }
         self.recent_requests.push_front(id.to_owned());
         self.recent_requests.truncate(REMEMBERED_REQUESTS);
+
         if let Request::Watch {
             lacks_stream: true, ..
         } = request
@@ -264,6 +272,7 @@ impl Listener {
             let now = Instant::now();
             self.schedule.extend(Duty::Probe, now + POLL_INTERVAL, now);
         }
+
         // Only direct reply-to addresses are accepted, so that a request cannot make the worker publish into a queue.
         let address = delivery
             .properties
@@ -289,8 +298,10 @@ impl Listener {
         let Some(mut requests) = consumers.remove(&Duty::Requests) else {
             return self.perform(duty, connection, channel, consumers);
         };
+
         self.cancel(&mut requests)?;
         self.perform(duty, connection, channel, consumers)?;
+
         let requests = self.topology.resume_requests(connection, channel);
         consumers.insert(Duty::Requests, requests.map_err(|_| Closed::Channel)?);
         Ok(())
@@ -312,8 +323,10 @@ impl Listener {
             Duty::UnlistedMark => self.topology.join(Auxiliary::Unlisted, connection, channel),
         };
         let consumer = consumer.map_err(|fault| self.failed(duty, fault, started, connection))?;
+
         consumers.insert(duty, consumer);
         self.schedule.succeeded(duty);
+
         if duty == Duty::Requests {
             // Check again whether the stream of cancellations and pauses exists. A `worker pause` may have created the
             // stream just before this worker could receive requests, so that the worker missed the notification.
@@ -330,9 +343,11 @@ impl Listener {
             }
             self.failed(Duty::Probe, fault, started, connection)
         })?;
+
         self.schedule.succeeded(Duty::Probe);
         self.schedule
             .postpone(Duty::Probe, Instant::now() + POLL_INTERVAL);
+
         if exists {
             self.report(StreamEvent::Exists);
             self.schedule.unassign(Duty::Probe);

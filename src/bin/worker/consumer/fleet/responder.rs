@@ -44,6 +44,7 @@ pub fn start(
         notify,
         connection: OptionalConnection::default(),
     };
+
     spawn("responder", move || responder.run(&outbound))?;
     Ok(sender)
 }
@@ -104,13 +105,16 @@ impl Responder {
                 let mut burst = channel.burst(PUBLISH_TIMEOUT);
                 burst.publish_through(exchange, key, properties.clone(), body)
             });
+
             let Err(fault) = result else {
                 return;
             };
+
             self.disconnect();
             if !fault.is_transient() {
                 return;
             }
+
             (self.notify)(Notice::Failed(fault));
             thread::sleep(backoff.step());
         }

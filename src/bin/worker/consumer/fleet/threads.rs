@@ -69,6 +69,7 @@ impl Threads {
                 self.notify.clone(),
             )?);
         }
+
         if let Some((connection, queue_type)) = &self.connection {
             self.order(ListenerRequest::Connection {
                 connection: Box::new(connection.share()),
@@ -106,9 +107,15 @@ impl Threads {
             self.responder =
                 responder::start(self.connector.clone(), &self.queue, self.notify.clone()).ok();
         }
+
         let is_stop = matches!(message, Outbound::AcknowledgeStop);
-        let responder = self.responder.as_ref();
-        let is_queued = responder.is_some_and(|responder| responder.try_send(message).is_ok());
-        (is_stop && !is_queued).then_some(Notice::StopAcknowledged)
+        let is_queued = match &self.responder {
+            Some(responder) => responder.try_send(message).is_ok(),
+            None => false,
+        };
+        if is_stop && !is_queued {
+            return Some(Notice::StopAcknowledged);
+        }
+        None
     }
 }

@@ -51,10 +51,13 @@ impl Topology {
     ) -> Result<Consuming<'a>, Fault> {
         let name = &self.request_queue;
         let exchange = Auxiliary::ControlExchange.name(&self.queue);
+
         channel.declare_exclusive_with(name, &Auxiliary::Requests(0).arguments(&self.queue))?;
         self.declared.insert(name.clone());
+
         channel.declare_exchange(&exchange, ExchangeKind::Fanout)?;
         channel.bind(name, &exchange)?;
+
         self.resume_requests(connection, channel)
     }
 
@@ -77,6 +80,7 @@ impl Topology {
     ) -> Result<Consuming<'a>, Fault> {
         let name = list.name(&self.queue);
         let may_be_elsewhere = self.check_node(&name)?;
+
         let mut join = || {
             let arguments = list.arguments(&self.queue);
             if matches!(list, Auxiliary::Paused) {
@@ -87,6 +91,7 @@ impl Topology {
             }
             consume(connection, channel, &name)
         };
+
         if may_be_elsewhere {
             // The queue may be on another cluster node. If that node has frozen since `check_node`, the call would hang
             // forever without a timeout. The worker would then send no more replies until it reconnects, and
@@ -106,6 +111,7 @@ impl Topology {
         if !self.may_be_clustered {
             return Ok(false);
         }
+
         let mut connection = self.connector.connect()?;
         let counts = inspect_briefly(&connection, queue)?;
         connection.close()?;

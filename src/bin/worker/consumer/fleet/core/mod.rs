@@ -96,6 +96,7 @@ impl Fleet {
         if self.settings.declare == Declare::No && !matches!(notice, Notice::Uncounted(_)) {
             return;
         }
+
         match notice {
             Notice::Connected => {
                 self.is_connected = true;
@@ -148,7 +149,12 @@ impl Fleet {
     /// If `fault` says that the broker's limit on connections, channels or queues is reached, makes all workers give up
     /// the ones that they can do without.
     fn check_limit(&mut self, fault: &Fault) {
-        if let Some(resource) = fault.limit().filter(|resource| self.free(*resource)) {
+        let Some(resource) = fault.limit() else {
+            return;
+        };
+
+        let is_newly_scarce = self.free(resource);
+        if is_newly_scarce {
             self.send(Outbound::Broadcast(Request::FreeResources { resource }));
         }
     }
@@ -159,6 +165,7 @@ impl Fleet {
         if !self.scarcity.insert(resource, self.now) {
             return false;
         }
+
         self.warn(scarcity::warning(resource));
         self.input(Input::LimitReached);
         self.send(Outbound::Disconnect);
@@ -181,15 +188,24 @@ impl Fleet {
     fn assign_duties(&mut self) {
         let has_channel = self.is_connected && !self.scarcity.contains(Limit::Channels);
         let has_queues = has_channel && !self.scarcity.contains(Limit::Queues);
-        let duties = [
-            (has_channel && !self.stream.has_follower).then_some(Duty::Probe),
-            has_queues.then_some(Duty::Requests),
-            has_queues.then_some(Duty::Roster),
-            (has_queues && self.visibility.is_paused).then_some(Duty::PausedMark),
-            (has_queues && self.visibility.needs_mark()).then_some(Duty::UnlistedMark),
+        let conditions = [
+            (Duty::Probe, has_channel && !self.stream.has_follower),
+            (Duty::Requests, has_queues),
+            (Duty::Roster, has_queues),
+            (Duty::PausedMark, has_queues && self.visibility.is_paused),
+            (
+                Duty::UnlistedMark,
+                has_queues && self.visibility.needs_mark(),
+            ),
         ];
+        let duties = conditions
+            .into_iter()
+            .filter(|(_, applies)| *applies)
+            .map(|(duty, _)| duty)
+            .collect();
+
         self.command(Command::Assign {
-            duties: duties.into_iter().flatten().collect(),
+            duties,
             generation: self.stream.generation,
         });
     }

@@ -62,6 +62,7 @@ impl Fleet {
                 Outcome::Ignored
             }
         };
+
         if let Some(to) = reply_to {
             self.queue_reply(to, outcome);
         }
@@ -81,9 +82,11 @@ impl Fleet {
         if let Some(to) = reply_to {
             self.receipts.add_waiting(record, to);
         }
+
         // If the next attempt to read the stream of cancellations fails, this request is refused only if an earlier
         // attempt has failed too. One failure is often harmless: the replicas of a new stream take a moment to start.
         self.stream.is_last_attempt = self.stream.error.is_some();
+
         match self.stream.state {
             StreamState::UpToDate if !self.stream.is_mid_read => self.answer_refreshes(),
             // The stream is read again at once. The reading thread would retry by itself after its failure, but
@@ -123,6 +126,7 @@ impl Fleet {
         if outcome == Outcome::IfBusy && !status.holds_tasks() {
             return;
         }
+
         status.stream_error = self.stream.error.clone().unwrap_or_default();
         let terminated = match outcome {
             Outcome::Read { at } => self.receipts.terminated_at(at),
@@ -133,6 +137,7 @@ impl Fleet {
             applied: outcome != Outcome::Ignored,
             terminated,
         });
+
         self.send(Outbound::Reply { to, reply });
         if self.scarcity.contains(Limit::Connections) {
             self.send(Outbound::Disconnect);

@@ -22,6 +22,7 @@ impl Scarcity {
         if self.contains(resource) {
             return false;
         }
+
         let backoff = self
             .backoffs
             .entry(resource)

@@ -66,6 +66,7 @@ impl Fleet {
                 Some(error) => format!(": {error}"),
                 None => " in time".to_owned(),
             };
+
             self.warn(format!(
                 "{UNREADABLE}{cause}; continuing, so cancelled tasks may run, even during a pause"
             ));
@@ -73,6 +74,7 @@ impl Fleet {
                 let late = || "the broker did not deliver the stream in time".to_owned();
                 self.stream.error.get_or_insert_with(late);
             }
+
             self.set_stream(state);
         }
     }
@@ -117,6 +119,7 @@ impl Fleet {
             }
             Change::Pause { .. } | Change::Resume => Outcome::Applied,
         };
+
         self.stream.is_mid_read = true;
         self.receipts.add_record(id, outcome);
     }
@@ -125,6 +128,7 @@ impl Fleet {
         if is_deleted(fault) {
             self.set_pause(None);
         }
+
         let lacks_channel = fault.is_limit() && self.scarcity.contains(Limit::Channels);
         if is_permanent(fault) {
             self.set_stream(StreamState::Unavailable);
@@ -135,15 +139,22 @@ impl Fleet {
         } else {
             self.set_stream(self.stream.state.after_failure(self.now));
         }
+
         self.warn_unreadable(fault);
         if std::mem::take(&mut self.stream.is_last_attempt) || is_permanent(fault) {
             self.refuse_refreshes();
         }
+
         self.check_limit(fault);
     }
 
     pub(super) fn warn_unreadable(&mut self, fault: &Fault) {
-        self.stream.error = (!is_deleted(fault)).then(|| fault.to_string());
+        self.stream.error = if is_deleted(fault) {
+            None
+        } else {
+            Some(fault.to_string())
+        };
+
         let consequence = match self.stream.state {
             StreamState::Probing { .. } => "waiting up to ten seconds before starting tasks",
             StreamState::Reading { .. } => "waiting up to a minute before starting tasks",
@@ -162,8 +173,10 @@ impl Fleet {
         if !self.is_connected {
             return;
         }
+
         self.stop_follower();
         self.set_stream(state);
+
         let access = if self.scarcity.contains(Limit::Channels) {
             Access::Polling
         } else if self.scarcity.contains(Limit::Connections) {
@@ -176,6 +189,7 @@ impl Fleet {
             let generation = self.stream.generation;
             self.command(Command::Follow { access, generation });
         }
+
         self.assign_duties();
     }
 

@@ -48,7 +48,9 @@ impl Fleet {
                     .to_owned(),
             );
         }
-        let is_limited = [Limit::Queues, Limit::Channels].map(|it| self.scarcity.contains(it));
+
+        let is_limited =
+            [Limit::Queues, Limit::Channels].map(|limit| self.scarcity.contains(limit));
         if is_uncounted && is_limited.contains(&true) {
             self.warn_invisible(
                 "the broker's queue or channel limit is reached, so \
