@@ -44,6 +44,23 @@ fn a_signal_to_all_processes_leaves_no_input_done() {
 }
 
 #[test]
+fn a_reply_after_a_signal_to_all_processes_leaves_no_input_done() {
+    let user = User::new();
+    let script = r#"trap 'is_cut=1' TERM; is_cut=
+while read -r line; do echo "$line" >> ran; until [ "$is_cut" ]; do sleep 0.02; done; echo half; done"#;
+    let mut command = user.command("run -j 1 --lines sh -c");
+    command.args([script, ":::", "a"]);
+    let run = env::spawn(command);
+    user.wait_until_ran("a");
+
+    for id in family(run.id()) {
+        let _ = kill_process(Pid::from_raw(id.try_into().unwrap()).unwrap(), Signal::TERM);
+    }
+
+    run.ended().expect(75).says("0 done");
+}
+
+#[test]
 fn a_signal_that_reaches_the_commands_first_leaves_no_input_done() {
     let user = User::new();
     let script = format!("sleep 2; {TRAPPING}");

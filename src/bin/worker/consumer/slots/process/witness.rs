@@ -4,7 +4,7 @@
 //! 0 although their work is cut short. The watchdog (the worker's helper process) has a Unix session of its own, like
 //! each command, so it receives a stop signal only if the signal was sent to all processes.
 
-use nix::sys::signal::{SIGHUP, SIGINT, SIGTERM, SigmaskHow};
+use nix::sys::signal::SigSet;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal};
@@ -52,12 +52,13 @@ impl Witness {
     /// and its helper process (the watchdog) have received one. If only one of the two has just been signalled, this
     /// function waits a moment for the other.
     pub fn has_seen_signal_to_all(&self) -> bool {
-        deliver_pending_signals();
         loop {
+            let is_watchdog_signalled = self.catch_up();
             let is_worker_signalled = self.is_worker_signalled.load(Ordering::SeqCst);
-            if is_worker_signalled == self.is_watchdog_signalled(Duration::ZERO) {
+            if is_worker_signalled == is_watchdog_signalled {
                 return is_worker_signalled;
             }
+
             if self.first_sign.get_or_init(Instant::now).elapsed() >= STOP_SIGNAL_LAG {
                 return false;
             }
@@ -76,6 +77,29 @@ impl Witness {
         }
     }
 
+    /// Makes this thread run the handlers of any pending signals, and returns whether the watchdog has received a stop
+    /// signal. On a busy machine, the thread that the kernel has chosen for a signal may still be waiting for a CPU
+    /// when the same signal has already made a command exit.
+    ///
+    /// A thread that unblocks a pending signal receives it at once. `ppoll` blocks the signals, polls and unblocks them
+    /// in one system call, which matters because a persistent command may need only microseconds per task.
+    #[cfg(target_os = "linux")]
+    fn catch_up(&self) -> bool {
+        use nix::poll::{PollFd, PollFlags, ppoll};
+        use std::os::fd::AsFd as _;
+
+        let mut fds = [PollFd::new(self.watchdog.as_fd(), PollFlags::POLLIN)];
+        ppoll(&mut fds, Some(Duration::ZERO.into()), Some(SigSet::all())) == Ok(1)
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn catch_up(&self) -> bool {
+        if let Ok(mask) = SigSet::all().thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK) {
+            let _ = mask.thread_set_mask();
+        }
+        self.is_watchdog_signalled(Duration::ZERO)
+    }
+
     /// Whether the watchdog has received a stop signal. Waits for up to `limit` for that to happen.
     fn is_watchdog_signalled(&self, limit: Duration) -> bool {
         let deadline = Instant::now() + limit;
@@ -90,15 +114,6 @@ impl Witness {
                 polled => return polled == Ok(1),
             }
         }
-    }
-}
-
-/// Makes this thread run the handlers of any pending stop signals, by blocking the signals and unblocking them, which
-/// delivers them at once. On a busy machine, the thread that the kernel has chosen for a signal may still be waiting
-/// for a CPU when the same signal has already made a command exit.
-fn deliver_pending_signals() {
-    if let Ok(mask) = (SIGHUP | SIGINT | SIGTERM).thread_swap_mask(SigmaskHow::SIG_BLOCK) {
-        let _ = mask.thread_set_mask();
     }
 }
 
