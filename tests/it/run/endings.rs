@@ -98,6 +98,22 @@ fn a_signal_to_the_run_alone_lets_its_commands_count() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn one_signal_ends_a_run_whose_command_buffers_its_replies() {
+    for (reply, stdout) in [("s/^/x/", "xa\n"), ("d", "")] {
+        let user = User::new();
+        let mut command = user.command("run -j 1 --lines sh -c");
+        command.args([&format!("tee ran | sed {reply}"), ":::", "a", "b"]);
+        let run = env::spawn(command);
+        user.wait_until_ran("a");
+
+        run.signal(Signal::TERM);
+
+        assert_eq!(run.ended().expect(75).stdout, stdout);
+    }
+}
+
+#[test]
 fn inputs_with_a_suspect_reply_run_again() {
     let two_lines = r#"while read -r line; do [ $line != c -o -e fixed ] || line="$line\nx"; printf "$line\n"; done"#;
     let late_failure = "cat; test -e fixed";

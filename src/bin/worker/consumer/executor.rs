@@ -47,6 +47,13 @@ impl Executor {
         }
     }
 
+    /// Announces that the worker is stopping, and waits only for its running tasks.
+    pub fn drain(&self) {
+        if let Self::Commands(slots) = self {
+            slots.drain();
+        }
+    }
+
     /// Signals all running commands.
     pub fn signal(&mut self, signal: StopSignal) {
         match self {

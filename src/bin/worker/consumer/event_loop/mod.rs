@@ -164,6 +164,10 @@ impl<'a> EventLoop<'a> {
             self.core.handle(Moment::now(), Input::Stalled);
         }
         self.core.handle(Moment::now(), input);
+
+        if self.core.is_stopping() {
+            self.executor.drain();
+        }
         self.check_lost_tasks();
     }
 

@@ -38,6 +38,7 @@ use process::control::{Control, Controls};
 use process::watchdog::Watchdog;
 use rustix::process::Signal;
 use slot::{Shared, Slot, SlotRequest};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -233,6 +234,11 @@ impl Slots {
             thread::sleep(kill_after);
             control.signal_task(&task, Signal::KILL);
         });
+    }
+
+    /// Tells the slots that the worker is stopping, and waits only for its running tasks.
+    pub fn drain(&self) {
+        self.shared.is_draining.store(true, Ordering::Relaxed);
     }
 
     /// Signals all commands because the worker is stopping.

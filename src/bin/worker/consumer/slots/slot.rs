@@ -37,6 +37,8 @@ pub(super) struct Shared {
     /// Detects a stop signal that was sent to all processes. If this is `None`, a command that exits with 0 has
     /// succeeded even if it was signalled together with the worker.
     pub witness: Option<Arc<Witness>>,
+    /// Whether the worker is stopping, so that it waits only for its running tasks.
+    pub is_draining: AtomicBool,
     outbox: Outbox,
     has_replied: AtomicBool,
     has_read_stdin: AtomicBool,
@@ -50,6 +52,7 @@ impl Shared {
             output,
             ready: ReadyQueue::new(outbox.clone()),
             witness: None,
+            is_draining: AtomicBool::new(false),
             outbox,
             has_replied: AtomicBool::new(false),
             has_read_stdin: AtomicBool::new(false),
@@ -112,6 +115,11 @@ impl Slot {
 
     fn is_new_warning(&self, text: &'static str) -> bool {
         super::lock(&self.shared.printed_warnings).insert(text)
+    }
+
+    /// Whether the worker is stopping, so that it waits only for its running tasks.
+    pub fn is_draining(&self) -> bool {
+        self.shared.is_draining.load(Ordering::Relaxed)
     }
 
     /// Whether the persistent command has ever replied, in any slot of this worker.

@@ -63,6 +63,9 @@ enum Problem {
     Disconnected,
     /// The process has replied to earlier requests, but has not read the current request in time.
     StoppedReading,
+    /// The worker is stopping, and the process waits for more input without ever having replied. It may buffer its
+    /// reply until its stdin is closed.
+    Unflushed,
     Interrupted,
     Stray(Stray),
     Failed(ExitStatus),
@@ -226,6 +229,9 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 self.capture.flush_stderr();
             }
             if stall.check(self.slot, program.child()) {
+                if self.slot.is_draining() && program.replies() == 0 {
+                    return Err(Problem::Unflushed);
+                }
                 return Err(Problem::Failed(ExitStatus::Refused(
                     SKIPPED_REPLY.to_owned(),
                 )));
@@ -308,7 +314,10 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             Problem::Stray(stray) if succeeded || !exited_by_itself => {
                 return Conclusion::Stray(stray);
             }
-            Problem::Stray(_) | Problem::Disconnected | Problem::Interrupted => {}
+            Problem::Stray(_)
+            | Problem::Disconnected
+            | Problem::Unflushed
+            | Problem::Interrupted => {}
         }
 
         // Under `--lines`, if the program writes a line and then exits with a failure, the line is taken for a crash
@@ -332,6 +341,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         // program then exited with status 0.
         if !is_first_task && !was_read {
             Conclusion::Resend(exit.status)
+        } else if matches!(problem, Problem::Unflushed) {
+            refused(SKIPPED_REPLY)
         } else if exit.was_killed {
             refused(CLOSED_PIPE)
         } else if succeeded {

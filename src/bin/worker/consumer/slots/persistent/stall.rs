@@ -6,7 +6,7 @@ use crate::consumer::slots::slot::Slot;
 use std::time::{Duration, Instant};
 
 /// The minimum interval between checks on a command that has not replied yet. The interval grows with the age of the
-/// task.
+/// task once the command has replied to another task.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a command that has never replied may take to read a task, or to reply, without a warning.
@@ -68,14 +68,19 @@ impl StallDetector {
         WARN_AFTER.max(self.slowest_reply * SLOWNESS_FACTOR)
     }
 
-    /// Warns if the command is slow to read its task or to reply. Returns whether the command has skipped the reply: it
-    /// has read the task and now waits for more input.
+    /// Warns if the command is slow to read its task or to reply. Returns whether the command has read the task, and
+    /// now waits for more input instead of replying. If the command has never replied, that is reported only once the
+    /// worker is stopping.
     pub fn check(&mut self, slot: &Slot, child: &Child) -> bool {
         let now = Instant::now();
         if now < self.next_check {
             return false;
         }
-        self.next_check = now + MIN_CHECK_INTERVAL.max((now - self.sent_at) / 16);
+        // A command that has never replied may buffer its replies. Check it often, or it would delay a stop.
+        self.next_check = now + MIN_CHECK_INTERVAL;
+        if slot.command_has_replied() {
+            self.next_check = self.next_check.max(now + (now - self.sent_at) / 16);
+        }
 
         if child.unread_input() > 0 {
             self.waiting_since = now;
@@ -92,7 +97,9 @@ impl StallDetector {
             if waited >= WARN_AFTER {
                 slot.warn_once(NOT_REPLYING);
             }
-            return false;
+            if !slot.is_draining() {
+                return false;
+            }
         }
 
         let is_slow = waited >= self.stall_timeout();
