@@ -2,6 +2,7 @@ use super::User;
 use crate::env::{self, Running};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
+use std::time::{Duration, Instant};
 
 /// Waits for the file `go`. Its handler exits with 0, as if the work were done.
 const TRAPPING: &str =
@@ -80,6 +81,29 @@ fn a_signal_that_reaches_the_commands_first_leaves_no_input_done() {
         }
     }
     run.ended().expect(75).says("0 done");
+}
+
+/// Python removes its handler while it exits. The run must still wait for the signal, here for the full 100 ms.
+#[test]
+#[cfg(target_os = "linux")]
+fn the_run_waits_for_a_signal_after_a_handler_that_is_gone_at_the_exit() {
+    let user = User::new();
+    let program = "import os, signal, sys, time
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(print('stopped')))
+time.sleep(2)
+print(os.getpid(), file=open('ran', 'w'), flush=True)
+time.sleep(600)";
+    let mut command = user.command("run python3 -c");
+    command.args([program, ":::", "a"]);
+    let mut run = env::spawn(command);
+    let id = env::wait_for("the command to start", || user.ran().parse().ok());
+
+    let signalled = Instant::now();
+    kill_process(Pid::from_raw(id).unwrap(), Signal::TERM).unwrap();
+    assert_eq!(run.line(), "stopped");
+
+    assert!(signalled.elapsed() >= Duration::from_millis(100));
+    run.ended().expect(0);
 }
 
 #[test]

@@ -169,9 +169,14 @@ impl Slot {
         stdin: Stdin<'_>,
         inherited: Option<OutputStream>,
     ) -> io::Result<Child> {
-        Child::start(&self.control, stdin, inherited, |stdio| {
+        let mut child = Child::start(&self.control, stdin, inherited, |stdio| {
             self.command().spawn(self.index, Some(job), staged, stdio)
-        })
+        })?;
+
+        if self.shared.witness.is_some() {
+            child.watch_term_handler();
+        }
+        Ok(child)
     }
 
     /// Starts the persistent command. It serves many tasks, so its arguments and environment describe no particular
@@ -203,8 +208,8 @@ impl Slot {
     /// Waits briefly for a stop signal that may have ended `child` and may still be on its way to the worker. `child`
     /// has exited after running for `elapsed`. Call this before reaping it.
     pub fn await_stop_signal(&self, child: &Child, elapsed: Duration) {
-        if let Some(witness) = &self.shared.witness {
-            witness.await_signal_after(child.pid(), elapsed);
+        if let (Some(witness), Some(handler)) = (&self.shared.witness, child.term_handler()) {
+            witness.await_signal_after(handler, elapsed);
         }
     }
 

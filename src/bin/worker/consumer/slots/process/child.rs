@@ -3,6 +3,7 @@
 use super::control::Control;
 use super::spawn::{Stdio, pipe, spawn, wait_for};
 use super::watchdog::WatchdogEntry;
+use super::witness::TermHandlerWatch;
 use crate::consumer::core::ExitStatus;
 use crate::consumer::run_output::OutputStream;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -53,6 +54,7 @@ pub struct Child {
     /// A descriptor that becomes readable when the process exits. Only Linux has such descriptors.
     pidfd: Option<OwnedFd>,
     has_exited: bool,
+    term_handler: Option<TermHandlerWatch>,
     stdin: Option<File>,
     retained_stdin: Option<File>,
     stdout: Option<File>,
@@ -103,6 +105,7 @@ impl Child {
             pid,
             pidfd: pidfd(pid),
             has_exited: false,
+            term_handler: None,
             stdin: stdin.map(File::from),
             retained_stdin: retained.map(File::from),
             stdout: stdout.map(File::from),
@@ -112,6 +115,15 @@ impl Child {
 
     pub fn pid(&self) -> Pid {
         self.pid
+    }
+
+    /// Makes [`Self::poll`] check now and then whether the process has a handler for TERM.
+    pub fn watch_term_handler(&mut self) {
+        self.term_handler = Some(TermHandlerWatch::new(self.pid));
+    }
+
+    pub fn term_handler(&self) -> Option<&TermHandlerWatch> {
+        self.term_handler.as_ref()
     }
 
     /// Whether the last [`Self::poll`] found that the process has exited.
@@ -157,8 +169,11 @@ impl Child {
         bytes
     }
 
-    /// Waits until the process exits, accepts input (`OUT`) or has output (`IN`), or until `until`.
+    /// Waits until the process exits, accepts input (`OUT`) or has output (`IN`), or until `until`. May return
+    /// earlier.
     pub fn poll(&mut self, interest: PollFlags, until: Option<Instant>) -> Readable {
+        let next_check = self.term_handler.as_mut().and_then(TermHandlerWatch::check);
+        let until = until.into_iter().chain(next_check).min();
         let mut limit = until.map(|at| at.saturating_duration_since(Instant::now()));
         if self.pidfd.is_none() {
             self.has_exited = is_zombie(self.pid);

@@ -28,6 +28,11 @@ const WAIT_DIVISOR: u32 = 20;
 const MIN_WAIT: Duration = Duration::from_millis(2);
 const MAX_WAIT: Duration = Duration::from_millis(100);
 
+/// The minimum and the maximum interval between two checks on whether a running command has a handler for TERM. The
+/// interval grows with the command's run time.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
 pub struct Witness {
     /// A pipe from the watchdog, the worker's helper process. It becomes readable when the watchdog gets a stop signal,
     /// or dies of such a signal while starting.
@@ -68,11 +73,11 @@ impl Witness {
 
     /// Waits briefly for a stop signal to reach the worker's helper process (the watchdog), which would show that
     /// `command` has exited because all processes were signalled. The command has run for `elapsed`, and must not be
-    /// reaped yet. If the command has no handler for TERM, there is no wait, because its exit status would show the
-    /// signal.
-    pub fn await_signal_after(&self, command: Pid, elapsed: Duration) {
+    /// reaped yet. If the command never had a handler for TERM, there is no wait, because its exit status would show
+    /// the signal.
+    pub fn await_signal_after(&self, command: &TermHandlerWatch, elapsed: Duration) {
         let wait = (elapsed / WAIT_DIVISOR).min(MAX_WAIT);
-        if wait >= MIN_WAIT && handles_term(command) {
+        if wait >= MIN_WAIT && command.has_had_handler() {
             self.is_watchdog_signalled(wait);
         }
     }
@@ -114,6 +119,48 @@ impl Witness {
                 polled => return polled == Ok(1),
             }
         }
+    }
+}
+
+/// Remembers whether a running command has had a handler for TERM. A check after its exit is not enough, because Python
+/// and Perl remove their handlers while they exit.
+pub struct TermHandlerWatch {
+    command: Pid,
+    started: Instant,
+    next_check: Instant,
+    has_seen_handler: bool,
+}
+
+impl TermHandlerWatch {
+    pub fn new(command: Pid) -> Self {
+        let started = Instant::now();
+        Self {
+            command,
+            started,
+            next_check: started + MIN_CHECK_INTERVAL,
+            has_seen_handler: false,
+        }
+    }
+
+    /// Looks for a handler if a check is due. Returns when to call again, or `None` once a handler has been seen.
+    pub fn check(&mut self) -> Option<Instant> {
+        let now = Instant::now();
+        if !self.has_seen_handler && now >= self.next_check {
+            self.has_seen_handler = handles_term(self.command);
+            let interval = (now - self.started) / 4;
+            self.next_check = now + interval.clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL);
+        }
+
+        if self.has_seen_handler {
+            None
+        } else {
+            Some(self.next_check)
+        }
+    }
+
+    /// Whether the command has a handler now, or had a handler at an earlier check. The command must not be reaped yet.
+    fn has_had_handler(&self) -> bool {
+        self.has_seen_handler || handles_term(self.command)
     }
 }
 
