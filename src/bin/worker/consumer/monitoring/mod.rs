@@ -14,10 +14,10 @@ use http::{HttpRequest, HttpResponse, SocketFile};
 pub use http::{ListenAddress, OPEN_FILES};
 use metrics::Metrics;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use systemd::Notifier;
-use work_queue::base::{Fault, Kind, counted, spawn};
+use work_queue::base::{Fault, Kind, counted, lock, spawn};
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 use work_queue::task::Task;
@@ -124,7 +124,7 @@ impl Monitoring {
             None => Ok(()),
         };
         if let Some(endpoints) = &self.endpoints {
-            *endpoints.latest() = Latest {
+            *lock(&endpoints.latest) = Latest {
                 snapshot,
                 updated_at: Instant::now(),
             };
@@ -144,15 +144,11 @@ impl Monitoring {
 }
 
 impl Endpoints {
-    fn latest(&self) -> MutexGuard<'_, Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn respond(&self, path: &str) -> HttpResponse {
         let Latest {
             snapshot,
             updated_at,
-        } = self.latest().clone();
+        } = lock(&self.latest).clone();
 
         match path {
             "/metrics" => match self.metrics.encode(&snapshot) {

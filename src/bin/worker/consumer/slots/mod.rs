@@ -38,8 +38,8 @@ use process::control::{Control, Controls};
 use process::watchdog::Watchdog;
 use rustix::process::Signal;
 use slot::{Shared, Slot, SlotRequest};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 use work_queue::base::{Fault, Kind, spawn};
@@ -260,10 +260,6 @@ impl Slots {
             0
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

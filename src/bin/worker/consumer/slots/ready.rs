@@ -4,7 +4,6 @@
 //! queue, and sleeps until half of them are done, or for [`MAX_SLEEP`]. It then takes back the rest and handles all
 //! events at once.
 
-use super::lock;
 use super::process::control::Control;
 use crate::consumer::core::{CannotRun, DeliveredTask, Input, Moment};
 use crate::consumer::inbox::{Incoming, Outbox};
@@ -12,6 +11,7 @@ use crate::consumer::run_output::RunOutput;
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use work_queue::base::lock;
 
 /// The longest time for which the event loop sleeps while the slots work through prefetched tasks. A longer sleep would
 /// save little, because the loop wakes every 20 ms anyway to send acknowledgements.

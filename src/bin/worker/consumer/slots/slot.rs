@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, thread};
+use work_queue::base::lock;
 use work_queue::task::Task;
 
 /// A message to a slot's thread.
@@ -110,11 +111,11 @@ impl Slot {
     }
 
     pub fn has_warned(&self, text: &'static str) -> bool {
-        super::lock(&self.shared.printed_warnings).contains(text)
+        lock(&self.shared.printed_warnings).contains(text)
     }
 
     fn is_new_warning(&self, text: &'static str) -> bool {
-        super::lock(&self.shared.printed_warnings).insert(text)
+        lock(&self.shared.printed_warnings).insert(text)
     }
 
     /// Whether the worker is stopping, so that it waits only for its running tasks.

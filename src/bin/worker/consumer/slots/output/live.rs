@@ -3,11 +3,11 @@
 use crate::consumer::core::DeliveredTask;
 use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{Lines, OutputStream};
-use crate::consumer::slots::lock;
 use crate::consumer::slots::process::control::Control;
 use crate::sink::Output;
 use crossbeam_channel::bounded;
 use std::time::{Duration, Instant};
+use work_queue::base::lock;
 use work_queue::output::SpillBuffer;
 
 /// A command is held up while the worker prints its lines. This is how much of each such wait counts toward the

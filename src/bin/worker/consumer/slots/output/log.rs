@@ -5,14 +5,13 @@
 
 use super::log_writer::{Directory, LogPath, LogWriter, Operation};
 use crate::consumer::inbox::Outbox;
-use crate::consumer::slots::lock;
 use crate::consumer::slots::process::control::Control;
 use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, Kind};
+use work_queue::base::{Fault, Kind, lock};
 use work_queue::task::{Task, headers};
 
 /// The maximum number of characters of a task's ID that go into the name of its log file.

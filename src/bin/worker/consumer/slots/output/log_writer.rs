@@ -2,7 +2,6 @@
 //! can block for as long as a network disk is down.
 
 use crate::consumer::inbox::Outbox;
-use crate::consumer::slots::lock;
 use crossbeam_channel::{Sender, unbounded};
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -12,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
-use work_queue::base::{Fault, spawn};
+use work_queue::base::{Fault, lock, spawn};
 
 /// How long one operation on a log file may take before the disk counts as stalled. While the disk is stalled, commands
 /// run without waiting for their logs to be written.

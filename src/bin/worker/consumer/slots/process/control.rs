@@ -6,10 +6,10 @@ use super::spawn::wait_for;
 use super::suspension::Suspension;
 use super::watchdog::{Registration, WatchdogEntry};
 use crate::consumer::core::ExitStatus;
-use crate::consumer::slots::lock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
+use work_queue::base::lock;
 use work_queue::task::Task;
 
 /// A handle for signalling a slot's command from any thread. It tracks the slot's current task and process.

@@ -3,9 +3,9 @@
 use super::control::Control;
 use crate::consumer::core::ExitStatus;
 use crate::consumer::slots::config::TimeLimits;
-use crate::consumer::slots::lock;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
+use work_queue::base::lock;
 
 /// The timer of one task, which sends TERM to the command after `--timeout`, and KILL after a further `--kill-after`.
 pub struct Deadline {

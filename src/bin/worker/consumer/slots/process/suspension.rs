@@ -1,10 +1,10 @@
 //! Suspends the commands of all slots. A worker that `worker -S` has started over ssh does so when it loses contact
 //! with that `worker -S`.
 
-use crate::consumer::slots::lock;
 use rustix::process::Signal;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use work_queue::base::lock;
 
 pub struct Suspension {
     /// Signals the commands of all slots.
