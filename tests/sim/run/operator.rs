@@ -2,7 +2,7 @@
 
 use super::Run;
 use super::plan::Plan;
-use crate::requests::{Request, Target};
+use crate::requests::{Target, WorkerRequest};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::steering::Steering;
 use crate::sim::world::{ActorId, CONTROL_LATENCY, ControlEvent};
@@ -18,7 +18,10 @@ impl Run {
         for worker in 0..self.workers.len() {
             for (at, slots) in self.scenario.workers[worker].fleet.resizes.clone() {
                 let targets = target(self.senders.len() + worker);
-                self.plan(at, Plan::Request(Request::Concurrency { slots, targets }));
+                self.plan(
+                    at,
+                    Plan::Request(WorkerRequest::Concurrency { slots, targets }),
+                );
             }
         }
     }
@@ -33,7 +36,8 @@ impl Run {
             Steering::Cancel(share) => self.cancel(share),
             Steering::Stop(worker) => {
                 let targets = target(worker);
-                self.world.broadcast(None, &Request::Stop { targets }, "");
+                self.world
+                    .broadcast(None, &WorkerRequest::Stop { targets }, "");
             }
             Steering::StreamOutage(length) => {
                 self.world.control.unreadable_until = self.world.now + length;
@@ -70,7 +74,7 @@ impl Run {
         self.wake_workers(PROBE_INTERVAL, &ControlEvent::Probe);
         let record = id.clone();
         self.world
-            .broadcast(None, &Request::Refresh { record }, &id);
+            .broadcast(None, &WorkerRequest::Refresh { record }, &id);
     }
 
     fn wake_workers(&mut self, within: Duration, event: &ControlEvent) {

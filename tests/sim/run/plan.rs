@@ -2,7 +2,7 @@
 
 use super::{HEARTBEAT_TIMEOUT, Run};
 use crate::consumer::core::Input;
-use crate::requests::Request;
+use crate::requests::WorkerRequest;
 use crate::sim::actors::{Host, ProcessState, WorkerActor};
 use crate::sim::broker::Power;
 use crate::sim::broker::method::ConnectionId;
@@ -24,7 +24,7 @@ pub enum Plan {
         input: Input,
     },
     /// An operator sends this request to all workers.
-    Request(Request),
+    Request(WorkerRequest),
     RepairAll,
 }
 

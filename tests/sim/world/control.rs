@@ -5,7 +5,7 @@
 
 use super::{ActorEvent, Port, World};
 use crate::consumer::fleet::core::{Notice, ReplyAddress};
-use crate::requests::{Request, WorkerStatus};
+use crate::requests::{WorkerRequest, WorkerStatus};
 use crate::sim::broker::Time;
 use crate::sim::broker::method::ConnectionId;
 use crate::sim::fault::WORK;
@@ -25,7 +25,7 @@ pub enum ControlEvent {
     /// The follower reads what is new in the stream.
     Read,
     /// A request has reached the listener on this connection.
-    Request(ConnectionId, Request, ReplyAddress),
+    Request(ConnectionId, WorkerRequest, ReplyAddress),
     /// A notice of one of the threads has reached the event loop.
     Notice(Notice),
     /// A worker's reply to the request with this correlation ID.
@@ -136,7 +136,12 @@ impl World {
 
     /// Sends a request to every listener, unless the broker accepts no messages. Without a
     /// `sender`, it comes from an operator near the broker.
-    pub fn broadcast(&mut self, sender: Option<Port>, request: &Request, correlation_id: &str) {
+    pub fn broadcast(
+        &mut self,
+        sender: Option<Port>,
+        request: &WorkerRequest,
+        correlation_id: &str,
+    ) {
         if !self.broker.accepts_messages() {
             return;
         }

@@ -31,7 +31,7 @@ use work_queue::output::Report;
 
 /// An administrative command, whether it was given as a subcommand or as a flag.
 #[derive(Clone, Debug)]
-pub enum Action {
+pub enum AdminAction {
     Status(Refresh),
     Wait(OnUnknown),
     /// Print the queue's counts on one line (`worker --status`).
@@ -52,7 +52,7 @@ pub enum Action {
     Delete(Consent),
 }
 
-impl Action {
+impl AdminAction {
     /// Whether this action only displays information. `Wait` does not count, because scripts act when it ends.
     pub fn only_shows(&self) -> bool {
         matches!(
@@ -69,11 +69,11 @@ impl Action {
     }
 }
 
-pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
+pub fn run(action: AdminAction, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
     if report.is_json()
         && matches!(
             action,
-            Action::ListDeadBodies(..) | Action::ListHistoryAsCsv(_)
+            AdminAction::ListDeadBodies(..) | AdminAction::ListHistoryAsCsv(_)
         )
     {
         let text = "--bodies and --csv cannot be combined with --log-format json";
@@ -81,24 +81,26 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
     }
 
     let result = match action {
-        Action::Status(refresh) => status::run(config, refresh, report),
-        Action::Wait(on_unknown) => wait::run(config, on_unknown, report),
-        Action::StatusLine(refresh) => status_line::run(config, refresh, report),
-        Action::Steer(steering) => steer::run(config, &steering, report),
-        Action::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
-        Action::SummarizeDead(selection) => dead::summarize(config, &selection, report),
-        Action::ListDead(selection) => dead::list(config, &selection, report),
-        Action::ListDeadBodies(selection, end) => {
+        AdminAction::Status(refresh) => status::run(config, refresh, report),
+        AdminAction::Wait(on_unknown) => wait::run(config, on_unknown, report),
+        AdminAction::StatusLine(refresh) => status_line::run(config, refresh, report),
+        AdminAction::Steer(steering) => steer::run(config, &steering, report),
+        AdminAction::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
+        AdminAction::SummarizeDead(selection) => dead::summarize(config, &selection, report),
+        AdminAction::ListDead(selection) => dead::list(config, &selection, report),
+        AdminAction::ListDeadBodies(selection, end) => {
             dead::list_bodies(config, &selection, end, report)
         }
-        Action::ReplayDead(selection) => dead::replay(config, &selection, report),
-        Action::DropDead(selection, consent) => dead::discard(config, &selection, consent, report),
-        Action::SummarizeHistory(period) => history::summarize(config, &period, report),
-        Action::ListHistory(filter) => history::list(config, &filter, report),
-        Action::ListHistoryAsCsv(filter) => history::list_csv(config, &filter, report),
-        Action::PrintLog(text) => history::print_log(config, &text, report),
-        Action::Purge(consent) => purge::run(config, consent, report),
-        Action::Delete(consent) => delete::run(config, consent, report),
+        AdminAction::ReplayDead(selection) => dead::replay(config, &selection, report),
+        AdminAction::DropDead(selection, consent) => {
+            dead::discard(config, &selection, consent, report)
+        }
+        AdminAction::SummarizeHistory(period) => history::summarize(config, &period, report),
+        AdminAction::ListHistory(filter) => history::list(config, &filter, report),
+        AdminAction::ListHistoryAsCsv(filter) => history::list_csv(config, &filter, report),
+        AdminAction::PrintLog(text) => history::print_log(config, &text, report),
+        AdminAction::Purge(consent) => purge::run(config, consent, report),
+        AdminAction::Delete(consent) => delete::run(config, consent, report),
     };
 
     report.flush();

@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use super::not_obeying;
-use crate::requests::{Client, Request, Survey, WorkerStatus};
+use crate::requests::{Client, Survey, WorkerRequest, WorkerStatus};
 use std::time::Duration;
 use work_queue::amqp::Connection;
 use work_queue::base::{Fault, Kind, Limit, escape};
@@ -30,7 +30,7 @@ pub(super) fn record(
     let mut client =
         Client::new(config.connector.clone(), queue.clone()).with_connection(connection);
     let survey = client.broadcast(
-        &Request::Refresh {
+        &WorkerRequest::Refresh {
             record: appended.id,
         },
         REPLY_TIMEOUT,
@@ -74,7 +74,7 @@ fn append_making_room(
         writer.make_room(optional, |text| report.warn(&text));
     }
 
-    let request = Request::FreeResources {
+    let request = WorkerRequest::FreeResources {
         resource: Limit::Queues,
     };
     // An error is ignored: if no queue was freed, the `append` below reports the limit.

@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use super::recording::{REPLY_TIMEOUT, record, unconfirmed, worker_name};
-use crate::requests::{Client, MAX_TARGETS, Request, Survey, Target, WorkerStatus};
+use crate::requests::{Client, MAX_TARGETS, Survey, Target, WorkerRequest, WorkerStatus};
 use serde_json::{Value, json};
 use std::num::NonZeroU16;
 use work_queue::base::{Fault, Kind, counted};
@@ -107,7 +107,7 @@ fn concurrency(
     targets: &[Target],
     report: &mut Report,
 ) -> Result<(), Fault> {
-    let request = Request::Concurrency {
+    let request = WorkerRequest::Concurrency {
         slots,
         targets: checked(targets)?,
     };
@@ -139,7 +139,7 @@ fn concurrency(
 }
 
 fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), Fault> {
-    let request = Request::Stop {
+    let request = WorkerRequest::Stop {
         targets: checked(targets)?,
     };
     let survey = broadcast(config, &request, report)?;
@@ -171,7 +171,7 @@ fn checked(targets: &[Target]) -> Result<Vec<Target>, Fault> {
     Ok(targets.to_vec())
 }
 
-fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Survey, Fault> {
+fn broadcast(config: &Config, request: &WorkerRequest, report: &Report) -> Result<Survey, Fault> {
     let survey = config.connect(report, |connection| {
         config.existing_queue(&connection)?;
         let client = Client::new(config.connector.clone(), config.queue.name.clone());

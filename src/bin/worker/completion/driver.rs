@@ -5,7 +5,7 @@ use crate::observe::{
     HOLD_NOTICE, JobQueues, MARKER_PREFIX, Observer, PauseState, Plan, Poller, QueueStats,
     Snapshot, Workers,
 };
-use crate::requests::{Request, WorkerState};
+use crate::requests::{WorkerRequest, WorkerState};
 use std::time::{Duration, Instant};
 use work_queue::amqp::connector::Connector;
 use work_queue::amqp::{Connection, Properties};
@@ -138,7 +138,7 @@ impl Driver<'_> {
                 timeout,
             } => {
                 self.connect_together();
-                let announcement = Request::Watch {
+                let announcement = WorkerRequest::Watch {
                     watcher,
                     workers,
                     marker,
@@ -183,7 +183,11 @@ impl Driver<'_> {
         })
     }
 
-    fn announce(&mut self, request: &Request, timeout: Option<Duration>) -> Result<Answer, Fault> {
+    fn announce(
+        &mut self,
+        request: &WorkerRequest,
+        timeout: Option<Duration>,
+    ) -> Result<Answer, Fault> {
         let client = self.observer.client();
         let Some(timeout) = timeout else {
             return client.notify(request).map(|()| Answer::Busy(Vec::new()));

@@ -3,7 +3,7 @@
 
 use super::core::{Input, PeerSurvey};
 use super::inbox::Outbox;
-use crate::requests::{Client, Request};
+use crate::requests::{Client, WorkerRequest};
 use std::time::Duration;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{Fault, run_with_timeout, spawn};
@@ -60,7 +60,7 @@ impl Peers {
 
     fn survey(self) -> Result<PeerSurvey, Fault> {
         let mut client = Client::new(self.connector, self.queue);
-        let survey = client.broadcast(&Request::Status, REPLY_TIMEOUT)?;
+        let survey = client.broadcast(&WorkerRequest::Status, REPLY_TIMEOUT)?;
 
         let is_conclusive = survey.unreached() == 0 && survey.alarm.is_none();
         let workers = survey.replies.into_iter().map(|reply| reply.status);

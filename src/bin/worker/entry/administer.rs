@@ -3,7 +3,7 @@
 use super::args::EntryArgs;
 use super::likely_job::{self, Guess, Presence};
 use crate::admin::management::Address;
-use crate::admin::{self, Action, Config, Refresh};
+use crate::admin::{self, AdminAction, Config, Refresh};
 use crate::run::{self, Job};
 use crate::{broker, terms};
 use serde_json::json;
@@ -16,7 +16,7 @@ const JOBS_NOTE: &str =
     "for a job of `worker run`, add `--job last` or `--job NAME`; `worker jobs` lists them";
 
 pub(super) fn administer(
-    action: Action,
+    action: AdminAction,
     args: &EntryArgs,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
@@ -27,7 +27,7 @@ pub(super) fn administer(
         (None, guess) => return Ok(on_queue(action, args, guess == Guess::Hinted, report)?),
     };
 
-    if let Action::Delete(consent) = action {
+    if let AdminAction::Delete(consent) = action {
         if run::delete_if_elsewhere(&name, consent, common, report)? {
             return Ok(ExitCode::DONE);
         }
@@ -42,7 +42,7 @@ pub(super) fn administer(
 /// `worker run`, so a note suggests `--job`. The note is omitted if there are no jobs, or if `has_hint` says that
 /// `--job` was already suggested.
 fn on_queue(
-    action: Action,
+    action: AdminAction,
     args: &EntryArgs,
     has_hint: bool,
     report: &mut Report,
@@ -72,7 +72,7 @@ fn on_queue(
 
 /// Runs `action` on `job`. `common` holds the job's queue and broker.
 fn on_job(
-    action: Action,
+    action: AdminAction,
     job: &Job,
     args: &EntryArgs,
     common: &Common,
@@ -86,12 +86,12 @@ fn on_job(
         let connector = config.connector.without_retries();
         let _ = run::note_next_step(job, common, &args.given, &connector, report);
     };
-    if matches!(action, Action::Status(Refresh::Watch)) {
+    if matches!(action, AdminAction::Status(Refresh::Watch)) {
         next_step(report);
     }
 
-    let is_status = matches!(action, Action::Status(Refresh::Once));
-    let is_wait = matches!(action, Action::Wait(_));
+    let is_status = matches!(action, AdminAction::Status(Refresh::Once));
+    let is_wait = matches!(action, AdminAction::Wait(_));
     if is_wait && run::note_if_done(job, &config.connector, report) {
         report.json_event("idle", || json!({ "queue": job.name.as_str(), "dead": 0 }));
         report.flush();
@@ -117,13 +117,13 @@ fn on_job(
 }
 
 fn carry_out(
-    action: Action,
+    action: AdminAction,
     config: &Config,
     common: &Common,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     match action {
-        Action::Delete(consent) => run::delete_queue(config, consent, common, report),
+        AdminAction::Delete(consent) => run::delete_queue(config, consent, common, report),
         action => admin::run(action, config, report),
     }
 }
@@ -132,32 +132,32 @@ fn carry_out(
 fn config(
     args: &EntryArgs,
     common: &Common,
-    action: &Action,
+    action: &AdminAction,
     report: &Report,
 ) -> Result<Config, Fault> {
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
 
     let management = match action {
-        Action::StatusLine(_) | Action::Status(_) | Action::Wait(_) => {
+        AdminAction::StatusLine(_) | AdminAction::Status(_) | AdminAction::Wait(_) => {
             Address::given(args.management())?
         }
         _ => None,
     };
     let retry_for = args.worker.retry_for.unwrap_or(match action {
-        Action::Wait(_) | Action::Status(Refresh::Watch) => RetryFor::Forever,
+        AdminAction::Wait(_) | AdminAction::Status(Refresh::Watch) => RetryFor::Forever,
         _ => admin::RETRY_FOR,
     });
 
     let name = format!("worker {}", report.worker_id());
     let scheme = management.as_ref().map(Address::scheme);
     let connector = common.connector(name, retry_for, interrupt, scheme)?;
-    if matches!(action, Action::Status(_) | Action::Wait(_)) {
+    if matches!(action, AdminAction::Status(_) | AdminAction::Wait(_)) {
         connector.prefer_responsive_node();
     }
 
     let queues = args.worker.job_queues(common)?;
     let mut config = Config::new(common.work_queue(), queues, connector, management.as_ref())?;
-    if matches!(action, Action::Delete(_)) && broker::saved_url(report) == Some(common.url()) {
+    if matches!(action, AdminAction::Delete(_)) && broker::saved_url(report) == Some(common.url()) {
         config.delete_stream = Some(broker::delete_stream);
     }
     Ok(config)

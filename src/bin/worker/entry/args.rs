@@ -1,6 +1,6 @@
 //! The command line of `worker`: the options of a worker, or a subcommand.
 
-use crate::admin::{Action, AdminCommand, AdminFlags};
+use crate::admin::{AdminAction, AdminCommand, AdminFlags};
 use crate::broker::BrokerArgs;
 use crate::consumer::WorkerArgs;
 use crate::run::{self, JobsArgs, RunArgs};
@@ -219,7 +219,7 @@ impl EntryArgs {
     }
 
     /// Returns the administrative command, whether it was given as a subcommand or as a flag.
-    pub(super) fn admin_action(&self) -> Option<Action> {
+    pub(super) fn admin_action(&self) -> Option<AdminAction> {
         match &self.subcommand {
             Some(WorkerCommand::Admin(subcommand)) => Some(subcommand.clone().into_action()),
             _ => self.admin_flags.action(),

@@ -1,7 +1,7 @@
 //! Guesses which job a user means when a subcommand is given without `--job`.
 
 use super::args::EntryArgs;
-use crate::admin::Action;
+use crate::admin::AdminAction;
 use crate::run;
 use std::env;
 use std::io::{self, IsTerminal as _};
@@ -57,7 +57,7 @@ impl Presence {
 /// Decides whether `action`, given without `--job`, should apply to the latest `worker run` job of the current
 /// directory. That job is chosen only for actions that just display information. For other actions, a note shows the
 /// command line that would select the job.
-pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess {
+pub(super) fn guess(action: &AdminAction, args: &EntryArgs, report: &Report) -> Guess {
     let Some((name, is_private)) = likely_job(args, report) else {
         return Guess::None;
     };
@@ -73,7 +73,7 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
 
     // Do not guess a job for `worker status` if its stdout is a pipe: a script may be checking the default queue, and
     // must not get the status of a job instead.
-    let is_probe = matches!(action, Action::Status(_));
+    let is_probe = matches!(action, AdminAction::Status(_));
     if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !is_probe)) {
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);

@@ -6,7 +6,7 @@ use super::pause::PauseReader;
 use super::plan::{Plan, Workers};
 use super::presence::Scope;
 use super::snapshot::{PauseState, Senders, Snapshot};
-use crate::requests::{Client, Request, Survey, WorkerStatus};
+use crate::requests::{Client, Survey, WorkerRequest, WorkerStatus};
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::amqp::connector::Connector;
@@ -99,7 +99,9 @@ impl Observer {
             let read =
                 || for_history.map(|connection| recent_senders(&mut connection?, work, *feeds));
             let mut ask = || match plan.workers {
-                Workers::Surveyed(timeout) => Some(client.broadcast(&Request::Status, timeout)),
+                Workers::Surveyed(timeout) => {
+                    Some(client.broadcast(&WorkerRequest::Status, timeout))
+                }
                 Workers::Omitted => None,
             };
 

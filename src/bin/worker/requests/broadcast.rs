@@ -1,7 +1,7 @@
 //! One request to all workers, and the collection of their replies by direct reply-to.
 
 use super::headcount::{Headcount, LostNode, Replied, Routing};
-use super::message::{Reply, Request};
+use super::message::{Reply, WorkerRequest};
 use super::status::WorkerStatus;
 use super::timeouts::{Awaited, Distance};
 use crossbeam_channel::never;
@@ -108,7 +108,7 @@ pub(super) struct Broadcast<'a> {
 impl<'a> Broadcast<'a> {
     pub fn new(
         queue: &'a QueueName,
-        request: &Request,
+        request: &WorkerRequest,
         timing: Timing,
         headcount: Headcount,
         interrupt: &'a WhenInterrupted,
@@ -117,7 +117,7 @@ impl<'a> Broadcast<'a> {
             queue,
             round: Round::new(1),
             body: request.encode(),
-            is_refresh: matches!(request, Request::Refresh { .. }),
+            is_refresh: matches!(request, WorkerRequest::Refresh { .. }),
             timing,
             started: Instant::now(),
             was_confirmed: false,

@@ -2,7 +2,7 @@
 
 use super::broadcast::{Broadcast, BroadcastOutcome, CONFIRM_TIMEOUT, Replies, Timing};
 use super::headcount::{Headcount, LostNode};
-use super::message::{Reply, Request};
+use super::message::{Reply, WorkerRequest};
 use super::status::WorkerStatus;
 use super::timeouts::Distance;
 use std::time::{Duration, Instant};
@@ -101,7 +101,7 @@ impl Client {
     }
 
     /// Sends `request` to all workers, and expects no reply.
-    pub fn notify(&mut self, request: &Request) -> Result<(), Fault> {
+    pub fn notify(&mut self, request: &WorkerRequest) -> Result<(), Fault> {
         let exchange = Auxiliary::ControlExchange.name(&self.queue);
         self.publish(&exchange, "", Properties::default(), &request.encode())
     }
@@ -122,7 +122,11 @@ impl Client {
 
     /// Sends `request` to all workers. Returns when all have replied, or when no reply has arrived
     /// for `timeout`. [`Distance::reply_timeout`] extends that timeout to allow for network latency.
-    pub fn broadcast(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
+    pub fn broadcast(
+        &mut self,
+        request: &WorkerRequest,
+        timeout: Duration,
+    ) -> Result<Survey, Fault> {
         let route = self.connector.options.route.clone();
         let sent = route.within_channel_limit(|| self.send(request, Replies::All, timeout));
         sent.unwrap_or_else(|| {
@@ -132,13 +136,13 @@ impl Client {
     }
 
     /// Like [`Client::broadcast`], but returns with the first reply.
-    pub fn ask_any(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
+    pub fn ask_any(&mut self, request: &WorkerRequest, timeout: Duration) -> Result<Survey, Fault> {
         self.send(request, Replies::First, timeout)
     }
 
     fn send(
         &mut self,
-        request: &Request,
+        request: &WorkerRequest,
         replies: Replies,
         timeout: Duration,
     ) -> Result<Survey, Fault> {

@@ -29,7 +29,7 @@ const MAX_NUMBER: u64 = 1 << 44;
 /// means every worker. No request can make a worker run a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "request", rename_all = "kebab-case")]
-pub enum Request {
+pub enum WorkerRequest {
     /// Asks each worker only to reply with its status.
     Status,
     /// Asks each worker to read the stream of pauses and cancellations up to the record with this
@@ -70,7 +70,7 @@ pub enum Request {
     FreeResources { resource: Limit },
 }
 
-impl Request {
+impl WorkerRequest {
     pub fn encode(&self) -> Vec<u8> {
         encode(self)
     }
@@ -142,8 +142,8 @@ pub struct Reply {
     pub status: WorkerStatus,
     /// Whether the worker has carried out the request. False if it was not addressed, or was unable to.
     pub applied: bool,
-    /// The running tasks that the worker has terminated because of the cancellation that a [`Request::Refresh`] named.
-    /// Empty in replies to other requests.
+    /// The running tasks that the worker has terminated because of the cancellation that a [`WorkerRequest::Refresh`]
+    /// named. Empty in replies to other requests.
     pub terminated: Vec<TerminatedTask>,
 }
 
@@ -236,11 +236,11 @@ mod tests {
 
     #[test]
     fn only_well_formed_requests_of_this_version_are_accepted() {
-        let decoded = |text: &str| Request::decode(text.as_bytes());
+        let decoded = |text: &str| WorkerRequest::decode(text.as_bytes());
         let stop = r#"{"protocol":1,"request":"stop","targets":[],"new_field":1}"#;
         assert_eq!(
             decoded(stop),
-            Some(Request::Stop {
+            Some(WorkerRequest::Stop {
                 targets: Vec::new()
             })
         );

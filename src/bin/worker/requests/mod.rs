@@ -1,6 +1,6 @@
 //! Requests to the running workers of a queue, over AMQP alone.
 //!
-//! [`Client`] broadcasts a [`Request`] and collects each [`Reply`].
+//! [`Client`] broadcasts a [`WorkerRequest`] and collects each [`Reply`].
 
 mod broadcast;
 mod client;
@@ -11,7 +11,7 @@ mod timeouts;
 
 pub use client::{Client, Survey};
 pub use headcount::LostNode;
-pub use message::{MAX_TARGETS, Reply, Request, Target, TerminatedTask};
+pub use message::{MAX_TARGETS, Reply, Target, TerminatedTask, WorkerRequest};
 pub use status::{
     ConnectionReport, FailedAttempt, InterruptionReport, RunningTask, WorkerState, WorkerStatus,
 };

@@ -1,7 +1,7 @@
 //! The requests that `worker -S` sends to the queue's workers through the broker. They run on a thread, since the
 //! broker may be as unreachable as the hosts.
 
-use crate::requests::{Client, Request, Survey, WorkerState, WorkerStatus};
+use crate::requests::{Client, Survey, WorkerRequest, WorkerState, WorkerStatus};
 use std::time::Duration;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::spawn;
@@ -21,7 +21,7 @@ impl Fleet {
     pub fn count_free(&self, report: impl FnOnce(Option<usize>) + Send + 'static) {
         let mut client = self.client();
         let _ = spawn("survey", move || {
-            let survey = client.broadcast(&Request::Status, REPLY_TIMEOUT);
+            let survey = client.broadcast(&WorkerRequest::Status, REPLY_TIMEOUT);
             report(survey.ok().as_ref().map(free_workers));
         });
     }
@@ -33,7 +33,7 @@ impl Fleet {
         };
 
         let mut client = self.client();
-        let request = Request::Dismiss { target };
+        let request = WorkerRequest::Dismiss { target };
         let _ = spawn("dismissal", move || drop(client.notify(&request)));
     }
 

@@ -196,7 +196,7 @@ impl Waiter {
                 marker,
                 timeout,
             } => {
-                let request = requests::Request::Watch {
+                let request = requests::WorkerRequest::Watch {
                     watcher,
                     workers,
                     marker,
@@ -207,7 +207,7 @@ impl Waiter {
             Question::Observe(plan) => {
                 match plan.workers {
                     Workers::Surveyed(timeout) => {
-                        let request = requests::Request::Status;
+                        let request = requests::WorkerRequest::Status;
                         self.surveying.start(world, request, Some(timeout));
                     }
                     Workers::Omitted => self.draw_false_zeros(world),
@@ -282,7 +282,7 @@ impl Waiter {
                 let is_hasty = world.sabotage == Some(Sabotage::FinishesWithoutSettling);
                 if is_hasty && plan.scope == Scope::Guessed && !self.has_seen_tasks {
                     if let Some(watcher) = self.watcher {
-                        let verdict = requests::Request::Finished {
+                        let verdict = requests::WorkerRequest::Finished {
                             watcher,
                             dead: None,
                         };

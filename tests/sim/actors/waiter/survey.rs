@@ -1,6 +1,6 @@
 //! Sends a request to the workers and collects their replies, with the real timeouts.
 
-use crate::requests::{Awaited, Distance, Reply, Request, Survey};
+use crate::requests::{Awaited, Distance, Reply, Survey, WorkerRequest};
 use crate::sim::broker::Time;
 use crate::sim::fault::WORK;
 use crate::sim::world::{ActorEvent, ControlEvent, Port, World};
@@ -19,7 +19,7 @@ pub struct Surveying {
     is_one_enough: bool,
     consumers: u64,
     listeners: u64,
-    request: Request,
+    request: WorkerRequest,
     /// The consumers of each worker that has replied in this round.
     replied: Vec<u64>,
     survey: Option<Survey>,
@@ -49,7 +49,7 @@ impl Surveying {
             is_one_enough: false,
             consumers: 0,
             listeners: 0,
-            request: Request::Status,
+            request: WorkerRequest::Status,
             replied: Vec::new(),
             survey: None,
         }
@@ -68,11 +68,11 @@ impl Surveying {
         (self.state, self.survey) = (State::Idle, None);
     }
 
-    pub fn start(&mut self, world: &mut World, request: Request, timeout: Option<Duration>) {
+    pub fn start(&mut self, world: &mut World, request: WorkerRequest, timeout: Option<Duration>) {
         // The client first counts the consumers or, for an announcement, polls for the stream.
         let until = world.now + world.round_trip(self.port.actor);
         self.timeout = timeout;
-        self.is_one_enough = request != Request::Status;
+        self.is_one_enough = request != WorkerRequest::Status;
         self.survey = Some(Survey::default());
         self.request = request;
         self.state = State::Preparing { until };

@@ -3,7 +3,7 @@
 
 use super::batch::batch_id;
 use super::subcommands::{consent, refresh, task_id};
-use crate::admin::{Action, CancelSyntax, CancelTarget, Selection};
+use crate::admin::{AdminAction, CancelSyntax, CancelTarget, Selection};
 use clap::{ArgGroup, Args};
 
 #[derive(Args, Clone, Debug)]
@@ -56,7 +56,7 @@ pub struct AdminFlags {
 }
 
 impl AdminFlags {
-    pub fn action(&self) -> Option<Action> {
+    pub fn action(&self) -> Option<AdminAction> {
         let selection = Selection {
             batches: Vec::new(),
             ids: self.id.iter().cloned().collect(),
@@ -64,22 +64,22 @@ impl AdminFlags {
         };
 
         Some(if self.status {
-            Action::StatusLine(refresh(self.watch))
+            AdminAction::StatusLine(refresh(self.watch))
         } else if self.empty {
-            Action::Purge(consent(self.yes))
+            AdminAction::Purge(consent(self.yes))
         } else if self.list_dead {
-            Action::ListDead(selection)
+            AdminAction::ListDead(selection)
         } else if self.replay_dead {
-            Action::ReplayDead(selection)
+            AdminAction::ReplayDead(selection)
         } else if self.drop_dead {
-            Action::DropDead(selection, consent(self.yes))
+            AdminAction::DropDead(selection, consent(self.yes))
         } else if self.cancel.is_empty() {
-            Action::Cancel(
+            AdminAction::Cancel(
                 CancelTarget::Batch(self.cancel_batch.clone()?),
                 CancelSyntax::Flag,
             )
         } else {
-            Action::Cancel(CancelTarget::Ids(self.cancel.clone()), CancelSyntax::Flag)
+            AdminAction::Cancel(CancelTarget::Ids(self.cancel.clone()), CancelSyntax::Flag)
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use super::batch::batch_id;
 use super::since::{Since, since};
-use crate::admin::{Action, Filter, Period};
+use crate::admin::{AdminAction, Filter, Period};
 use crate::observe::history::Scope;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
@@ -60,7 +60,7 @@ pub enum HistoryCommand {
 }
 
 impl HistoryCommand {
-    pub fn into_action(self, period: Period) -> Action {
+    pub fn into_action(self, period: Period) -> AdminAction {
         let Self::List {
             hosts,
             failed,
@@ -81,9 +81,9 @@ impl HistoryCommand {
         };
 
         if csv {
-            Action::ListHistoryAsCsv(filter)
+            AdminAction::ListHistoryAsCsv(filter)
         } else {
-            Action::ListHistory(filter)
+            AdminAction::ListHistory(filter)
         }
     }
 }

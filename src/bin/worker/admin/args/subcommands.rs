@@ -3,7 +3,7 @@
 use super::batch::batch_id;
 use super::history::{HistoryCommand, PeriodArgs};
 use crate::admin::{
-    Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
+    AdminAction, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
     Terminator,
 };
 use crate::requests::Target;
@@ -224,19 +224,21 @@ impl AdminCommand {
         }
     }
 
-    pub fn into_action(self) -> Action {
+    pub fn into_action(self) -> AdminAction {
         match self {
-            Self::Status { watch, .. } => Action::Status(refresh(watch)),
-            Self::Wait { ignore_unknown, .. } if ignore_unknown => Action::Wait(OnUnknown::Ignore),
-            Self::Wait { .. } => Action::Wait(OnUnknown::KeepWaiting),
-            Self::Pause => Action::Steer(Steering::Pause),
-            Self::Resume => Action::Steer(Steering::Resume),
-            Self::Concurrency { slots, target } => Action::Steer(Steering::Concurrency {
+            Self::Status { watch, .. } => AdminAction::Status(refresh(watch)),
+            Self::Wait { ignore_unknown, .. } if ignore_unknown => {
+                AdminAction::Wait(OnUnknown::Ignore)
+            }
+            Self::Wait { .. } => AdminAction::Wait(OnUnknown::KeepWaiting),
+            Self::Pause => AdminAction::Steer(Steering::Pause),
+            Self::Resume => AdminAction::Steer(Steering::Resume),
+            Self::Concurrency { slots, target } => AdminAction::Steer(Steering::Concurrency {
                 slots,
                 workers: target.workers,
             }),
-            Self::Stop(TargetArgs { workers }) => Action::Steer(Steering::Stop { workers }),
-            Self::Cancel(args) => Action::Cancel(args.into_target(), CancelSyntax::Subcommand),
+            Self::Stop(TargetArgs { workers }) => AdminAction::Steer(Steering::Stop { workers }),
+            Self::Cancel(args) => AdminAction::Cancel(args.into_target(), CancelSyntax::Subcommand),
             Self::Dead { command, selection } => {
                 let selection = Selection {
                     batches: Vec::new(),
@@ -246,25 +248,29 @@ impl AdminCommand {
                 };
 
                 match command {
-                    None => Action::SummarizeDead(selection),
-                    Some(DeadCommand::List { bodies: false, .. }) => Action::ListDead(selection),
+                    None => AdminAction::SummarizeDead(selection),
+                    Some(DeadCommand::List { bodies: false, .. }) => {
+                        AdminAction::ListDead(selection)
+                    }
                     Some(DeadCommand::List { null: false, .. }) => {
-                        Action::ListDeadBodies(selection, Terminator::Newline)
+                        AdminAction::ListDeadBodies(selection, Terminator::Newline)
                     }
                     Some(DeadCommand::List { .. }) => {
-                        Action::ListDeadBodies(selection, Terminator::Nul)
+                        AdminAction::ListDeadBodies(selection, Terminator::Nul)
                     }
-                    Some(DeadCommand::Replay) => Action::ReplayDead(selection),
-                    Some(DeadCommand::Drop(args)) => Action::DropDead(selection, consent(args.yes)),
+                    Some(DeadCommand::Replay) => AdminAction::ReplayDead(selection),
+                    Some(DeadCommand::Drop(args)) => {
+                        AdminAction::DropDead(selection, consent(args.yes))
+                    }
                 }
             }
             Self::History { command, period } => match command {
-                None => Action::SummarizeHistory(period.into()),
+                None => AdminAction::SummarizeHistory(period.into()),
                 Some(command) => command.into_action(period.into()),
             },
-            Self::Logs { text } => Action::PrintLog(text.into_encoded_bytes()),
-            Self::Purge(args) => Action::Purge(consent(args.yes)),
-            Self::Delete(args) => Action::Delete(consent(args.yes)),
+            Self::Logs { text } => AdminAction::PrintLog(text.into_encoded_bytes()),
+            Self::Purge(args) => AdminAction::Purge(consent(args.yes)),
+            Self::Delete(args) => AdminAction::Delete(consent(args.yes)),
         }
     }
 }

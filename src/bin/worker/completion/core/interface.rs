@@ -3,7 +3,7 @@
 
 use super::OnUnknown;
 use crate::observe::{Plan, Snapshot};
-use crate::requests::{Request, WorkerStatus};
+use crate::requests::{WorkerRequest, WorkerStatus};
 use std::time::{Duration, Instant};
 use work_queue::base::Fault;
 
@@ -60,7 +60,7 @@ pub enum Step {
     /// marker is still there after an outage, the broker has not restarted.
     Mark,
     /// Send this request to all workers, and expect no reply.
-    Notify(Request),
+    Notify(WorkerRequest),
     /// Leave a notice for `worker status` that a restarted broker may be holding back delayed tasks. The notice expires
     /// after this duration.
     NoteHold(Duration),

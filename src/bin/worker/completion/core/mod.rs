@@ -43,7 +43,7 @@ pub use settling::OnUnknown;
 pub use warnings::ENDLESS_SENDER_HINT;
 
 use crate::observe::{Disruption, Observation, Plan, REPLY_TIMEOUT, Scope, Snapshot, Workers};
-use crate::requests::Request;
+use crate::requests::WorkerRequest;
 use pace::{
     BACKLOG_SURVEY_INTERVAL, BUSY_REPLY_TIME_PER_WORKER, BUSY_REPLY_TIMEOUT, HOLD_NOTICE_INTERVAL,
     Latest, RECOUNT_LEAD, is_due, poll_interval,
@@ -378,7 +378,7 @@ impl Completion {
             JobState::Finished => {
                 if let Role::Watcher { id: watcher, .. } = self.role {
                     let dead = seen.dead.exact();
-                    let verdict = Request::Finished { watcher, dead };
+                    let verdict = WorkerRequest::Finished { watcher, dead };
                     self.steps.push_back(Step::Notify(verdict));
                 }
                 self.steps.push_back(Step::End(Ok(seen)));

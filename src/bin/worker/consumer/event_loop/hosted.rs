@@ -7,7 +7,7 @@ use crate::consumer::core::{Ack, PeerSurvey};
 use crate::consumer::executor::Executor;
 use crate::consumer::fleet::core::Notice;
 use crate::consumer::slots::{Slots, Suspension};
-use crate::requests::{Request, WorkerState, WorkerStatus};
+use crate::requests::{WorkerRequest, WorkerState, WorkerStatus};
 use rustix::process::{Signal, getpid, kill_process};
 use signal_hook::consts::SIGURG;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&N
 
     move |notice| {
         let Notice::Request {
-            request: Request::Dismiss { target },
+            request: WorkerRequest::Dismiss { target },
             ..
         } = notice
         else {

@@ -9,7 +9,7 @@ use super::Notify;
 use super::core::{Duty, Notice, ReplyAddress, StreamEvent};
 use super::duties::Schedule;
 use super::topology::Topology;
-use crate::requests::Request;
+use crate::requests::WorkerRequest;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -254,7 +254,7 @@ impl Listener {
         if delivery.exchange != Auxiliary::ControlExchange.name(&self.queue) {
             return;
         }
-        let Some(request) = Request::decode(&delivery.body) else {
+        let Some(request) = WorkerRequest::decode(&delivery.body) else {
             return;
         };
 
@@ -265,7 +265,7 @@ impl Listener {
         self.recent_requests.push_front(id.to_owned());
         self.recent_requests.truncate(REMEMBERED_REQUESTS);
 
-        if let Request::Watch {
+        if let WorkerRequest::Watch {
             lacks_stream: true, ..
         } = request
         {

@@ -3,7 +3,7 @@
 use super::ending::{self, Deletion, Errors, Facts, RunEnding, Stop};
 use super::sink::LedgerSink;
 use super::{Origin, kind_of};
-use crate::admin::{self, Action, Consent};
+use crate::admin::{self, AdminAction, Consent};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, with_connection};
 use crate::run::job::ledger::Totals;
@@ -175,7 +175,7 @@ impl Conclusion<'_> {
         match deletion {
             Deletion::Empty => admin::delete_if_empty(config, &mut silent),
             Deletion::Mistyped => {
-                admin::run(Action::Delete(Consent::Given), config, &mut silent).map(|_| true)
+                admin::run(AdminAction::Delete(Consent::Given), config, &mut silent).map(|_| true)
             }
         }
     }

@@ -7,7 +7,7 @@ use super::feed::Feed;
 use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session, count_with_workers};
-use crate::admin::{self, Action, CancelSyntax, CancelTarget, Consent, Selection};
+use crate::admin::{self, AdminAction, CancelSyntax, CancelTarget, Consent, Selection};
 use crate::observe::Leftovers;
 use crate::requests::{self, Client};
 use crate::run::job::broker::{Broker, admin_config, with_connection};
@@ -227,12 +227,12 @@ fn clear_dead_letters(
 
     let mut silent = report.for_thread(Verbosity::Quiet);
     admin::run(
-        Action::DropDead(earlier, Consent::Given),
+        AdminAction::DropDead(earlier, Consent::Given),
         config,
         &mut silent,
     )?;
     admin::run(
-        Action::ReplayDead(Selection::default()),
+        AdminAction::ReplayDead(Selection::default()),
         config,
         &mut silent,
     )?;
@@ -320,7 +320,7 @@ fn stop_earlier_tasks(
     let batch = CancelTarget::Batch(record.batches().latest().to_owned());
     let mut silent = report.for_thread(Verbosity::Quiet);
     match admin::run(
-        Action::Cancel(batch, CancelSyntax::Flag),
+        AdminAction::Cancel(batch, CancelSyntax::Flag),
         config,
         &mut silent,
     ) {
@@ -354,7 +354,7 @@ fn await_hosts(config: &admin::Config, report: &Report) -> Result<bool, Fault> {
 /// Whether every worker replies that it was not started by `worker run`. Such workers do not exit when a run is killed,
 /// so it is pointless to wait for them.
 fn has_only_independent_workers(client: &mut Client) -> bool {
-    let survey = client.broadcast(&requests::Request::Status, REPLY_TIMEOUT);
+    let survey = client.broadcast(&requests::WorkerRequest::Status, REPLY_TIMEOUT);
     survey.is_ok_and(|survey| {
         let is_complete = survey.unreached() == 0 && !survey.is_uncounted;
         is_complete

@@ -3,7 +3,7 @@
 use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session};
-use crate::admin::{self, Action, Selection};
+use crate::admin::{self, AdminAction, Selection};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::destination;
@@ -143,7 +143,7 @@ fn replay_dead_letters(
 
     let mut silent = report.for_thread(Verbosity::Quiet);
     admin::run(
-        Action::ReplayDead(Selection::default()),
+        AdminAction::ReplayDead(Selection::default()),
         &config,
         &mut silent,
     )

@@ -1,7 +1,7 @@
 //! The interface of the `Fleet` state machine: [`Notice`]s go in, [`Action`]s come out.
 
 use crate::consumer::core::{Event, Input};
-use crate::requests::{Reply, Request, TerminatedTask, WorkerStatus};
+use crate::requests::{Reply, TerminatedTask, WorkerRequest, WorkerStatus};
 use std::collections::BTreeSet;
 use work_queue::base::Fault;
 use work_queue::control::stream::{Pause, StreamRecord};
@@ -15,7 +15,7 @@ pub enum Notice {
     Connected,
     Disconnected,
     Request {
-        request: Request,
+        request: WorkerRequest,
         reply_to: Option<ReplyAddress>,
     },
     /// Progress in reading the stream of cancellations and pauses. `generation` increases whenever the reading
@@ -158,7 +158,7 @@ pub enum Outbound {
         reply: Box<Reply>,
     },
     /// Send a request to all workers, expecting no reply.
-    Broadcast(Request),
+    Broadcast(WorkerRequest),
     /// Connect in advance if connecting is slow, because the worker will soon have to send replies.
     Connect,
     /// Close the connection that publishes replies, without waiting for its idle timeout.

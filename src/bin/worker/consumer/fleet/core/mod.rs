@@ -22,7 +22,7 @@ pub use interface::{
 pub(super) use stream::is_permanent;
 
 use crate::consumer::core::Input;
-use crate::requests::Request;
+use crate::requests::WorkerRequest;
 use receipts::Receipts;
 use scarcity::Scarcity;
 use std::collections::VecDeque;
@@ -142,7 +142,7 @@ impl Fleet {
             .is_none_or(|at| self.now >= at + RECOVERY_INTERVAL)
         {
             self.recovered_at = Some(self.now);
-            self.send(Outbound::Broadcast(Request::Recovered));
+            self.send(Outbound::Broadcast(WorkerRequest::Recovered));
         }
     }
 
@@ -155,7 +155,9 @@ impl Fleet {
 
         let is_newly_scarce = self.free(resource);
         if is_newly_scarce {
-            self.send(Outbound::Broadcast(Request::FreeResources { resource }));
+            self.send(Outbound::Broadcast(WorkerRequest::FreeResources {
+                resource,
+            }));
         }
     }
 

@@ -5,15 +5,15 @@ use super::stream_state::StreamState;
 use super::{Action, Fleet, Outbound, PendingReply, ReplyAddress, Settings};
 use crate::completion::core::SMALL_FLEET;
 use crate::consumer::core::{HoldCause, Input};
-use crate::requests::{Reply, Request, Target, WorkerStatus};
+use crate::requests::{Reply, Target, WorkerRequest, WorkerStatus};
 use work_queue::base::Limit;
 
 impl Fleet {
-    pub(super) fn on_request(&mut self, request: Request, reply_to: Option<ReplyAddress>) {
+    pub(super) fn on_request(&mut self, request: WorkerRequest, reply_to: Option<ReplyAddress>) {
         let outcome = match request {
-            Request::Status => Outcome::Applied,
-            Request::Refresh { record } => return self.refresh(record, reply_to),
-            Request::Watch {
+            WorkerRequest::Status => Outcome::Applied,
+            WorkerRequest::Refresh { record } => return self.refresh(record, reply_to),
+            WorkerRequest::Watch {
                 watcher,
                 workers,
                 marker,
@@ -33,34 +33,34 @@ impl Fleet {
                 });
                 Outcome::IfBusy
             }
-            Request::Finished { watcher, dead } => {
+            WorkerRequest::Finished { watcher, dead } => {
                 return self.input(Input::JobFinished { watcher, dead });
             }
-            Request::Recovered => {
+            WorkerRequest::Recovered => {
                 self.recovered_at = Some(self.now);
                 return self.input(Input::PeerRecovered);
             }
-            Request::FreeResources { resource } => {
+            WorkerRequest::FreeResources { resource } => {
                 self.free(resource);
                 return;
             }
-            Request::Concurrency { slots, targets } if self.is_among(&targets) => {
+            WorkerRequest::Concurrency { slots, targets } if self.is_among(&targets) => {
                 self.input(Input::Concurrency(slots));
                 Outcome::Applied
             }
-            Request::Stop { targets } if self.is_among(&targets) => {
+            WorkerRequest::Stop { targets } if self.is_among(&targets) => {
                 self.input(match reply_to {
                     Some(_) => Input::Hold(HoldCause::Stopping, "stopping".to_owned()),
                     None => Input::Drain,
                 });
                 Outcome::Stopping
             }
-            Request::Dismiss { target } if self.is_among(std::slice::from_ref(&target)) => {
+            WorkerRequest::Dismiss { target } if self.is_among(std::slice::from_ref(&target)) => {
                 return self.input(Input::Drain);
             }
-            Request::Concurrency { .. } | Request::Stop { .. } | Request::Dismiss { .. } => {
-                Outcome::Ignored
-            }
+            WorkerRequest::Concurrency { .. }
+            | WorkerRequest::Stop { .. }
+            | WorkerRequest::Dismiss { .. } => Outcome::Ignored,
         };
 
         if let Some(to) = reply_to {

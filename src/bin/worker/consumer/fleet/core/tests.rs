@@ -90,7 +90,7 @@ impl Script {
         }))
     }
 
-    fn request(&mut self, request: Request) -> Vec<String> {
+    fn request(&mut self, request: WorkerRequest) -> Vec<String> {
         let reply_to = Some(ReplyAddress {
             routing_key: String::new(),
             correlation_id: String::new(),
@@ -100,7 +100,7 @@ impl Script {
 
     fn refresh(&mut self) -> Vec<String> {
         let record = "record".to_owned();
-        self.request(Request::Refresh { record })
+        self.request(WorkerRequest::Refresh { record })
     }
 
     /// Waits for the fleet's timer, which must be due after `seconds`.
@@ -269,7 +269,7 @@ fn a_lasting_failure_is_reported_in_replies_until_the_stream_is_read() {
     let mut script = Script::reading(settings());
     script.refresh();
     assert_eq!(script.stream(unreadable(Kind::Queue)), ["Warn"]);
-    assert_eq!(script.request(Request::Status), ["Applied no"]);
+    assert_eq!(script.request(WorkerRequest::Status), ["Applied no"]);
     assert_eq!(
         script.refresh()[..2],
         ["StopFollowing", "Follow(Dedicated)"]
@@ -277,7 +277,7 @@ fn a_lasting_failure_is_reported_in_replies_until_the_stream_is_read() {
     assert_eq!(script.stream(unreadable(Kind::Queue)), ["Ignored no"; 2]);
 
     assert_eq!(script.wait(60), ["Warn", "EndHold(Stream)"]);
-    assert_eq!(script.request(Request::Status), ["Applied no"]);
+    assert_eq!(script.request(WorkerRequest::Status), ["Applied no"]);
     script.refresh();
     script.record(pause());
     assert_eq!(
@@ -300,7 +300,7 @@ fn deleting_the_stream_ends_the_pause() {
 
 #[test]
 fn only_an_addressed_worker_stops_and_only_after_its_reply() {
-    let stop = |target: &str| Request::Stop {
+    let stop = |target: &str| WorkerRequest::Stop {
         targets: vec![target.parse().unwrap()],
     };
     let mut script = Script::up_to_date();
@@ -314,7 +314,7 @@ fn only_an_addressed_worker_stops_and_only_after_its_reply() {
 
 #[test]
 fn a_dismissed_worker_takes_no_more_tasks() {
-    let dismiss = |target: &str| Request::Dismiss {
+    let dismiss = |target: &str| WorkerRequest::Dismiss {
         target: target.parse().unwrap(),
     };
     let mut script = Script::up_to_date();
@@ -325,7 +325,7 @@ fn a_dismissed_worker_takes_no_more_tasks() {
 #[test]
 fn scarce_channels_are_released_for_five_minutes() {
     let mut script = Script::up_to_date();
-    let free = Request::FreeResources {
+    let free = WorkerRequest::FreeResources {
         resource: Limit::Channels,
     };
     assert_eq!(
@@ -349,7 +349,7 @@ fn scarce_channels_are_released_for_five_minutes() {
 #[test]
 fn a_failed_poll_is_no_proof_that_the_stream_is_absent() {
     let mut script = Script::new(settings());
-    script.request(Request::FreeResources {
+    script.request(WorkerRequest::FreeResources {
         resource: Limit::Channels,
     });
     script.on(Notice::Connected);
@@ -379,7 +379,7 @@ fn a_worker_with_no_declare_stays_out_of_the_fleet() {
 #[test]
 fn a_recovery_is_announced_unless_a_peer_has_just_done_that() {
     let mut script = Script::up_to_date();
-    assert_eq!(script.request(Request::Recovered), ["PeerRecovered"]);
+    assert_eq!(script.request(WorkerRequest::Recovered), ["PeerRecovered"]);
     assert_eq!(script.on(Notice::Recovered), [""; 0]);
     script.now += RECOVERY_INTERVAL;
     assert_eq!(script.on(Notice::Recovered), ["Broadcast"]);

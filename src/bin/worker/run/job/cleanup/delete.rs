@@ -1,6 +1,6 @@
 //! Deletes the jobs that the user asks for, whatever their state, and whether or not a broker has their queues.
 
-use crate::admin::{self, Action, Consent};
+use crate::admin::{self, AdminAction, Consent};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{deletion_config, store_of, with_connection};
 use crate::run::job::lookup::{Reach, find_job};
@@ -88,7 +88,7 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
 
     let config = deletion_config(connector, job, report)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
-    match admin::run(Action::Delete(Consent::Given), &config, &mut silent) {
+    match admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent) {
         Err(fault) if !has_no_queue(&fault) => return Err(fault),
         _ => job.remove(lock),
     }
@@ -116,7 +116,7 @@ pub fn delete_queue(
     common: &Common,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
-    let result = admin::run(Action::Delete(consent), config, report);
+    let result = admin::run(AdminAction::Delete(consent), config, report);
     let job =
         store_of(Some(&common.url()), report).and_then(|store| store.find(&config.queue.name));
 
