@@ -47,10 +47,7 @@ fn without_an_index_common_delays_and_those_of_workers_are_found() {
 fn warnings_under_limit<const N: usize>(max_queues: u32, lines: [&str; N]) -> [bool; N] {
     let broker = env::shared();
     let vhost = env::unique("tight");
-    broker.ctl(&["add_vhost", &vhost]);
-    broker.ctl(&["set_permissions", "-p", &vhost, "guest", ".*", ".*", ".*"]);
-    let limits = format!(r#"{{"max-queues": {max_queues}}}"#);
-    broker.ctl(&["set_vhost_limits", "-p", &vhost, &limits]);
+    broker.add_limited_vhost(&vhost, "guest", max_queues);
     let url = broker.url_with("guest:guest", &format!("/{vhost}"));
     let warnings = lines.map(|line| {
         let (name, arguments) = line.split_once(' ').unwrap();
@@ -59,7 +56,7 @@ fn warnings_under_limit<const N: usize>(max_queues: u32, lines: [&str; N]) -> [b
         let ended = env::spawn(command).ended().expect(0);
         ended.stderr.contains("may overlook")
     });
-    broker.ctl(&["delete_vhost", &vhost]);
+    broker.delete_vhost(&vhost);
     warnings
 }
 

@@ -88,7 +88,7 @@ fn dead_letters_survive_fifty_listings_when_quorum_is_the_default_type() {
             (listed.events("dead_letter").len() == 1).then_some(())
         });
     }
-    broker.ctl(&["-q", "delete_vhost", &vhost]);
+    broker.delete_vhost(&vhost);
 }
 
 #[test]

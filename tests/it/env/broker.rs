@@ -132,7 +132,8 @@ impl Broker {
         assert!(output.status.success(), "{verb}: {}", describe(&output));
     }
 
-    /// Runs `rabbitmqctl` on this broker and returns what it printed.
+    /// Runs `rabbitmqctl` on this broker and returns what it printed. A call takes over a second of CPU time, except
+    /// for `eval`, which `scripts/broker` passes directly to the node.
     pub fn ctl(&self, arguments: &[&str]) -> String {
         let output = self.run(&[&["ctl"], arguments].concat());
         assert!(
@@ -169,8 +170,7 @@ impl Broker {
         self.ctl(&["eval", &script]);
     }
 
-    /// Creates users in one `rabbitmqctl` call, as each call takes at least a third of a second.
-    /// `permissions` are what a user may configure, write and read, as regular expressions.
+    /// Creates users. `permissions` are what a user may configure, write and read, as regular expressions.
     pub fn add_users<'a>(&self, users: impl IntoIterator<Item = (&'a str, &'a str, [&'a str; 3])>) {
         let binary = |text: &str| {
             format!(
@@ -199,6 +199,22 @@ impl Broker {
             format!("rabbit_auth_backend_internal:delete_user(<<\"{name}\">>, <<\"tests\">>)")
         });
         self.eval(script);
+    }
+
+    /// Creates a vhost in which `user` may do everything, but which has room for only `max_queues` queues.
+    pub fn add_limited_vhost(&self, name: &str, user: &str, max_queues: u32) {
+        let script = format!(
+            r#"Name = <<"{name}">>, All = <<".*">>, By = <<"tests">>, rabbit_vhost:add(Name, By),
+               ok = rabbit_auth_backend_internal:set_permissions(<<"{user}">>, Name, All, All, All, By),
+               ok = rabbit_vhost_limit:parse_set(Name, <<"{{\"max-queues\":{max_queues}}}">>, By)."#
+        );
+        self.ctl(&["eval", &script]);
+    }
+
+    /// Removes a vhost with its queues.
+    pub fn delete_vhost(&self, name: &str) {
+        let script = format!(r#"rabbit_vhost:delete(<<"{name}">>, <<"tests">>)."#);
+        self.ctl(&["eval", &script]);
     }
 
     fn eval(&self, expressions: impl Iterator<Item = String>) {

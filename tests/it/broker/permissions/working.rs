@@ -136,8 +136,7 @@ fn a_user_who_may_not_publish_can_still_work() {
     admin.declare();
     admin.publish(&["x"]);
     let user = env::unique("reader");
-    broker.ctl(&["-q", "add_user", &user, "pw"]);
-    broker.ctl(&["-q", "set_permissions", &user, "^$", "^$", ".*"]);
+    broker.add_users([(user.as_str(), "pw", ["^$", "^$", ".*"])]);
     // Killing a worker causes a redelivery, which the next worker tries to count.
     let mut doomed = env::worker(broker, &admin.queue, &["--", "sleep", "60"]);
     doomed.event("received");
@@ -153,7 +152,7 @@ fn a_user_who_may_not_publish_can_still_work() {
         .says("warning: there is no queue")
         .says("cannot count redeliveries");
     assert_eq!(ended.events("done").len(), 1);
-    broker.ctl(&["-q", "delete_user", &user]);
+    broker.delete_users([user.as_str()]);
 }
 
 #[test]

@@ -90,9 +90,7 @@ fn queue_and_channel_limits_are_named() {
     let broker = env::shared();
     let name = env::unique("sender-limits");
     broker.add_users([(name.as_str(), "secret", [".*"; 3])]);
-    broker.ctl(&["add_vhost", &name]);
-    broker.ctl(&["set_permissions", "-p", &name, &name, ".*", ".*", ".*"]);
-    broker.ctl(&["set_vhost_limits", "-p", &name, r#"{"max-queues":1}"#]);
+    broker.add_limited_vhost(&name, &name, 1);
     let url = broker.url_with(&format!("{name}:secret"), &format!("/{name}"));
     let start = |program, arguments: &[&str]| {
         let mut command = env::on(program, &url, "q");
@@ -114,7 +112,7 @@ fn queue_and_channel_limits_are_named() {
         .ended()
         .expect(69)
         .says("number of channels");
-    broker.ctl(&["delete_vhost", &name]);
+    broker.delete_vhost(&name);
     broker.delete_users([name.as_str()]);
 }
 
