@@ -8,8 +8,9 @@
 //! - [`consumer`]: consumes tasks and runs them. `consumer::core` makes the decisions, without I/O;
 //!   `consumer::event_loop` carries them out; `consumer::slots` run the commands; `consumer::fleet`
 //!   receives pauses, cancellations and requests.
-//! - [`template`]: placeholders and shell lines, without I/O.
 //! - [`ssh`]: runs workers on other hosts, for `-S`.
+//! - [`output_file`]: the files of `--output`. `output_file::rules` decides what is made and what is deleted.
+//! - [`template`]: placeholders and shell lines, without I/O.
 //! - [`broker`]: starts a private RabbitMQ, for `worker broker` and `worker run`.
 //! - [`helper`]: runs this executable in another role, for `ssh` and `broker`.
 //! - [`login`]: checks whether a broker accepts a login, for `ssh` and `broker`.
@@ -33,6 +34,7 @@ mod helper;
 mod job_control;
 mod login;
 mod observe;
+mod output_file;
 mod requests;
 mod run;
 mod sink;

@@ -47,7 +47,7 @@ use crate::template::Input;
 pub use args::{CommandArgs, WorkerArgs};
 pub use host::concurrency;
 use slots::{CommandConfig, TaskCommand};
-pub use slots::{Target, exported_function, find_program, run_if_watchdog};
+pub use slots::{exported_function, find_program, run_if_watchdog};
 use std::env;
 use std::io::{self, Write as _};
 use work_queue::base::{ExitCode, Fault, Kind, quoted};

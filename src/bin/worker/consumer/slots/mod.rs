@@ -25,7 +25,7 @@ pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
 pub use environment::is_task_variable;
 pub use lookup::{exported_function, find_program};
 pub use output::{LogDir, OutputPlan};
-pub use output_file::Target;
+
 pub use process::suspension::Suspension;
 pub use process::watchdog::run_if_watchdog;
 pub use shell::Shell;

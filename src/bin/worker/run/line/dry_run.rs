@@ -2,7 +2,7 @@
 
 use super::name::Name;
 use super::plan::Plan;
-use crate::consumer::Target;
+use crate::output_file::Target;
 use crate::run::job::outputs::Owners;
 use crate::template::Input;
 use std::env;

@@ -33,7 +33,7 @@ impl<'a> Target<'a> {
         })
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
@@ -52,7 +52,7 @@ impl<'a> Target<'a> {
     }
 
     /// Counts the existing files and directories whose names occur in the task's input.
-    pub(super) fn count_sources(&self) -> usize {
+    pub fn count_sources(&self) -> usize {
         let count = Cell::new(0);
         self.template.any_value(self.body, |name| {
             let exists = fs::symlink_metadata(OsStr::from_bytes(name)).is_ok();
@@ -77,7 +77,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether the input, taken as a file name, is the same file as its output.
-    pub(super) fn is_whole_input(&self) -> bool {
+    pub fn is_whole_input(&self) -> bool {
         let input = Path::new(OsStr::from_bytes(self.body));
         input.file_name() == self.path.file_name()
             && path::absolute(input).ok() == path::absolute(&self.path).ok()

@@ -4,19 +4,13 @@
 //! directory, and a rename commits the result. `tree` syncs and removes what a command has written. The only state is
 //! kept in the name of a staging directory (see `mark`), so a second delivery of a task is harmless.
 
-mod mark;
-mod staging;
-mod target;
-mod tree;
-
-pub use target::Target;
-
 use super::slot::Slot;
 use crate::consumer::core::{CannotRun, ExitStatus, Input};
 use crate::consumer::run_output::RunOutput;
+use crate::output_file::Target;
+use crate::output_file::staging::{self, Commit, Leftover, Staging};
 use crate::template::OutputTemplate;
 use rustix::io::Errno;
-use staging::{Commit, Leftover, Staging};
 use std::path::Path;
 use std::sync::Arc;
 use work_queue::base::escape;

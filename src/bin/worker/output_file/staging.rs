@@ -30,7 +30,7 @@ const EVICTED: &str = "evicted";
 /// task ends and removes the shared parent directory at that moment.
 const MAX_TRIES: usize = 10;
 
-pub(super) enum Commit {
+pub enum Commit {
     Done,
     /// The command has not created the file `{out}`. `instead` is a file that it has created in the same directory, if
     /// any.
@@ -40,7 +40,7 @@ pub(super) enum Commit {
 }
 
 /// Files from a failed attempt to make an `--output` file, which the user must inspect before the task can run again.
-pub(super) enum Leftover {
+pub enum Leftover {
     /// The attempt's temporary directory. It is kept because it may hold the only copy of an input file.
     Kept(PathBuf),
     /// The output file itself, which may be incomplete: a command wrote directly to it instead of to `{out}`, and then
@@ -50,7 +50,7 @@ pub(super) enum Leftover {
 
 /// The temporary directory in which one attempt writes its `--output` file. It is removed on drop, unless the user must
 /// inspect it (see [`Leftover`]).
-pub(super) struct Staging {
+pub struct Staging {
     output: PathBuf,
     directory: PathBuf,
     /// The open handle of the temporary directory. It holds a file lock that shows other attempts at the task that this
@@ -152,7 +152,7 @@ impl Drop for Staging {
 
 /// Looks for files from an earlier attempt that the user must inspect before `output` may be made again. `sources` is
 /// the number of existing files that the task's input names.
-pub(super) fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
+pub fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
     let attempts = list(&attempts_of(output));
     attempts
         .into_iter()
@@ -171,7 +171,7 @@ pub(super) fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
 
 /// Removes the temporary directories of all attempts to make `output`, once `output` is up to date. A directory that
 /// may hold the only copy of an input file is kept.
-pub(super) fn remove_all_attempts(output: &Path, sources: usize) {
+pub fn remove_all_attempts(output: &Path, sources: usize) {
     evict(&attempts_of(output), sources, |_| true);
 }
 
