@@ -140,7 +140,6 @@ fn open<'a>(
         logged: printer.take_logged(),
         sent,
         needs_total: config.results.halt.is_percentage,
-        filter: None,
     })?;
 
     let parts = Components {

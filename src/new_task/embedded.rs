@@ -125,10 +125,8 @@ impl List {
         let config = &self.config;
         let size = self.input.size();
         let group_guard = self.input.group_guard();
-        let chunks = self.input.unread(self.read).read_in_background(Selection {
-            filter: Some(filter),
-            ..Selection::default()
-        });
+        let input = self.input.unread(self.read).filtered(filter);
+        let chunks = input.read_in_background(Selection::default());
         let printer = Printer::open(&config.printer, report);
         let (chunks, printer) = match (chunks, printer) {
             (Ok(chunks), Ok(printer)) => (chunks, printer),

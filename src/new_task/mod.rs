@@ -34,7 +34,7 @@ pub use args::NewTaskArgs;
 pub use counts::ResultCounts;
 pub use embedded::List;
 pub use halt::{Halt, HaltMode};
-pub use input::{CombinedList, Filter, Link, ListRecord, ValueSource};
+pub use input::{CombinedList, Filter, Filtered, Link, ListRecord, Lookahead, ValueSource};
 
 use crate::base::ExitCode;
 use crate::output::Report;

@@ -2,7 +2,7 @@
 
 Rule 8: a run starts no task that was not on its list. Exit code 0 means that every input has succeeded and is in
 the output, with --keep-order in the order of the list. Exit code 1 needs an input that fails. With --output, each final
-name is whole after every call, no whole file is made again, and a finished job leaves nothing else. The same
+name is whole after every call, no whole file is made again without --force, and a finished job leaves nothing else. The same
 holds while `worker --job` works on the job.
 """
 
@@ -32,9 +32,10 @@ echo "$1"
 case $1 in *odd) exit 5 ;; esac
 """
 
-# Writes its file in two halves, and fails or naps between them.
+# Writes an extra file, and then its file in two halves, and fails or naps between them.
 FILE_SCRIPT = """
 echo "$0 $1" >> started
+echo "$1" > "$2.index"
 echo "begin $1" >> "$2"
 case $1 in
 *bad) [ -e fixed ] || exit 3 ;;
@@ -192,10 +193,17 @@ class Run:
 class RunWithFiles(Run):
     """A job with --output."""
 
+    def __init__(self, soak, number):
+        super().__init__(soak, number)
+        self.is_forced = self.random.random() < 0.2
+        self.extra_files = self.random.choice([None, "keep", "delete"])
+
     def command(self):
         line = "set -- {1} {out}" + FILE_SCRIPT.replace("$0", self.name)
         command = self.random.choice([["sh", "-c", FILE_SCRIPT, self.name, "{1}", "{out}"], [line]])
-        return ["--output", "files/{1}", *self.random.choice([[], ["--rate", "200/s"]]), *command]
+        options = self.random.choice([[], ["--rate", "200/s"]]) + ["--force"] * self.is_forced
+        options += ["--extra-files", self.extra_files] if self.extra_files else []
+        return ["--output", "files/{1}", *options, *command]
 
     def files(self):
         return [task for task in self.inputs if (self.folder / "files" / task).exists()]
@@ -203,16 +211,20 @@ class RunWithFiles(Run):
     def call(self, words, stdin="", signals=()):
         whole, starts = {f"{self.name} {task}" for task in self.files()}, len(self.lines("started"))
         result = super().call(words, stdin, signals)
-        if again := whole & set(self.lines("started")[starts:]):
+        again = whole & set(self.lines("started")[starts:])
+        if again and not self.is_forced:
             self.wrong(f"these have started although their files were whole: {sorted(again)[:3]}")
         for task in self.files():
             if self.lines(f"files/{task}") != [f"begin {task}", f"end {task}"]:
                 self.wrong(f"the file of {task} is not whole")
+            if self.extra_files == "keep" and self.lines(f"files/{task}.index") != [task]:
+                self.wrong(f"the file of {task} exists without its extra file")
         return result
 
     def check_success(self):
         found = {path.name for path in (self.folder / "files").iterdir()}
-        if difference := found ^ set(self.inputs):
+        extras = {f"{task}.index" for task in self.inputs if self.extra_files == "keep"}
+        if difference := found ^ (set(self.inputs) | extras):
             self.wrong(f"exit code 0, but these files are missing or left over: {sorted(difference)[:3]}")
         self.figures.update(runs_succeeded=1, runs_with_files=1)
 

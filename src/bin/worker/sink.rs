@@ -185,10 +185,21 @@ pub struct TaskOutcome {
     /// Whether the command was skipped because the input's `--output` file was up to date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_up_to_date: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remark: Option<OutputRemark>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<Failure>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempt: Option<Box<Attempt>>,
+}
+
+/// What a run's summary says about the `--output` file of a successful input.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub enum OutputRemark {
+    /// The file has taken the place of an older version.
+    Replaced,
+    /// The file was up to date, but another command had made it.
+    OtherCommand,
 }
 
 /// The details of a task's last attempt, as `--joblog` records them.

@@ -3,15 +3,16 @@
 use super::combined::{self, CombinedList};
 use super::csv::{self, CsvOptions, CsvReader};
 use super::file::{self, open_list_file, read_error};
+use super::filter::{self, Filter};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords, ListRecord, Reader};
+use super::record::{Chunk, EmptyRecords, Reader};
 use crate::base::{Fault, Kind, escape, spawn};
 use crate::history::pipe_name;
 use crate::new_task::joblog::{LoggedTasks, list_mismatch};
 use crate::new_task::sent_log::SentBodies;
 use crossbeam_channel::{Receiver, Sender, bounded};
-use std::collections::VecDeque;
+
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Cursor, IsTerminal as _, Read};
@@ -87,9 +88,6 @@ impl ListSource {
     }
 }
 
-/// A callback that may add, remove or renumber the records (task bodies) of a list before they are sent.
-pub type Filter = Box<dyn FnMut(&mut VecDeque<ListRecord>) -> Result<(), Fault> + Send>;
-
 /// Which records of a list are sent.
 #[derive(Default)]
 pub struct Selection {
@@ -99,7 +97,6 @@ pub struct Selection {
     pub sent: Option<SentBodies>,
     /// Whether to count the selected records before sending any.
     pub needs_total: bool,
-    pub filter: Option<Filter>,
 }
 
 /// A list of tasks that is open for reading.
@@ -164,6 +161,12 @@ impl TaskList {
     /// Puts `chunk` back, so that the next read returns it.
     pub fn unread(mut self, chunk: Chunk) -> Self {
         self.reader = Box::new(iter::once(Ok(chunk)).chain(self.reader));
+        self
+    }
+
+    /// Lets `filter` change the records of all further chunks.
+    pub fn filtered(mut self, filter: Filter) -> Self {
+        self.reader = filter::apply(self.reader, filter, self.size == 0);
         self
     }
 
@@ -235,9 +238,6 @@ impl TaskList {
         }
         if let Some(sent) = &mut selection.sent {
             sent.skip_sent(&mut chunk);
-        }
-        if let Some(filter) = &mut selection.filter {
-            filter(&mut chunk.records).map_err(io::Error::other)?;
         }
 
         Ok(Some(chunk))

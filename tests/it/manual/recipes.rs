@@ -102,6 +102,21 @@ fn a_failed_task_leaves_no_output_file() {
 }
 
 #[test]
+fn a_pipeline_writes_its_output_file() {
+    for (shell, _) in run("A pipeline that writes a file") {
+        assert_eq!(shell.read("names.sorted"), "a\nb\n");
+    }
+}
+
+#[test]
+fn a_download_continues_a_partial_file() {
+    for (mut shell, _) in run("A download that continues") {
+        assert_eq!(shell.read("data.txt"), shell.read("server/data.txt"));
+        assert_eq!(shell.run("ls").stdout, "data.txt\nserver\n");
+    }
+}
+
+#[test]
 fn the_second_stage_gets_the_output_of_the_first() {
     for (mut shell, _) in run("A two-stage pipeline") {
         delete_queue(&mut shell, "-checksums");

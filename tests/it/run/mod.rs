@@ -56,6 +56,10 @@ mod next_steps;
 
 /// `--output`, whose files are complete or absent.
 mod output_files;
+/// What `--output` deletes, keeps and refuses to replace.
+mod output_safety;
+/// How `--output` knows whether a file is up to date, and `--force`.
+mod output_stamps;
 
 /// Workers that join a running job.
 mod joining;

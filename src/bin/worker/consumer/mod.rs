@@ -119,6 +119,10 @@ fn run_with(
     for hint in args.command.hints() {
         report.warn(&hint);
     }
+    // A run has warned before it started its workers.
+    if let (Some(warning), None) = (args.command.unreplaced_out_warning(), &sink) {
+        report.warn_always(warning);
+    }
 
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {
         return dry_run(command, body.as_encoded_bytes(), report);

@@ -165,17 +165,19 @@ impl<'a> Outcomes<'a> {
             } else {
                 None
             };
-            let is_up_to_date = matches!(
-                event,
+            let (is_up_to_date, remark) = match *event {
                 TaskEvent::Done {
-                    is_up_to_date: true,
+                    is_up_to_date,
+                    remark,
                     ..
-                }
-            );
+                } => (is_up_to_date, remark),
+                _ => (false, None),
+            };
             let outcome = TaskOutcome {
                 position,
                 ending,
                 is_up_to_date,
+                remark,
                 failure,
                 attempt,
             };

@@ -1,8 +1,61 @@
-//! The files of `--output`, which are either complete or absent.
+//! Implements `--output`, which ensures that the output file of an input is either complete or absent.
+//!
+//! Two rules protect the user's files, and `rules` has both as pure functions. An output is made again exactly if its
+//! input files have changed, which its `stamp` shows. What a command has written is deleted only if running the command
+//! again would bring it back, which the `inventory` of its input files shows.
+//!
+//! `target` finds an input's output and gathers the facts for the first rule. An `attempt` lets the command write into
+//! a `staging` directory, and a rename commits the result, after any `extras`. `leftovers` applies the second rule to
+//! the directories of attempts that have ended. The only state is in those directories and in the stamp, so a second
+//! delivery of a task is harmless.
 
+mod attempt;
+mod extras;
+mod file_info;
+mod inventory;
+mod leftovers;
 mod mark;
-pub mod staging;
+mod rules;
+mod staging;
+mod stamp;
 mod target;
 mod tree;
+mod warning;
 
-pub use target::Target;
+#[cfg(test)]
+mod tests;
+
+pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
+pub use extras::ExtraFiles;
+pub use rules::Skip;
+pub use staging::mentions_attempts;
+pub use target::{OutputSettings, Owner, Target, owner_of};
+pub use warning::Warning;
+
+use ring::digest::{SHA256, digest};
+use std::path::Path;
+use work_queue::base::escape;
+
+/// Returns the first 64 bits of the SHA-256 hash of `bytes`.
+fn short_digest(bytes: &[u8]) -> u64 {
+    let hash = digest(&SHA256, bytes);
+    u64::from_be_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default())
+}
+
+/// Returns the digest of the last component of `path`.
+fn name_digest(path: &Path) -> u64 {
+    short_digest(path.file_name().unwrap_or_default().as_encoded_bytes())
+}
+
+/// Returns the directory that has the entry `path`.
+fn parent(path: &Path) -> &Path {
+    match path.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => parent,
+        _ => Path::new("."),
+    }
+}
+
+/// Formats `path` for a message.
+fn shown(path: &Path) -> String {
+    escape(path.as_os_str().as_encoded_bytes())
+}

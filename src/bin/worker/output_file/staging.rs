@@ -1,66 +1,47 @@
 //! The hidden directory in which an attempt writes its output.
 //!
-//! An attempt to make `DIR/NAME` writes `DIR/.wq-DIGEST/ID/NAME`. The digest is that of `NAME`, so a later attempt
-//! finds what a killed attempt has left without listing `DIR`. The ID is a UUID v7, which no other attempt has.
+//! An attempt to make `DIR/NAME` writes `DIR/.wq-DIGEST/ID.MARK/NAME`, and stores its inventory in
+//! `DIR/.wq-DIGEST/ID.inputs`. The digest is that of `NAME`, so a later attempt finds what a killed attempt has left
+//! without listing `DIR`. The ID is a UUID v7, which no other attempt has.
 //!
-//! An attempt that has committed its result *evicts* all other attempts: it removes their directories. An attempt that
-//! has failed evicts only the earlier attempts whose lock is free. A lock may not be visible on other hosts, so an
-//! evicted attempt may still be running. Its directory is therefore renamed before it is emptied, and the attempt
-//! commits nothing from then on.
-//!
-//! The name of an attempt's directory also has an extension (see `mark`), which tells later attempts whether the
-//! directory must be kept. The *sources* of an input are the existing files and directories that the input names.
+//! A running attempt holds a lock on its directory. That lock may not be visible on other hosts, so a directory is
+//! *evicted* by renaming it before it is emptied, and its attempt commits nothing from then on.
 
-use super::mark::{Mark, Stamp};
-use super::tree;
-use ring::digest::{SHA256, digest};
+use super::mark::Mark;
+use super::{name_digest, parent, tree};
+use memchr::memmem;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{self, Path, PathBuf};
 use uuid::Uuid;
 
-/// The extension that one attempt's temporary directory gets while another attempt at the same task deletes it.
+const PREFIX: &str = ".wq-";
+
+/// The number of hexadecimal digits after [`PREFIX`].
+const DIGITS: usize = 16;
+
+/// The extension that one attempt's directory gets while another attempt deletes it.
 const EVICTED: &str = "evicted";
 
-/// The maximum number of tries to create an attempt's temporary directory. A try fails if another attempt at the same
-/// task ends and removes the shared parent directory at that moment.
+/// The extension of an attempt's inventory.
+const INVENTORY: &str = "inputs";
+
+/// The file that appears in the directory of a running attempt when another attempt has committed the output.
+const SUPERSEDED: &str = ".wq-superseded";
+
+/// The maximum number of tries to create an attempt's directory. A try fails if another attempt at the same task ends
+/// and removes the shared parent directory at that moment.
 const MAX_TRIES: usize = 10;
 
-pub enum Commit {
-    Done,
-    /// The command has not created the file `{out}`. `instead` is a file that it has created in the same directory, if
-    /// any.
-    Missing {
-        instead: Option<OsString>,
-    },
-}
-
-/// Files from a failed attempt to make an `--output` file, which the user must inspect before the task can run again.
-pub enum Leftover {
-    /// The attempt's temporary directory. It is kept because it may hold the only copy of an input file.
-    Kept(PathBuf),
-    /// The output file itself, which may be incomplete: a command wrote directly to it instead of to `{out}`, and then
-    /// failed.
-    StrayOutput,
-}
-
-/// The temporary directory in which one attempt writes its `--output` file. It is removed on drop, unless the user must
-/// inspect it (see [`Leftover`]).
-pub struct Staging {
-    output: PathBuf,
+/// The directory of a running attempt.
+pub(super) struct Staging {
     directory: PathBuf,
-    /// The open handle of the temporary directory. It holds a file lock that shows other attempts at the task that this
-    /// attempt is still running. It also keeps the directory's inode number from being reused.
+    /// The open directory. It holds the lock, and keeps the directory's inode number from being reused.
     handle: File,
     path: PathBuf,
-    /// How many of the files that the task's input names existed before the command ran.
-    sources_before: usize,
-    sources_after: usize,
-    older_output: Option<Stamp>,
 }
 
 impl Staging {
@@ -68,22 +49,22 @@ impl Staging {
     /// `output`. `sources` is the number of existing files that the input names.
     pub fn create(output: &Path, sources: usize) -> io::Result<Self> {
         check_replaceable(output)?;
+
         // The path must be absolute, because the command may change its working directory.
-        let output = path::absolute(output)?;
-        let directory = attempts_of(&output).join(Uuid::now_v7().simple().to_string());
-        let directory = Mark::Started(sources).on(&directory);
-        create_attempt(&directory)?;
-        let handle = File::open(&directory).inspect_err(|_| remove_own(&directory, sources))?;
+        let directory = create_marked(output, Mark::Started(sources))?;
+
+        let handle = File::open(&directory).inspect_err(|_| remove(&directory))?;
         let _ = flock(&handle, FlockOperation::NonBlockingLockExclusive);
+
         Ok(Self {
             path: directory.join(output.file_name().unwrap_or_default()),
-            older_output: Stamp::of(&output),
-            sources_before: sources,
-            sources_after: sources,
-            output,
             directory,
             handle,
         })
+    }
+
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Returns the temporary path that the command writes to, which replaces `{out}` in its arguments.
@@ -91,147 +72,149 @@ impl Staging {
         &self.path
     }
 
-    /// Records how many of the files that the task's input names still exist after the command has run.
-    pub fn set_sources(&mut self, sources: usize) {
-        self.sources_after = sources;
-    }
-
-    /// Whether this attempt's temporary directory has been removed, for example by another attempt at the same task. A
-    /// directory that the command has since recreated still counts as removed, because its earlier content is lost.
+    /// Whether the directory has been removed, for example by an attempt on another host. A directory that the command
+    /// has since recreated still counts as removed, because its earlier content is lost.
     pub fn is_evicted(&self) -> bool {
-        let inode = |metadata: io::Result<fs::Metadata>| metadata.ok().map(|it| it.ino());
-        let current = inode(self.directory.symlink_metadata());
-        current.is_none() || current != inode(self.handle.metadata())
+        match (self.directory.symlink_metadata(), self.handle.metadata()) {
+            (Ok(current), Ok(own)) => current.ino() != own.ino(),
+            _ => true,
+        }
     }
 
-    /// Renames the command's result to the output's final name. The content is synced to disk before the rename, and
-    /// the rename is synced before this function returns.
-    pub fn commit(&self) -> io::Result<Commit> {
-        if self.is_evicted() {
-            let text = "{out} was removed with its directory, perhaps by another attempt";
-            return Err(io::Error::other(text));
+    /// Whether another attempt has reported that it has committed the output.
+    pub fn is_superseded(&self) -> bool {
+        self.directory.join(SUPERSEDED).exists()
+    }
+
+    /// Lists what the command has created beside `{out}`, sorted by name.
+    pub fn extra_files(&self) -> io::Result<Vec<PathBuf>> {
+        let mut extras = Vec::new();
+        for entry in fs::read_dir(&self.directory)? {
+            let path = entry?.path();
+            if path != self.path && !path.ends_with(SUPERSEDED) {
+                extras.push(path);
+            }
         }
-        if self.path.symlink_metadata().is_err() {
-            let other = fs::read_dir(&self.directory)?.flatten().next();
-            let instead = other.map(|entry| entry.file_name());
-            return Ok(Commit::Missing { instead });
-        }
-        tree::sync_all(&self.path)?;
-        match tree::replace(&self.path, &self.output) {
-            // Another attempt at the same task has already put a directory at the output path. The failed rename counts
-            // as a success, since an output that is a directory always counts as up to date.
-            Err(_) if self.output.is_dir() => {}
-            replaced => replaced?,
-        }
-        // Remove the temporary directories before the sync, so that the sync also covers their removal.
-        tree::remove(&self.directory);
-        remove_all_attempts(&self.output, self.sources_before);
-        tree::sync(parent(&self.output))?;
-        Ok(Commit::Done)
+
+        extras.sort();
+        Ok(extras)
     }
 }
 
+/// The lock is released explicitly, because a command that another slot is starting may share the handle for a moment.
 impl Drop for Staging {
     fn drop(&mut self) {
-        // A successful `commit` has already removed all temporary directories.
-        if !parent(&self.directory).exists() {
-            return;
-        }
         let _ = flock(&self.handle, FlockOperation::Unlock);
-        // If the output file has changed, the command may have written to it directly and left it incomplete. Record
-        // that in the name of the temporary directory, for later attempts to see. If it was another attempt that
-        // changed the file, the record does no harm, because that attempt removes this directory.
-        let stray = Stamp::of(&self.output).filter(|it| Some(*it) != self.older_output);
-        let may_mark = !self.is_evicted() && !is_precious(&self.directory, self.sources_after);
-        let mark = |stamp| fs::rename(&self.directory, Mark::Stray(stamp).on(&self.directory));
-        if !(may_mark && stray.is_some_and(|stamp| mark(stamp).is_ok())) {
-            remove_own(&self.directory, self.sources_after);
-        }
     }
 }
 
-/// Looks for files from an earlier attempt that the user must inspect before `output` may be made again. `sources` is
-/// the number of existing files that the task's input names.
-pub fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
-    let attempts = list(&attempts_of(output));
-    attempts
-        .into_iter()
-        .find_map(|path| match Mark::of(&path)? {
-            Mark::Started(before) | Mark::Kept(before) => {
-                (before > sources && has_content(&path) && !is_locked(&path)).then(|| {
-                    let kept = Mark::Kept(before).on(&path);
-                    Leftover::Kept(fs::rename(&path, &kept).map_or(path, |()| kept))
-                })
-            }
-            Mark::Stray(stamp) => {
-                (Stamp::of(output) == Some(stamp)).then_some(Leftover::StrayOutput)
-            }
-        })
+/// Creates a directory with this `mark` among the attempts to make `output`, and returns its absolute path.
+pub(super) fn create_marked(output: &Path, mark: Mark) -> io::Result<PathBuf> {
+    let attempts = attempts_of(&path::absolute(output)?);
+    let directory = mark.on(&attempts.join(new_id()));
+
+    create_attempt(&directory)?;
+    Ok(directory)
 }
 
-/// Removes the temporary directories of all attempts to make `output`, once `output` is up to date. A directory that
-/// may hold the only copy of an input file is kept.
-pub fn remove_all_attempts(output: &Path, sources: usize) {
-    evict(&attempts_of(output), sources, |_| true);
-}
-
-/// Removes an attempt's temporary `directory`, and those of earlier attempts that were killed. A directory that may
-/// hold the only copy of an input file is kept.
-fn remove_own(directory: &Path, sources: usize) {
-    if !is_precious(directory, sources) {
-        tree::remove(directory);
-    }
-    evict(parent(directory), sources, |other| {
-        other < directory && !is_locked(other)
-    });
-}
-
-/// Removes the temporary directories in `attempts` for which `is_selected` holds, unless they may hold the only copy of
-/// an input file. Then removes `attempts` itself if it is empty.
-fn evict(attempts: &Path, sources: usize, is_selected: impl Fn(&Path) -> bool) {
-    let has_entries = |error: io::Error| error.kind() != ErrorKind::NotFound;
-    if !fs::remove_dir(attempts).is_err_and(has_entries) {
-        return;
-    }
-    let paths = list(attempts);
-    for path in paths
-        .iter()
-        .filter(|it| is_selected(it) && !is_precious(it, sources))
-    {
-        let evicted = attempts.join(format!("{}.{EVICTED}", Uuid::now_v7().simple()));
-        if fs::rename(path, &evicted).is_ok() {
-            tree::remove(&evicted);
-        }
-    }
-    let _ = fs::remove_dir(attempts);
-}
-
-/// Lists the temporary directories, one per attempt, in the directory `attempts`.
-fn list(attempts: &Path) -> Vec<PathBuf> {
-    if !is_real_directory(attempts) {
+/// Lists the directories of all attempts to make `output`.
+pub(super) fn list(output: &Path) -> Vec<PathBuf> {
+    let attempts = attempts_of(output);
+    if !is_real_directory(&attempts) {
         return Vec::new();
     }
+
     let entries = fs::read_dir(attempts).into_iter().flatten().flatten();
     let paths = entries.map(|entry| entry.path());
-    paths.filter(|it| is_attempt(it)).collect()
+    paths
+        .filter(|path| has_id(path) && is_real_directory(path))
+        .collect()
 }
 
-/// Whether an attempt's temporary `directory` may hold the only copy of an input file, because the command may have
-/// moved the file there. `sources` is the number of files named by the input that still exist.
-fn is_precious(directory: &Path, sources: usize) -> bool {
-    match Mark::of(directory) {
-        Some(Mark::Started(before)) => before > sources && has_content(directory),
-        Some(Mark::Kept(_)) => has_content(directory),
-        Some(Mark::Stray(_)) | None => false,
+pub(super) fn inventory_of(directory: &Path) -> PathBuf {
+    directory.with_extension(INVENTORY)
+}
+
+/// Whether the attempt in `directory` is known to be running.
+pub(super) fn is_locked(directory: &Path) -> bool {
+    let lock = |handle| flock(handle, FlockOperation::NonBlockingLockShared);
+    File::open(directory).is_ok_and(|handle| lock(handle) == Err(Errno::WOULDBLOCK))
+}
+
+/// Whether the command has left any file in an attempt's `directory`.
+pub(super) fn has_files(directory: &Path) -> bool {
+    tree::has_files(directory, &directory.join(SUPERSEDED))
+}
+
+/// Tells the running attempt in `directory` that the output is complete. Evicting that attempt would make its command
+/// fail with a misleading error.
+pub(super) fn supersede(directory: &Path) {
+    let _ = File::create_new(directory.join(SUPERSEDED));
+}
+
+/// Gives an attempt's `directory` another mark, and returns its path afterwards.
+pub(super) fn set_mark(directory: &Path, mark: Mark) -> PathBuf {
+    let marked = mark.on(directory);
+    match fs::rename(directory, &marked) {
+        Ok(()) => marked,
+        Err(_) => directory.to_owned(),
     }
 }
 
-/// Whether `directory` has any entries. A directory that exists but cannot be read is assumed to have some.
-fn has_content(directory: &Path) -> bool {
-    match fs::read_dir(directory) {
-        Ok(mut entries) => entries.next().is_some(),
-        Err(error) => error.kind() != ErrorKind::NotFound,
+/// Removes the `directory` of an attempt that has ended.
+pub(super) fn remove(directory: &Path) {
+    tree::remove(directory);
+    let _ = fs::remove_file(inventory_of(directory));
+}
+
+/// Removes the `directory` of another attempt, which may still be running on another host.
+pub(super) fn evict(directory: &Path) {
+    let evicted = directory.with_file_name(format!("{}.{EVICTED}", new_id()));
+    if fs::rename(directory, &evicted).is_ok() {
+        let _ = fs::remove_file(inventory_of(directory));
+        tree::remove(&evicted);
     }
+}
+
+/// Removes the hidden directory beside `output` if it holds no attempt, and returns whether it is gone.
+pub(super) fn tidy(output: &Path) -> bool {
+    let attempts = attempts_of(output);
+    match fs::remove_dir(&attempts) {
+        Ok(()) => return true,
+        Err(error) if error.kind() == ErrorKind::NotFound => return true,
+        Err(_) if !is_real_directory(&attempts) => return true,
+        Err(_) => {}
+    }
+
+    // An inventory outlasts its directory if the user has deleted the directory, or after a crash. An attempt creates
+    // its directory first, so the inventories are listed first.
+    let entries = fs::read_dir(&attempts).into_iter().flatten().flatten();
+    let mut orphans: Vec<_> = entries.map(|entry| entry.path()).collect();
+    let in_use: Vec<_> = list(output)
+        .iter()
+        .map(|attempt| inventory_of(attempt))
+        .collect();
+    orphans.retain(|path| has_id(path) && *path == inventory_of(path) && !in_use.contains(path));
+
+    for orphan in orphans {
+        let _ = fs::remove_file(orphan);
+    }
+    fs::remove_dir(&attempts).is_ok()
+}
+
+/// Whether `name` is that of a hidden directory of attempts.
+pub(super) fn is_attempts_name(name: &[u8]) -> bool {
+    name.strip_prefix(PREFIX.as_bytes())
+        .is_some_and(|digest| digest.len() == DIGITS && digest.iter().all(u8::is_ascii_hexdigit))
+}
+
+/// Whether `text` has the path of a hidden directory of attempts, or of something inside such a directory.
+pub fn mentions_attempts(text: &[u8]) -> bool {
+    memmem::find_iter(text, PREFIX).any(|start| {
+        let end = start + PREFIX.len() + DIGITS;
+        let ends_name = text.get(end).is_none_or(|next| *next == b'/');
+        ends_name && text.get(start..end).is_some_and(is_attempts_name)
+    })
 }
 
 fn create_attempt(directory: &Path) -> io::Result<()> {
@@ -247,11 +230,13 @@ fn create_attempt(directory: &Path) -> io::Result<()> {
             }
             _ => {}
         }
+
         result = fs::create_dir(directory);
         if !matches!(&result, Err(error) if error.kind() == ErrorKind::NotFound) {
             break;
         }
     }
+
     result.inspect_err(|_| drop(fs::remove_dir(attempts)))
 }
 
@@ -267,101 +252,21 @@ fn check_replaceable(output: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns the hidden directory that holds the temporary directories of all attempts to make `output`. It is named
-/// after a hash, so its name is short however long the output's name is.
-fn attempts_of(output: &Path) -> PathBuf {
-    let name = output.file_name().unwrap_or_default();
-    let hash = digest(&SHA256, name.as_encoded_bytes());
-    let number = u64::from_be_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default());
-    output.with_file_name(format!(".wq-{number:016x}"))
+/// Returns the hidden directory that holds the directories of all attempts to make `output`. It is named after a hash,
+/// so its name is short however long the output's name is.
+pub(super) fn attempts_of(output: &Path) -> PathBuf {
+    output.with_file_name(format!("{PREFIX}{:0DIGITS$x}", name_digest(output)))
 }
 
-fn is_attempt(path: &Path) -> bool {
+pub(super) fn new_id() -> String {
+    Uuid::now_v7().simple().to_string()
+}
+
+fn has_id(path: &Path) -> bool {
     let id = path.file_stem().unwrap_or_default().as_encoded_bytes();
-    Uuid::try_parse_ascii(id).is_ok() && is_real_directory(path)
+    Uuid::try_parse_ascii(id).is_ok()
 }
 
 fn is_real_directory(path: &Path) -> bool {
-    path.symlink_metadata().is_ok_and(|it| it.is_dir())
-}
-
-fn is_locked(directory: &Path) -> bool {
-    let lock = |handle| flock(handle, FlockOperation::NonBlockingLockShared);
-    File::open(directory).is_ok_and(|handle| lock(handle) == Err(Errno::WOULDBLOCK))
-}
-
-fn parent(path: &Path) -> &Path {
-    path.parent().unwrap_or(path)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use tempfile::TempDir;
-
-    fn writing(output: &Path, content: &str) -> Staging {
-        let staging = Staging::create(output, 0).unwrap();
-        fs::write(staging.path(), content).unwrap();
-        staging
-    }
-
-    /// Leaves what an attempt leaves when its worker is killed.
-    fn kill(staging: Staging) -> PathBuf {
-        flock(&staging.handle, FlockOperation::Unlock).unwrap();
-        let path = staging.path().to_owned();
-        std::mem::forget(staging);
-        path
-    }
-
-    fn entries(directory: &TempDir) -> usize {
-        fs::read_dir(directory).unwrap().count()
-    }
-
-    #[test]
-    fn a_failed_attempt_removes_a_killed_attempt_and_spares_a_running_attempt() {
-        let directory = TempDir::new().unwrap();
-        let output = directory.path().join("a");
-        let killed = kill(writing(&output, "half"));
-        let running = writing(&output, "whole");
-        drop(writing(&output, "bad"));
-        assert!(!killed.exists() && !output.exists());
-        assert!(matches!(running.commit(), Ok(Commit::Done)));
-        assert_eq!(fs::read_to_string(&output).unwrap(), "whole");
-        assert_eq!(entries(&directory), 1);
-    }
-
-    #[test]
-    fn an_evicted_attempt_commits_nothing_even_if_its_command_makes_the_directory_again() {
-        let directory = TempDir::new().unwrap();
-        let output = directory.path().join("a");
-        let slow = writing(&output, "first half");
-        assert!(matches!(
-            writing(&output, "whole").commit(),
-            Ok(Commit::Done)
-        ));
-        fs::create_dir_all(parent(slow.path())).unwrap();
-        fs::write(slow.path(), "second half").unwrap();
-        assert!(slow.commit().is_err());
-        drop(slow);
-        assert_eq!(fs::read_to_string(&output).unwrap(), "whole");
-        assert_eq!(entries(&directory), 1);
-    }
-
-    #[test]
-    fn nothing_but_the_directories_of_attempts_is_removed() {
-        let (directory, other) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-        let output = directory.path().join("a");
-        let foreign = other.path().join(Uuid::now_v7().to_string());
-        fs::create_dir(&foreign).unwrap();
-        std::os::unix::fs::symlink(other.path(), attempts_of(&output)).unwrap();
-        assert!(Staging::create(&output, 0).is_err());
-        remove_all_attempts(&output, 0);
-        assert!(foreign.exists());
-
-        let output = directory.path().join("b");
-        let notes = attempts_of(&output).join("notes");
-        fs::create_dir_all(&notes).unwrap();
-        assert!(matches!(writing(&output, "").commit(), Ok(Commit::Done)));
-        assert!(notes.exists());
-    }
+    path.symlink_metadata().is_ok_and(|entry| entry.is_dir())
 }

@@ -1,120 +1,265 @@
-//! The `--output` file of an input, and whether that file is up to date.
+//! The `--output` file of an input, and the facts that decide whether that file is made.
 
+use super::extras::ExtraFiles;
+use super::file_info::{FileInfo, Version, is_older};
+use super::rules::{self, Decision, Facts, Found, Origin};
+use super::stamp::{Role, Stamp};
+use super::{parent, short_digest, shown, tree};
 use crate::template::{OUT_COLUMN, OutputTemplate};
-use std::cell::Cell;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::fs::{self, Metadata};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{self, Path, PathBuf};
+
+use std::path::{Path, PathBuf};
 use work_queue::base::escape;
 
-/// The seconds and nanoseconds of a file's last change.
-type Time = (i64, i64);
+/// The options of `--output`, and what they need to know about the command.
+#[derive(Clone, Debug)]
+pub struct OutputSettings {
+    template: OutputTemplate,
+    pub(super) command_digest: u64,
+    /// Whether the command gets the values from which the output's name is built. If it does not, a column that names
+    /// the output is only a destination, and no input file.
+    passes_name: bool,
+    pub is_forced: bool,
+    pub extra_files: Option<ExtraFiles>,
+}
+
+impl OutputSettings {
+    pub fn new(template: OutputTemplate, command: &[OsString]) -> Self {
+        Self {
+            command_digest: short_digest(command.join("\0".as_ref()).as_encoded_bytes()),
+            passes_name: template.has_placeholders_of(command),
+            template,
+            is_forced: false,
+            extra_files: None,
+        }
+    }
+
+    pub fn template(&self) -> &OutputTemplate {
+        &self.template
+    }
+}
 
 pub struct Target<'a> {
-    template: &'a OutputTemplate,
+    pub(super) settings: &'a OutputSettings,
+    pub(super) path: PathBuf,
+    /// The values of the input that may name files: the whole input, and its columns or fields.
+    names: Vec<PathBuf>,
     body: &'a [u8],
-    path: PathBuf,
+}
+
+/// An existing file or directory that an input names.
+pub(super) struct Source {
+    /// The position of the name among the input's values.
+    pub index: usize,
+    pub path: PathBuf,
+    pub file: FileInfo,
+}
+
+/// The files of one input at one moment.
+pub(super) struct Survey {
+    pub output: Option<FileInfo>,
+    /// The sources other than the output.
+    pub sources: Vec<Source>,
+    /// The names under which the input lists its own output.
+    own_names: Vec<PathBuf>,
+}
+
+impl Survey {
+    /// Returns the input files. Directories do not count, because writing an output into a directory changes its time.
+    pub fn input_files(&self) -> impl Iterator<Item = &Source> {
+        self.sources.iter().filter(|source| source.file.is_file())
+    }
+
+    pub fn input_versions(&self) -> Vec<Version> {
+        self.input_files().map(|input| input.file.version).collect()
+    }
+
+    /// Counts the input's values that name something which exists.
+    pub fn count(&self) -> usize {
+        self.sources.len() + self.own_names.len()
+    }
 }
 
 impl<'a> Target<'a> {
     /// Determines the output file for the input with this `body`. Fails if the input can have no output file.
-    pub fn new(template: &'a OutputTemplate, body: &'a [u8]) -> Result<Self, String> {
+    pub fn new(settings: &'a OutputSettings, body: &'a [u8]) -> Result<Self, String> {
+        let template = &settings.template;
         if template.hides_field(body) {
             return Err(OUT_COLUMN.to_owned());
         }
-        let path = template.path(body)?;
+
         Ok(Self {
-            template,
+            settings,
+            path: template.path(body)?,
+            names: template.named_paths(body),
             body,
-            path,
         })
     }
 
-    pub fn path(&self) -> &Path {
-        &self.path
+    /// Whether the input would succeed without running.
+    pub fn is_skipped(&self) -> bool {
+        matches!(rules::judge(self.facts(&self.survey())), Decision::Skip(_))
     }
 
-    /// Whether the output is up to date: it is a directory, or a file that is at least as new as every input file.
-    ///
-    /// The times of input directories are ignored, because writing the output into such a directory changes its time.
-    pub fn is_up_to_date(&self) -> bool {
-        let Ok(output) = fs::metadata(&self.path) else {
-            return false;
+    /// If the command would read the existing output as its input file, returns to whom that file belongs. The command
+    /// runs in `workdir`.
+    pub fn owner_of_own_input(&self, workdir: &Path) -> Option<Owner> {
+        let is_output = |name: &&PathBuf| {
+            name.file_name() == self.path.file_name()
+                && is_same_entry(&workdir.join(name), &workdir.join(&self.path))
         };
-        let is_newer_file = |name: &[u8]| {
-            let source = fs::metadata(OsStr::from_bytes(name));
-            source.is_ok_and(|it| it.is_file() && is_older(modified(&output), modified(&it)))
-        };
-        output.is_dir() || (output.is_file() && !self.template.any_value(self.body, is_newer_file))
-    }
+        self.names
+            .iter()
+            .filter(is_output)
+            .find(|name| self.is_read(name))?;
 
-    /// Counts the existing files and directories whose names occur in the task's input.
-    pub fn count_sources(&self) -> usize {
-        let count = Cell::new(0);
-        self.template.any_value(self.body, |name| {
-            let exists = fs::symlink_metadata(OsStr::from_bytes(name)).is_ok();
-            count.set(count.get() + usize::from(exists));
-            false
-        });
-        count.get()
+        owner_of(&workdir.join(&self.path))
     }
 
     /// Returns the error message for an input whose output equals, contains or is inside the output of the input at
     /// `position`.
     pub fn conflict_with(&self, position: u64) -> String {
-        let extension = self
-            .path
-            .extension()
-            .map_or(b"out".as_slice(), OsStr::as_bytes);
+        let extension = self.path.extension().unwrap_or(OsStr::new("out"));
         format!(
             "its output `{self}` belongs to input {position}, or one output is inside the other; --output \
              must give each input its own name, for example with `{{}}.{}`, which keeps the input's extension",
-            escape(extension)
+            escape(extension.as_encoded_bytes())
         )
     }
 
-    /// Whether the input, taken as a file name, is the same file as its output.
-    pub fn is_whole_input(&self) -> bool {
-        let input = Path::new(OsStr::from_bytes(self.body));
-        input.file_name() == self.path.file_name()
-            && path::absolute(input).ok() == path::absolute(&self.path).ok()
+    pub(super) fn survey(&self) -> Survey {
+        let mut survey = Survey {
+            output: FileInfo::of(&self.path),
+            sources: Vec::new(),
+            own_names: Vec::new(),
+        };
+
+        for (index, path) in self.names.iter().cloned().enumerate() {
+            let Some(file) = FileInfo::of(&path).or_else(|| FileInfo::of_entry(&path)) else {
+                continue;
+            };
+            let is_same_file = survey
+                .output
+                .is_some_and(|output| output.identity == file.identity);
+            if is_same_file && self.is_output(&path, &file) {
+                survey.own_names.push(path);
+            } else {
+                survey.sources.push(Source { index, path, file });
+            }
+        }
+        survey
+    }
+
+    pub(super) fn facts(&self, survey: &Survey) -> Facts {
+        let mut facts = Facts {
+            found: Found::Nothing,
+            origin: None,
+            is_older_than_input: false,
+            is_input: survey.own_names.iter().any(|name| self.is_read(name)),
+            holds_input: false,
+            is_forced: self.settings.is_forced,
+        };
+        let Some(output) = &survey.output else {
+            return facts;
+        };
+
+        if output.is_file() {
+            facts.found = Found::File;
+        } else if output.is_directory() && tree::is_empty(&self.path) {
+            facts.found = Found::EmptyDirectory;
+        } else if output.is_directory() {
+            facts.found = Found::Directory;
+            facts.holds_input = self.settings.is_forced && self.holds_source(survey);
+        }
+
+        let inputs = survey.input_versions();
+        let is_newer = |input: &Version| is_older(output.version.modified, input.modified);
+        facts.is_older_than_input = inputs.iter().any(is_newer);
+
+        // An output that is a link to an input file has the stamp of that file, if any.
+        let is_link = survey
+            .sources
+            .iter()
+            .any(|source| source.file.identity == output.identity);
+        if !is_link {
+            facts.origin = valid_stamp(&self.path, output).map(|stamp| Origin {
+                inputs: stamp.compare(&inputs),
+                is_same_command: stamp.maker == self.settings.command_digest,
+            });
+        }
+        facts
+    }
+
+    /// Whether replacing the output would replace the file at `name`, which leads to the same `file` as the output. It
+    /// would not if the output is only a link to that file.
+    fn is_output(&self, name: &Path, file: &FileInfo) -> bool {
+        let has_other_names = self.path.is_symlink() || (file.is_file() && file.links > 1);
+        if !has_other_names {
+            return true;
+        }
+
+        let leads_to_output = name
+            .canonicalize()
+            .is_ok_and(|real| is_same_entry(&real, &self.path));
+        leads_to_output || is_same_entry(name, &self.path)
+    }
+
+    /// Whether the command gets the input's value `name`.
+    fn is_read(&self, name: &Path) -> bool {
+        self.settings.passes_name || name.as_os_str().as_encoded_bytes() == self.body
+    }
+
+    fn holds_source(&self, survey: &Survey) -> bool {
+        let Ok(directory) = self.path.canonicalize() else {
+            return false;
+        };
+        let mut sources = survey
+            .sources
+            .iter()
+            .flat_map(|source| source.path.canonicalize());
+        sources.any(|source| source.starts_with(&directory))
     }
 }
 
 impl fmt::Display for Target<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&escape(self.path.as_os_str().as_bytes()))
+        f.write_str(&shown(&self.path))
     }
 }
 
-fn modified(file: &Metadata) -> Time {
-    (file.mtime(), file.mtime_nsec())
+/// To whom an existing file belongs, as far as its stamp shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Owner {
+    /// The file has no valid stamp.
+    User,
+    /// The file was made from no other file, as a download is.
+    Itself,
+    /// The file was made from input files.
+    OtherInput,
 }
 
-/// Whether the modification time `output` is before `source`. Both are compared at the precision of `output`, because a
-/// file system, or a tool that copies its input's time to its output, may cut the time to whole microseconds or
-/// seconds.
-fn is_older(output: Time, source: Time) -> bool {
-    let mut units = [1_000_000_000, 1000].into_iter();
-    let unit = units.find(|unit| output.1 % unit == 0).unwrap_or(1);
-    output < (source.0, source.1 - source.1 % unit)
+/// Returns to whom the file at `path` belongs, or `None` if it does not exist.
+pub fn owner_of(path: &Path) -> Option<Owner> {
+    let file = FileInfo::of(path)?;
+    Some(match valid_stamp(path, &file) {
+        None => Owner::User,
+        Some(stamp) if stamp.inputs.is_empty() => Owner::Itself,
+        Some(_) => Owner::OtherInput,
+    })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Returns the stamp of the output at `path`, unless the `file` has changed since. A directory keeps its stamp, because
+/// its size and time say little about its content.
+fn valid_stamp(path: &Path, file: &FileInfo) -> Option<Stamp> {
+    Stamp::read(path, Role::Output).filter(|stamp| file.is_directory() || stamp.own == file.version)
+}
 
-    #[test]
-    fn a_time_that_a_tool_has_kept_is_not_older() {
-        let source = (7, 123_456_789);
-        for kept in [source, (7, 123_456_000), (7, 0), (8, 0)] {
-            assert!(!is_older(kept, source), "{kept:?}");
-        }
-        for older in [(7, 123_456_788), (7, 123_455_000), (6, 0)] {
-            assert!(is_older(older, source), "{older:?}");
-        }
+/// Whether two paths are spellings of one name in one directory.
+fn is_same_entry(first: &Path, second: &Path) -> bool {
+    if first.file_name() != second.file_name() {
+        return false;
     }
+    let directory = |path| FileInfo::of(parent(path)).map(|directory| directory.identity);
+    directory(first).is_some_and(|identity| Some(identity) == directory(second))
 }

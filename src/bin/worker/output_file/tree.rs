@@ -1,5 +1,8 @@
 //! Syncs, moves and removes what a command has written, which may be a tree with any permissions.
 
+use super::parent;
+use super::staging::new_id;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, File, FileType, Permissions};
 use std::io::{self, ErrorKind};
@@ -22,10 +25,11 @@ pub(super) fn sync_all(root: &Path) -> io::Result<()> {
 
 /// Syncs the content of a file, or the entries of a directory, to disk.
 pub(super) fn sync(path: &Path) -> io::Result<()> {
-    let error = match File::open(path).and_then(|file| file.sync_all()) {
+    let error = match File::open(path).and_then(|file| sync_file(&file)) {
         Ok(()) => return Ok(()),
         Err(error) => error,
     };
+
     match Errno::from_io_error(&error) {
         // Some file systems cannot sync a directory.
         Some(Errno::INVAL | Errno::NOTSUP | Errno::NOSYS) => {}
@@ -36,10 +40,26 @@ pub(super) fn sync(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Syncs `file`. On macOS the standard library asks for `F_FULLFSYNC`, which network file systems refuse.
+fn sync_file(file: &File) -> io::Result<()> {
+    let Err(error) = file.sync_all() else {
+        return Ok(());
+    };
+
+    match Errno::from_io_error(&error) {
+        Some(Errno::INVAL | Errno::NOTSUP | Errno::NOTTY) => Ok(rustix::fs::fsync(file)?),
+        _ => Err(error),
+    }
+}
+
 /// Creates `directory` and its missing parents, so that they survive a power cut.
 pub(super) fn create_directories(directory: &Path) -> io::Result<()> {
-    let missing = directory.ancestors().take_while(|it| !it.exists()).count();
+    let missing = directory
+        .ancestors()
+        .take_while(|ancestor| !ancestor.exists())
+        .count();
     fs::create_dir_all(directory)?;
+
     directory
         .ancestors()
         .skip(1)
@@ -47,11 +67,15 @@ pub(super) fn create_directories(directory: &Path) -> io::Result<()> {
         .try_for_each(sync)
 }
 
-/// Renames the file or directory `from` to `to`, replacing any file at `to`.
+/// Renames the file or directory `from` to `to`, replacing any file or empty directory at `to`.
 pub(super) fn replace(from: &Path, to: &Path) -> io::Result<()> {
     let Err(error) = fs::rename(from, to) else {
         return Ok(());
     };
+    if error.kind() == ErrorKind::IsADirectory {
+        return fs::remove_dir(to).and_then(|()| fs::rename(from, to));
+    }
+
     let Some(directory) = from.symlink_metadata().ok().filter(fs::Metadata::is_dir) else {
         return Err(error);
     };
@@ -66,6 +90,45 @@ pub(super) fn replace(from: &Path, to: &Path) -> io::Result<()> {
         }
         _ => Err(error),
     }
+}
+
+/// Puts `new` in the place of the directory `old`, which moves into the directory that `new` has left.
+pub(super) fn exchange(new: &Path, old: &Path) -> io::Result<()> {
+    if renameat_with(CWD, new, CWD, old, RenameFlags::EXCHANGE).is_ok() {
+        return Ok(());
+    }
+
+    // Not every file system can exchange two names in one step.
+    set_aside(old, parent(new))?;
+    replace(new, old)
+}
+
+/// Moves `path`, if it exists, to a new name in `directory`.
+pub(super) fn set_aside(path: &Path, directory: &Path) -> io::Result<()> {
+    if path.symlink_metadata().is_err() {
+        return Ok(());
+    }
+    replace(path, &directory.join(new_id()))
+}
+
+/// Whether `path` is a directory without entries.
+pub(super) fn is_empty(path: &Path) -> bool {
+    fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
+}
+
+/// Whether there is anything below `root` other than directories and the file `ignored`. A directory that cannot be
+/// read is assumed to have files.
+pub(super) fn has_files(root: &Path, ignored: &Path) -> bool {
+    let walked = walk(root, |path, kind| {
+        if kind.is_dir() {
+            fs::read_dir(path).map(drop)
+        } else if path == ignored {
+            Ok(())
+        } else {
+            Err(ErrorKind::DirectoryNotEmpty.into())
+        }
+    });
+    walked.is_err() && root.exists()
 }
 
 /// Removes the directory `root` as far as possible. Links are not followed.
@@ -87,10 +150,13 @@ fn walk(root: &Path, visit: impl Fn(&Path, FileType) -> io::Result<()>) -> io::R
     let mut pending = vec![(root.to_owned(), root.symlink_metadata()?.file_type())];
     while let Some((path, kind)) = pending.pop() {
         visit(&path, kind)?;
-        let entries = match kind.is_dir().then(|| fs::read_dir(&path)) {
-            None => continue,
-            Some(Err(error)) if error.kind() == ErrorKind::PermissionDenied => continue,
-            Some(entries) => entries?,
+        if !kind.is_dir() {
+            continue;
+        }
+
+        let entries = match fs::read_dir(&path) {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => continue,
+            entries => entries?,
         };
         for entry in entries {
             let entry = entry?;

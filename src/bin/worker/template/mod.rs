@@ -24,7 +24,7 @@ pub use expand::Arguments;
 pub use hints::literal_placeholder_hints;
 pub use hints::log_dir_hint;
 pub use line::{Evaluation, Line};
-pub use output::OUT_COLUMN;
+pub use output::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};
 pub use shell::{ScriptMistake, is_shell, script_mistake};
 pub use surprises::Surprises;

@@ -1,6 +1,7 @@
 //! The template of `--output`, which names the file that each input makes.
 
 use super::parse::{OUT, OutputTemplate, Segment, Syntax};
+use super::path::{Modifier, split_modifier};
 use super::values::{Input, Values};
 use memchr::memmem;
 use std::ffi::OsString;
@@ -10,6 +11,43 @@ use work_queue::base::escape;
 
 pub const OUT_COLUMN: &str = "with --output, `{out}` is the file that the command writes, so no \
     column or field may be named `out`; rename it";
+
+const OUT_WITHOUT_OUTPUT: &str = "without --output, `{out}` is plain text, so every input writes to one \
+    file called `{out}`; name each input's file with --output, as in: --output {}.out";
+
+/// Programs for which an argument `{out}` is text or code.
+const TEXT_PROGRAMS: [&str; 7] = ["echo", "printf", "jq", "yq", "awk", "grep", "sed"];
+
+/// Returns a warning if `command` seems to use `{out}` as a file, although `syntax` has no such placeholder.
+pub fn unreplaced_out_warning(command: &[OsString], syntax: &Syntax) -> Option<&'static str> {
+    if syntax.has_placeholder(b"{out}") {
+        return None;
+    }
+
+    let line = command
+        .join(" ".as_ref())
+        .to_string_lossy()
+        .replace('>', " > ");
+    let mut commands = line.split(['|', ';', '&', '\n']);
+    commands.any(has_out_as_file).then_some(OUT_WITHOUT_OUTPUT)
+}
+
+/// Whether the words of one simple `command` have `{out}` where a file would stand.
+fn has_out_as_file(command: &str) -> bool {
+    let words: Vec<_> = command
+        .split_whitespace()
+        .map(|word| word.trim_matches(['"', '\'']))
+        .collect();
+    let takes_text = words.iter().any(|word| TEXT_PROGRAMS.contains(word));
+
+    words.windows(2).any(|pair| {
+        let has_out = ["{out}", "{out.}", "{out//}"]
+            .iter()
+            .any(|out| pair[1].contains(out));
+        let is_code = pair[1].contains(['$', '(', ')', '"', '\'']);
+        has_out && !is_code && (!takes_text || pair[0] == ">")
+    })
+}
 
 impl OutputTemplate {
     /// Creates the template from `text`. `syntax` is the command's placeholder syntax, without `{out}`.
@@ -27,6 +65,7 @@ impl OutputTemplate {
                 "--output cannot have `{placeholder}`, because that number may belong to another input in the next run"
             ));
         }
+
         if Syntax::WithOutput(self.clone().into()).has_out(&self.text) {
             let text = "--output cannot have `{out}`, which belongs in COMMAND";
             return Some(match self.syntax {
@@ -34,14 +73,15 @@ impl OutputTemplate {
                 _ => text.to_owned(),
             });
         }
-        let has_body = self.syntax.parse(&self.text).iter().any(Segment::is_body);
-        (!has_body).then(|| {
-            format!(
-                "--output `{}` is the same file for all inputs; it needs a placeholder, as in {}.out",
-                escape(&self.text),
-                self.syntax.whole_body()
-            )
-        })
+
+        if self.syntax.parse(&self.text).iter().any(Segment::is_body) {
+            return None;
+        }
+        Some(format!(
+            "--output `{}` is the same file for all inputs; it needs a placeholder, as in {}.out",
+            escape(&self.text),
+            self.syntax.whole_body()
+        ))
     }
 
     /// Returns the output path for the input with this `body`, or the reason why the input has no output.
@@ -56,10 +96,52 @@ impl OutputTemplate {
             .is_ok_and(|values| values.fields().is_some_and(|fields| fields.has_key(OUT)))
     }
 
-    /// Whether `test` holds for `body`, or for any of its columns or JSON fields. Values that are empty or too long for
-    /// a path are skipped.
-    pub fn any_value(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
-        self.syntax.any_path(body, test)
+    /// Returns the values of `body` that may name files: the body itself, and its columns or JSON fields.
+    pub fn named_paths(&self, body: &[u8]) -> Vec<PathBuf> {
+        self.syntax.named_paths(body)
+    }
+
+    /// Whether an input consists of several values.
+    pub fn has_columns(&self) -> bool {
+        match self.syntax {
+            Syntax::Lists { count: 2.., .. } | Syntax::Fields => true,
+            _ => self.syntax.column_separator().is_some(),
+        }
+    }
+
+    /// Whether `command` gets, unchanged, each value of the input from which this template builds its name.
+    pub fn has_placeholders_of(&self, command: &[OsString]) -> bool {
+        let parse = |word: &OsString| self.syntax.parse(word.as_encoded_bytes());
+        let passed: Vec<_> = command.iter().flat_map(parse).collect();
+
+        let mut needed = self
+            .syntax
+            .parse(&self.text)
+            .into_iter()
+            .filter(Segment::is_body);
+        needed.all(|value| {
+            passed
+                .iter()
+                .any(|placeholder| self.passes(placeholder, &value))
+        })
+    }
+
+    /// Whether the command's `placeholder` stands for the whole value of which `needed` is a part.
+    fn passes(&self, placeholder: &Segment, needed: &Segment) -> bool {
+        let is_whole = |modifier: &Modifier| modifier(b"a/b.c") == b"a/b.c";
+        match (placeholder, needed) {
+            (Segment::Body(modifier), Segment::Body(_)) => is_whole(modifier),
+            (Segment::Body(modifier), _) => {
+                is_whole(modifier) && matches!(self.syntax, Syntax::Lists { .. })
+            }
+            (Segment::Column(column, modifier), Segment::Column(other, _)) => {
+                column == other && is_whole(modifier)
+            }
+            (Segment::Field(name), Segment::Field(other)) => {
+                name.eq_ignore_ascii_case(split_modifier(other).0)
+            }
+            _ => false,
+        }
     }
 
     fn values<'a>(&'a self, body: &'a [u8]) -> Result<Values<'a>, String> {
@@ -77,7 +159,6 @@ mod tests {
     use super::*;
     use crate::template::Arguments;
     use crate::template::values::MAX_PATH;
-    use std::cell::RefCell;
 
     fn template(text: &str, syntax: Syntax) -> OutputTemplate {
         OutputTemplate::new(text.as_bytes(), syntax)
@@ -109,6 +190,29 @@ mod tests {
     }
 
     #[test]
+    fn out_without_output_is_reported_only_where_it_stands_for_a_file() {
+        let warns = |line: &str, syntax| unreplaced_out_warning(&[line.into()], &syntax).is_some();
+        for line in [
+            "gzip -c {} >{out} && rm {}",
+            "cp {} {out}",
+            "jq . {} > \"{out}\"",
+            "dd of={out}",
+        ] {
+            assert!(warns(line, Syntax::Standard), "{line}");
+            assert!(!warns(line, Syntax::Fields), "{line}");
+        }
+
+        for line in [
+            "echo {out}",
+            "jq -c '{out}' {}",
+            "cp {} ${out}",
+            "python3 -c 'print(f\"{out}\")'",
+        ] {
+            assert!(!warns(line, Syntax::Standard), "{line}");
+        }
+    }
+
+    #[test]
     fn a_name_must_end_in_a_file_name() {
         let path = |text, body: &str| template(text, Syntax::Standard).path(body.as_bytes());
         assert_eq!(path("{.}/", "a.zip").unwrap().as_os_str(), "a");
@@ -128,12 +232,9 @@ mod tests {
     #[test]
     fn the_body_and_all_its_columns_or_fields_may_name_files() {
         let seen = |syntax, body: &str| {
-            let seen = RefCell::new(Vec::new());
-            template("{}", syntax).any_value(body.as_bytes(), |value| {
-                seen.borrow_mut().push(escape(value));
-                false
-            });
-            seen.into_inner().join("|")
+            let paths = template("{}", syntax).named_paths(body.as_bytes());
+            let names: Vec<_> = paths.iter().map(|path| path.to_str().unwrap()).collect();
+            names.join("|")
         };
         let separator = ",".to_owned();
         assert_eq!(seen(Syntax::Standard, "a,b"), "a,b");

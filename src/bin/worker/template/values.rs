@@ -145,6 +145,19 @@ impl<'a> Values<'a> {
 }
 
 impl Syntax {
+    /// Returns the values of `body` that [`Self::any_path`] tests.
+    pub fn named_paths(&self, body: &[u8]) -> Vec<std::path::PathBuf> {
+        use std::os::unix::ffi::OsStrExt as _;
+        let paths = std::cell::RefCell::new(Vec::new());
+        self.any_path(body, |value| {
+            paths
+                .borrow_mut()
+                .push(std::ffi::OsStr::from_bytes(value).into());
+            false
+        });
+        paths.into_inner()
+    }
+
     /// Whether `test` holds for `body`, or for any of its columns or JSON fields. Values that are empty or too long for
     /// a path are skipped.
     pub fn any_path(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {

@@ -5,9 +5,10 @@ use crate::consumer::slots::{
     CommandConfig, EnvironmentConfig, Mode, Protocol, Shell, TimeLimits, find_program,
     is_task_variable,
 };
+use crate::output_file::{ExtraFiles, OutputSettings};
 use crate::template::{
     Arguments, CommandDisplay, Evaluation, Line, OutputTemplate, ScriptMistake, Syntax,
-    literal_placeholder_hints, script_mistake,
+    literal_placeholder_hints, script_mistake, unreplaced_out_warning,
 };
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueHint};
@@ -80,10 +81,20 @@ pub struct CommandArgs {
     /// COMMAND writes to the temporary path `{out}`, which is renamed to the output file only after COMMAND has
     /// succeeded. So the output file is either complete or absent.
     ///
-    /// A task counts as done without running if its output file exists and no input file is newer. An input file is
+    /// A task counts as done without running if its output file exists and no input file has changed. An input file is
     /// a file whose path is the task's body or one of the body's columns.
     #[arg(long, value_name = "TEMPLATE", requires = "command")]
     output: Option<OsString>,
+
+    /// With --output: make every output file again, even if it is up to date
+    #[arg(long, requires = "what_to_run")]
+    force: bool,
+
+    /// With --output: keep or delete the files that COMMAND writes beside `{out}`
+    ///
+    /// Kept files move beside the output file. Without this option, the files are deleted with a warning.
+    #[arg(long, value_name = "ACTION", requires = "what_to_run")]
+    extra_files: Option<ExtraFiles>,
 
     /// Join the words of COMMAND, and run them in a shell
     #[arg(long = "internal-shell", hide = true, requires = "command")]
@@ -181,6 +192,19 @@ impl CommandArgs {
         Some(OutputTemplate::new(text, self.input_syntax()))
     }
 
+    /// Returns the settings of `--output`, if that option is given.
+    pub fn output_settings(&self) -> Option<OutputSettings> {
+        let mut settings = OutputSettings::new(self.output()?, &self.command);
+        settings.is_forced = self.force;
+        settings.extra_files = self.extra_files;
+        Some(settings)
+    }
+
+    /// Returns a warning if the command seems to write to `{out}` although `--output` is not given.
+    pub fn unreplaced_out_warning(&self) -> Option<&'static str> {
+        unreplaced_out_warning(&self.command, &self.syntax())
+    }
+
     /// Returns how long a persistent command (`--lines`, `--json-lines`) may take to exit after its last task. Returns
     /// zero for any other command.
     pub fn closing_time(&self) -> Duration {
@@ -248,6 +272,7 @@ impl CommandArgs {
             arguments: arguments.to_vec(),
             line,
             is_for_run: false,
+            output: self.output_settings(),
             mode: match self.protocol() {
                 Some(protocol) => Mode::Persistent(protocol),
                 None => Mode::OneShot {
@@ -282,7 +307,12 @@ impl CommandArgs {
     }
 
     fn output_mistake(&self) -> Option<String> {
-        let template = self.output()?;
+        let Some(template) = self.output() else {
+            let is_needless = self.is_given() && (self.force || self.extra_files.is_some());
+            return is_needless
+                .then(|| "--force and --extra-files work only with --output".to_owned());
+        };
+
         if self.protocol().is_some() {
             let text = "--output needs a command per task, so it cannot be used with --lines or --json-lines";
             return Some(text.to_owned());

@@ -1,5 +1,6 @@
 //! How an attempt ended, or why it could not start.
 
+use crate::sink::OutputRemark;
 use crate::stderr::error_line;
 use humantime::format_duration;
 use std::time::Duration;
@@ -87,6 +88,7 @@ pub struct Outcome {
     pub log: Option<String>,
     /// Whether the command was skipped because the task's `--output` file was up to date.
     pub is_up_to_date: bool,
+    pub remark: Option<OutputRemark>,
 }
 
 impl Outcome {
@@ -127,6 +129,7 @@ impl From<ExitStatus> for Outcome {
             unread_for: Duration::ZERO,
             log: None,
             is_up_to_date: false,
+            remark: None,
         }
     }
 }

@@ -4,6 +4,7 @@ use super::delivered_task::DeliveredTask;
 use super::exit_status::{CannotRun, ExitStatus, Outcome};
 use super::policy::Disposition;
 use crate::requests::{Distance, TerminatedTask, WorkerStatus};
+use crate::sink::OutputRemark;
 use crate::sink::{Batches, Halt};
 use std::num::NonZeroU16;
 use std::ops::Range;
@@ -278,6 +279,7 @@ pub enum TaskEvent {
         elapsed: Duration,
         /// Whether the command was skipped because the task's `--output` file was up to date.
         is_up_to_date: bool,
+        remark: Option<OutputRemark>,
     },
     Failed {
         elapsed: Duration,

@@ -75,6 +75,7 @@ impl Worker {
             Disposition::Done => TaskEvent::Done {
                 elapsed,
                 is_up_to_date: outcome.is_up_to_date,
+                remark: outcome.remark,
             },
             _ => TaskEvent::Failed {
                 elapsed,

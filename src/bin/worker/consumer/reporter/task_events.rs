@@ -115,6 +115,7 @@ pub fn fields(job: &DeliveredTask, event: &TaskEvent) -> Fields {
         TaskEvent::Done {
             elapsed,
             is_up_to_date,
+            ..
         } => {
             fields["duration_ms"] = json!(milliseconds(*elapsed));
             if *is_up_to_date {

@@ -67,6 +67,11 @@ impl CommandOutput {
         self.stdout.holds_file() || self.stderr.holds_file()
     }
 
+    /// Drops the stderr that has not been printed yet.
+    pub fn discard_stderr(&mut self) {
+        self.stderr = SpillBuffer::default();
+    }
+
     /// Removes and returns the buffered stdout and stderr, so that they can be printed later.
     pub fn take(&mut self) -> Output {
         Output {

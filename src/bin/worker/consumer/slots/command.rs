@@ -6,10 +6,10 @@ use super::lookup::find_program;
 use super::process::spawn::{Stdio, spawn};
 use super::shell::Shell;
 use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus};
+use crate::output_file::OutputSettings;
 use crate::sink::Tag;
 use crate::template::{
-    Arguments, Input, Invocation, OutputTemplate, Surprises, Suspects, TagTemplate, Unfilled,
-    log_dir_hint,
+    Arguments, Input, Invocation, Surprises, Suspects, TagTemplate, Unfilled, log_dir_hint,
 };
 use rustix::io::Errno;
 use rustix::process::Pid;
@@ -32,6 +32,7 @@ pub struct TaskCommand {
     suspects: Suspects,
     surprises: Option<Surprises>,
     mode: Mode,
+    output: Option<OutputSettings>,
     limits: TimeLimits,
     ok_exit: Vec<u8>,
     environment: Environment,
@@ -80,6 +81,7 @@ impl TaskCommand {
             suspects,
             surprises: surprises.flatten(),
             mode: config.mode,
+            output: config.output,
             limits: config.limits,
             ok_exit: config.ok_exit,
             environment: Environment::new(env::vars_os(), config.environment),
@@ -92,9 +94,13 @@ impl TaskCommand {
         self.protocol().is_some()
     }
 
-    /// Returns the template of `--output`, if that option is given.
-    pub fn output(&self) -> Option<&OutputTemplate> {
-        self.mode.syntax().output()
+    /// Returns the settings of `--output`, if that option is given.
+    pub fn output(&self) -> Option<&OutputSettings> {
+        self.output.as_ref()
+    }
+
+    pub(super) fn is_for_run(&self) -> bool {
+        self.is_for_run
     }
 
     /// Returns how long a command has to exit after the TERM signal, before it is sent KILL.

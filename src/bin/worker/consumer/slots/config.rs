@@ -1,5 +1,6 @@
 //! The settings that determine how commands run.
 
+use crate::output_file::OutputSettings;
 use crate::template::{Line, Syntax};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -13,6 +14,7 @@ pub struct CommandConfig {
     /// `program` is not started directly.
     pub line: Option<Line>,
     pub mode: Mode,
+    pub output: Option<OutputSettings>,
     /// Whether `worker run` has started the worker. Such a worker also warns about inputs that the command may
     /// misread, such as an input that looks like an option.
     pub is_for_run: bool,

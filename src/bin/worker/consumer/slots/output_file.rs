@@ -1,118 +1,157 @@
-//! Implements `--output`, which ensures that the output file of a task is either complete or absent.
-//!
-//! `target` finds the file and decides whether it is up to date. If it is not, the command writes into a `staging`
-//! directory, and a rename commits the result. `tree` syncs and removes what a command has written. The only state is
-//! kept in the name of a staging directory (see `mark`), so a second delivery of a task is harmless.
+//! Runs a slot's command under `--output`, and turns what happened to the file into the attempt's outcome.
 
 use super::slot::Slot;
 use crate::consumer::core::{CannotRun, ExitStatus, Input};
 use crate::consumer::run_output::RunOutput;
-use crate::output_file::Target;
-use crate::output_file::staging::{self, Commit, Leftover, Staging};
-use crate::template::OutputTemplate;
+use crate::output_file::{
+    Attempt, AttemptEnd, CannotStart, CommandEnd, OutputSettings, Skip, Start, Target, Warning,
+};
+use crate::sink::OutputRemark;
 use rustix::io::Errno;
 use std::path::Path;
 use std::sync::Arc;
-use work_queue::base::escape;
 use work_queue::task::{Task, headers};
 
-const IN_PLACE: &str = "an input is skipped because it is its own output, which exists; --output \
-    cannot edit a file in place, so give the result another name or directory";
+const MADE_TWICE: &str = "another attempt has made the same output at the same time; if two calls run this \
+    line, add the second worker with `worker --job NAME` instead, so that each input runs once";
+
+const OTHER_COMMAND: &str = "an output is up to date, but another command has made it; to make such \
+    files again, use --force";
 
 /// Creates the `--output` file of `task`, unless the file is up to date. The closure `run` runs the command, and is
 /// given the temporary path to which the command must write (the placeholder `{out}`).
 pub(super) fn make(
     slot: &Slot,
-    template: &OutputTemplate,
+    settings: &OutputSettings,
     task: &Task,
     run: impl FnOnce(&Path) -> Result<RunOutput, CannotRun>,
 ) -> Result<RunOutput, CannotRun> {
-    let target = match target_of(template, task) {
+    let target = match target_of(settings, task) {
         Ok(target) => target,
         Err(reason) => return Ok(ExitStatus::Impossible(reason).into()),
     };
-    let sources = target.count_sources();
-    if let Some(reason) = describe_leftover(&target, sources) {
-        return Ok(ExitStatus::Impossible(format!("after an earlier attempt, {reason}")).into());
-    }
-    if target.is_up_to_date() {
-        if target.is_whole_input() {
-            slot.note_once(IN_PLACE);
+
+    let mut warnings = Vec::new();
+    let result = match Attempt::start(&target, &mut warnings) {
+        Ok(Start::Skip(skip)) => Ok(skipped(slot, skip)),
+        Ok(Start::Run(attempt)) => {
+            let result = run(attempt.path());
+            finish(slot, *attempt, result, &mut warnings)
         }
-        staging::remove_all_attempts(target.path(), sources);
-        let mut skipped = RunOutput::from(ExitStatus::Exit(0));
-        skipped.outcome.is_up_to_date = true;
-        return Ok(skipped);
-    }
-    let mut staging = match Staging::create(target.path(), sources) {
-        Ok(staging) => staging,
-        Err(error) if is_shortage(&error) => return Err(CannotRun::ForNow(error.to_string())),
-        Err(error) => {
+        Err(CannotStart::Blocked(reason)) => Ok(ExitStatus::Impossible(reason).into()),
+        Err(CannotStart::Disk(error)) if is_shortage(&error) => {
+            Err(CannotRun::ForNow(error.to_string()))
+        }
+        Err(CannotStart::Disk(error)) => {
             let reason = format!("cannot write beside its output `{target}`: {error}");
-            return Ok(ExitStatus::NotStarted(reason).into());
+            Ok(ExitStatus::NotStarted(reason).into())
         }
     };
-    let run = run(staging.path());
-    let sources = target.count_sources();
-    staging.set_sources(sources);
-    let mut run = run?;
-    let status = &mut run.outcome.status;
+
+    for warning in &warnings {
+        print_warning(slot, warning);
+    }
+    result
+}
+
+fn skipped(slot: &Slot, skip: Skip) -> RunOutput {
+    let mut run = RunOutput::from(ExitStatus::Exit(0));
+    run.outcome.is_up_to_date = true;
+
+    if skip == Skip::OtherCommand {
+        run.outcome.remark = Some(OutputRemark::OtherCommand);
+        // A run counts these files in its summary.
+        if !slot.command().is_for_run() {
+            slot.note_once(OTHER_COMMAND);
+        }
+    }
+    run
+}
+
+/// Commits or discards what the command has written, and corrects the command's `result` to match.
+fn finish(
+    slot: &Slot,
+    attempt: Attempt<'_>,
+    result: Result<RunOutput, CannotRun>,
+    warnings: &mut Vec<Warning>,
+) -> Result<RunOutput, CannotRun> {
+    let mut run = match result {
+        Ok(run) => run,
+        Err(cannot_run) => {
+            attempt.finish(CommandEnd::Failed, warnings);
+            return Err(cannot_run);
+        }
+    };
+    let outcome = &mut run.outcome;
+    outcome.stderr = attempt.with_final_names(&outcome.stderr);
+
+    // Never keep the output of an interrupted command: a command that traps TERM may exit with 0 and leave half a file.
     if slot.control().is_interrupted() || slot.was_signalled_with_worker() {
-        // Never keep the output of an interrupted command: a command that traps TERM may exit with 0 and leave half a
-        // file.
-        if *status == ExitStatus::Exit(0) {
-            *status = ExitStatus::Refused("the command was interrupted".to_owned());
+        attempt.finish(CommandEnd::Failed, warnings);
+        if outcome.status == ExitStatus::Exit(0) {
+            outcome.status = ExitStatus::Refused("the command was interrupted".to_owned());
         }
         return Ok(run);
     }
-    if *status == ExitStatus::Exit(0) {
-        if let Some(reason) = commit(&staging, &target) {
-            *status = ExitStatus::Refused(reason);
+
+    let command = match outcome.status {
+        ExitStatus::Exit(0) => CommandEnd::Succeeded,
+        _ => CommandEnd::Failed,
+    };
+    match attempt.finish(command, warnings) {
+        AttemptEnd::Created => {}
+        AttemptEnd::Replaced => outcome.remark = Some(OutputRemark::Replaced),
+        AttemptEnd::Superseded => {
+            outcome.status = ExitStatus::Exit(0);
+            slot.note_once(MADE_TWICE);
+            // An attempt on another host may have removed this attempt's directory, which causes misleading errors.
+            if command == CommandEnd::Failed {
+                run.output.discard_stderr();
+            }
         }
-    }
-    // Count a failure as success if a concurrent attempt at the same task has completed the output file. The other
-    // attempt has then removed this attempt's temporary directory, which can make the command fail with any error.
-    if *status != ExitStatus::Exit(0) && staging.is_evicted() && target.is_up_to_date() {
-        *status = ExitStatus::Exit(0);
-    }
-    drop(staging);
-    if *status != ExitStatus::Exit(0) {
-        if let Some(reason) = describe_leftover(&target, sources) {
-            *status = ExitStatus::Impossible(format!("{}; {reason}", status.describe()));
+        AttemptEnd::Failed { reason, obstacle } => {
+            if let Some(reason) = reason {
+                outcome.status = ExitStatus::Refused(reason);
+            }
+            if let Some(obstacle) = obstacle {
+                outcome.status =
+                    ExitStatus::Impossible(format!("{}; {obstacle}", outcome.status.describe()));
+            }
         }
     }
     Ok(run)
 }
 
+fn print_warning(slot: &Slot, warning: &Warning) {
+    let count = slot.count_warning(warning.into());
+    if count < warning.limit() || count == 1 {
+        slot.outbox().warn_always(warning.to_string());
+    } else if count == warning.limit() {
+        slot.outbox().warn_always(format!(
+            "{warning}; further warnings of this kind are left out"
+        ));
+    }
+}
+
 /// Returns an error message if `task` must not run because `worker run --output` has found that it would write the same
 /// file as another input. This function is for workers that were started without `--output`.
 pub(super) fn conflict(task: &Task) -> Option<String> {
-    let position = headers::count(task, headers::SAME_OUTPUT_AS);
-    (position > 0)
-        .then(|| format!("under the --output of its run, its output belongs to input {position}"))
-}
-
-/// Describes any files that an earlier attempt to make `target` has left for the user to inspect. No further attempt
-/// may run until the user has dealt with them.
-fn describe_leftover(target: &Target<'_>, sources: usize) -> Option<String> {
-    Some(match staging::find_leftover(target.path(), sources)? {
-        Leftover::Kept(directory) => format!(
-            "its input file is gone, so what the command wrote is kept in `{}`",
-            escape(directory.as_os_str().as_encoded_bytes())
-        ),
-        Leftover::StrayOutput => format!(
-            "`{target}` may be incomplete, because the command wrote that file instead of {{out}}; \
-             move it away or delete it"
-        ),
-    })
+    match headers::count(task, headers::SAME_OUTPUT_AS) {
+        0 => None,
+        position => Some(format!(
+            "under the --output of its run, its output belongs to input {position}"
+        )),
+    }
 }
 
 /// Tells the event loop whether `task` would start a process, or be skipped because its `--output` file is up to date.
 /// The event loop needs to know because a skipped task does not count toward `--rate`.
 pub(super) fn report_check(slot: &Slot, task: Arc<Task>) {
-    let needs_process = slot.command().output().is_none_or(|template| {
-        target_of(template, &task).is_ok_and(|target| !target.is_up_to_date())
-    });
+    let needs_process = match slot.command().output() {
+        Some(settings) => target_of(settings, &task).is_ok_and(|target| !target.is_skipped()),
+        None => true,
+    };
+
     slot.outbox().input(Input::OutputChecked {
         task,
         needs_process,
@@ -121,28 +160,11 @@ pub(super) fn report_check(slot: &Slot, task: Arc<Task>) {
 
 /// Returns the output file of `task`. Fails if the task has no valid output name, or if its output belongs to another
 /// input.
-fn target_of<'a>(template: &'a OutputTemplate, task: &'a Task) -> Result<Target<'a>, String> {
-    let target = Target::new(template, task.item())?;
+fn target_of<'a>(settings: &'a OutputSettings, task: &'a Task) -> Result<Target<'a>, String> {
+    let target = Target::new(settings, task.item())?;
     match headers::count(task, headers::SAME_OUTPUT_AS) {
         0 => Ok(target),
         position => Err(target.conflict_with(position)),
-    }
-}
-
-/// Moves the command's result to the output's final name. Returns the reason if that fails, and `None` on success.
-fn commit(staging: &Staging, target: &Target<'_>) -> Option<String> {
-    match staging.commit() {
-        Ok(Commit::Done) => None,
-        Ok(Commit::Missing { instead: None }) => {
-            Some("the command succeeded, but did not create {out}".to_owned())
-        }
-        Ok(Commit::Missing {
-            instead: Some(name),
-        }) => Some(format!(
-            "the command succeeded, but created `{}` instead of {{out}}",
-            escape(name.as_encoded_bytes())
-        )),
-        Err(error) => Some(format!("cannot store its output `{target}`: {error}")),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Input};
 use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{OutputStream, RunOutput};
 use rustix::process::Signal;
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -43,7 +43,8 @@ pub(super) struct Shared {
     outbox: Outbox,
     has_replied: AtomicBool,
     has_read_stdin: AtomicBool,
-    printed_warnings: Mutex<HashSet<&'static str>>,
+    /// How often each warning has applied.
+    warnings: Mutex<HashMap<&'static str, u64>>,
 }
 
 impl Shared {
@@ -57,7 +58,7 @@ impl Shared {
             outbox,
             has_replied: AtomicBool::new(false),
             has_read_stdin: AtomicBool::new(false),
-            printed_warnings: Mutex::default(),
+            warnings: Mutex::default(),
         }
     }
 }
@@ -111,11 +112,19 @@ impl Slot {
     }
 
     pub fn has_warned(&self, text: &'static str) -> bool {
-        lock(&self.shared.printed_warnings).contains(text)
+        lock(&self.shared.warnings).contains_key(text)
     }
 
     fn is_new_warning(&self, text: &'static str) -> bool {
-        lock(&self.shared.printed_warnings).insert(text)
+        self.count_warning(text) == 1
+    }
+
+    /// Notes that the warning with this `key` applies once more, and returns how often it has applied in any slot.
+    pub fn count_warning(&self, key: &'static str) -> u64 {
+        let mut warnings = lock(&self.shared.warnings);
+        let count = warnings.entry(key).or_default();
+        *count += 1;
+        *count
     }
 
     /// Whether the worker is stopping, so that it waits only for its running tasks.

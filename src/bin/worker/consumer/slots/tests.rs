@@ -15,6 +15,7 @@ pub(super) fn command_config(command: &[&str], syntax: Syntax) -> CommandConfig 
         program: command[0].into(),
         arguments: command[1..].iter().map(Into::into).collect(),
         line: None,
+        output: None,
         is_for_run: false,
         mode: Mode::OneShot {
             syntax,

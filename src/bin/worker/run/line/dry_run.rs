@@ -4,7 +4,8 @@ use super::name::Name;
 use super::plan::Plan;
 use crate::output_file::Target;
 use crate::run::job::outputs::Owners;
-use crate::template::Input;
+use crate::template::{CommandDisplay, Input};
+use std::collections::VecDeque;
 use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
@@ -20,47 +21,61 @@ pub fn print_commands(
 ) -> anyhow::Result<ExitCode> {
     let command = &plan.worker.command;
     let display = command.display()?;
-    let mut outputs = command
-        .output()
-        .map(|template| (Owners::new(template.clone()), template));
-    let sees_outputs = outputs.is_some() && enter_workdir(plan);
-    let is_terminal = io::stdout().is_terminal();
 
-    for record in records {
-        let mut record = record?;
-        let number = record.number;
-        let unfit = |why| Fault::new(Kind::Other, format!("input {number}: {why}"));
-
-        if let Some((owners, template)) = &mut outputs {
-            owners.claim(&mut record);
-            let target = Target::new(template, &record.body).map_err(unfit)?;
-            if let Some(owner) = record.same_output_as {
-                return Err(unfit(target.conflict_with(owner.get())).into());
-            }
-            if sees_outputs && target.is_up_to_date() {
-                continue;
-            }
+    let Some(settings) = command.output_settings() else {
+        for record in records {
+            print_command(&display, &record?)?;
         }
+        return Ok(ExitCode::DONE);
+    };
 
-        let input = Input {
-            body: &record.body,
-            number: Some(number),
-            slot: 0,
-        };
-        let text = display.line(input).map_err(unfit)?;
+    let sees_outputs = enter_workdir(plan);
+    let mut owners = Owners::new(settings.clone(), Path::new("."));
+    let mut records = records.fuse();
+    while let Some(record) = records.next() {
+        let mut group = VecDeque::from([record?]);
+        if owners.may_replace_later_input(&group[0]) {
+            group.extend(records.by_ref().collect::<Result<Vec<_>, _>>()?);
+        }
+        owners.claim_all(&mut group);
 
-        for line in text.split(|byte| *byte == b'\n') {
-            // Control characters are escaped on a terminal. Elsewhere they stay, because a shell may run this output.
-            let written = if is_terminal {
-                writeln!(io::stdout(), "{}", escape(line))
-            } else {
-                io::stdout().write_all(&[line, b"\n"].concat())
-            };
-            written.map_err(|error| stdout_fault(&error))?;
+        for record in &group {
+            let target = Target::new(&settings, &record.body).map_err(|why| unfit(record, &why))?;
+            if let Some(owner) = record.same_output_as {
+                return Err(unfit(record, &target.conflict_with(owner.get())).into());
+            }
+            if !(sees_outputs && target.is_skipped()) {
+                print_command(&display, record)?;
+            }
         }
     }
 
     Ok(ExitCode::DONE)
+}
+
+fn print_command(display: &CommandDisplay, record: &ListRecord) -> Result<(), Fault> {
+    let input = Input {
+        body: &record.body,
+        number: Some(record.number),
+        slot: 0,
+    };
+    let text = display.line(input).map_err(|why| unfit(record, &why))?;
+
+    let is_terminal = io::stdout().is_terminal();
+    for line in text.split(|byte| *byte == b'\n') {
+        // Control characters are escaped on a terminal. Elsewhere they stay, because a shell may run this output.
+        let written = if is_terminal {
+            writeln!(io::stdout(), "{}", escape(line))
+        } else {
+            io::stdout().write_all(&[line, b"\n"].concat())
+        };
+        written.map_err(|error| stdout_fault(&error))?;
+    }
+    Ok(())
+}
+
+fn unfit(record: &ListRecord, why: &str) -> Fault {
+    Fault::new(Kind::Other, format!("input {}: {why}", record.number))
 }
 
 /// Changes to the directory in which the commands would run, and returns whether this machine has that directory.

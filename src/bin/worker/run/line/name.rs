@@ -13,6 +13,7 @@ pub enum Name {
     Concurrency,
     Csv,
     Env,
+    ExtraFiles,
     FatalExit,
     Fields,
     File,

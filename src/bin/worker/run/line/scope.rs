@@ -22,7 +22,7 @@ const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::Tasks,
         "concurrency rate prefetch max-load min-memory max-tasks grace workdir env \
-         body-as-code pass-url process-slot-var log-dir metrics internal-hosted \
+         body-as-code force extra-files pass-url process-slot-var log-dir metrics internal-hosted \
          ok-exit fatal-exit timeout kill-after on-failure retries backoff backoff-max \
          circuit-breaker max-redeliveries",
     ),

@@ -115,6 +115,8 @@ impl Summary<'_> {
         let restarted = self.observed.restarted.as_ref();
         let further = [
             ("up_to_date", self.observed.tally.up_to_date),
+            ("replaced", self.observed.tally.replaced),
+            ("from_other_command", self.observed.tally.from_other_command),
             ("done_by_others", self.by_others),
             ("restarted", restarted.map_or(0, |inputs| inputs.count)),
         ];
@@ -285,6 +287,8 @@ impl Summary<'_> {
             let inputs = counted(count, "input");
             lines.push(format!("{inputs} succeeded only after a retry"));
         }
+        lines.extend(self.observed.tally.output_remarks());
+
         if let count @ 1.. = self.by_others {
             lines.push(format!("other workers did {}", counted(count, "input")));
         }

@@ -1,6 +1,7 @@
 //! Counts the outcomes that the workers of this call have reported. The ledger counts those of the whole job.
 
-use crate::sink::{Ending, HostFates, TaskOutcome};
+use crate::sink::{Ending, HostFates, OutputRemark, TaskOutcome};
+use work_queue::base::counted;
 use work_queue::new_task::ResultCounts;
 
 #[derive(Clone, Default)]
@@ -9,6 +10,10 @@ pub struct Tally {
     pub done: u64,
     /// The number of inputs that count as successes without having run, because their `--output` file was up to date.
     pub up_to_date: u64,
+    /// How many of the files that were up to date another command had made.
+    pub from_other_command: u64,
+    /// The number of `--output` files that have taken the place of an older version.
+    pub replaced: u64,
     pub failed: u64,
     /// The number of inputs that were given up although no attempt has failed here.
     pub abandoned: u64,
@@ -24,6 +29,30 @@ impl Tally {
             Ending::Dead | Ending::Discarded => &mut self.abandoned,
         };
         *counter += 1;
+
+        match outcome.remark {
+            Some(OutputRemark::Replaced) => self.replaced += 1,
+            Some(OutputRemark::OtherCommand) => self.from_other_command += 1,
+            None => {}
+        }
+    }
+
+    /// Returns what a summary says about the files of `--output`.
+    pub fn output_remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        match self.replaced {
+            0 => {}
+            1 => remarks.push("1 file was replaced".to_owned()),
+            count => remarks.push(format!("{count} files were replaced")),
+        }
+
+        if self.from_other_command > 0 {
+            let files = counted(self.from_other_command, "skipped file");
+            remarks.push(format!(
+                "another command made {files} (--force makes them again)"
+            ));
+        }
+        remarks
     }
 
     /// Returns the counts that `--halt` compares with its threshold.

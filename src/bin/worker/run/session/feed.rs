@@ -1,5 +1,6 @@
 //! A list whose inputs get their positions in the job as they are read.
 
+use super::partial_files::PartialFiles;
 use super::review::Review;
 use super::sink::LedgerSink;
 use crate::consumer::CommandArgs;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{iter, mem};
 use work_queue::base::{Fault, Kind};
-use work_queue::new_task::{Filter, List, ListRecord, NewTaskArgs};
+use work_queue::new_task::{Filter, Filtered, List, ListRecord, Lookahead, NewTaskArgs};
 use work_queue::output::{Report, Verbosity};
 
 /// The limits, in inputs and in bytes, on how much of an input list is read ahead to decide which job it continues.
@@ -41,6 +42,7 @@ pub struct Feed {
     peeked: VecDeque<ListRecord>,
     matcher: Matcher,
     review: Review,
+    partial_files: PartialFiles,
     /// The number of inputs that the job had before it got this input list.
     inputs_before: u64,
     /// The inputs that have been read and given their positions in the job, but have not been sent yet.
@@ -93,6 +95,7 @@ impl OpenList {
             inputs_before: matcher.inputs(),
             matcher,
             review,
+            partial_files: PartialFiles::default(),
             ahead: VecDeque::new(),
         }
     }
@@ -173,6 +176,7 @@ impl Feed {
             return self.matcher.check_end().map(|()| None).map_err(refusal);
         };
 
+        self.partial_files.leave_out(&mut records, report);
         let count = records.len();
         let assigned = self
             .matcher
@@ -216,6 +220,7 @@ impl Feed {
             mut matcher,
             mut ahead,
             review,
+            mut partial_files,
             inputs_before,
             ..
         } = self;
@@ -224,8 +229,8 @@ impl Feed {
             list.pass_as_arguments();
         }
         let outputs = command
-            .output()
-            .map(|template| Outputs::open(job, template));
+            .output_settings()
+            .map(|settings| Outputs::open(job, settings));
         let mut outputs = outputs.transpose()?;
 
         let inputs = Arc::new(AtomicU64::new(inputs_before));
@@ -233,7 +238,9 @@ impl Feed {
         let job = job.clone();
         let report = report.for_thread(Verbosity::Normal);
 
-        let filter = move |records: &mut VecDeque<ListRecord>| {
+        let mut is_holding = false;
+        let filter = move |records: &mut VecDeque<ListRecord>, lookahead| {
+            partial_files.leave_out(records, &report);
             matcher
                 .assign(records, &mut review.observer())
                 .map_err(refusal)?;
@@ -243,6 +250,13 @@ impl Feed {
             }
 
             if let Some(outputs) = &mut outputs {
+                let is_doubtful = |record| outputs.may_replace_later_input(record);
+                is_holding = lookahead == Lookahead::Allowed
+                    && (is_holding || records.iter().any(is_doubtful));
+                if is_holding {
+                    ahead = mem::take(records);
+                    return Ok(Filtered::Held);
+                }
                 outputs.claim(records)?;
             }
             let recorded = digests.append(&matcher.take_new());
@@ -259,7 +273,7 @@ impl Feed {
             if let Some(sink) = &sink {
                 sink.admit(records, &matcher.take_removed());
             }
-            Ok(())
+            Ok(Filtered::Passed)
         };
 
         Ok((list, Box::new(filter), inputs))

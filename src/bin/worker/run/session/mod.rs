@@ -13,6 +13,7 @@ mod feed;
 mod halting;
 mod later_list;
 pub(super) mod long_form;
+mod partial_files;
 pub(super) mod resume;
 mod review;
 mod sending;

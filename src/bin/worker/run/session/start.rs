@@ -81,6 +81,10 @@ pub fn prepare(request: &Request, report: &Report) -> Result<(Plan, Record), Fau
     for text in &plan.warnings {
         report.warn(text);
     }
+    if let Some(warning) = plan.worker.command.unreplaced_out_warning() {
+        report.warn_always(warning);
+    }
+
     if !request.is_dry_run {
         plan.worker.check_program()?;
     }

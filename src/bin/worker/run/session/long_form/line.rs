@@ -5,7 +5,7 @@ use crate::run::job::record::Record;
 use crate::run::job::record::source::Source;
 use crate::run::job::record::word::display;
 use crate::run::job::store::Job;
-use crate::run::line::name::{Name, is_among, is_internal};
+use crate::run::line::name::{Name, is_among, is_internal, is_one_of};
 use crate::run::line::request::Request;
 use work_queue::base::{Fault, escape};
 use work_queue::cli::Common;
@@ -59,6 +59,22 @@ pub fn completed(request: &Request, record: &Record) -> Request {
     request.given.extend(inherited);
     request.output.keeps_order |= record.keep_order && !request.output.is_json;
     request.words.splice(..0, work.command);
+    request
+}
+
+/// Gives a corrected command that writes to `{out}` the `--output` of the job's `record`, unless the `request` has its
+/// own.
+pub fn with_output_of(request: &Request, record: &Record) -> Request {
+    let mut request = request.clone();
+    let has_out = |word: &std::ffi::OsString| word.to_string_lossy().contains("{out");
+    if Name::Output.is_in(&request.given) || !request.words.iter().any(has_out) {
+        return request;
+    }
+
+    let mut inherited = record.work().options;
+    inherited.retain(|option| is_one_of(option, &[Name::Output, Name::ExtraFiles]));
+    inherited.retain(|option| !is_among(option, &request.given));
+    request.given.extend(inherited);
     request
 }
 

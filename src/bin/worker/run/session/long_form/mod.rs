@@ -58,7 +58,8 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
             return resume::resume(request, common, report);
         }
         Some(job) if !request.has_command() => line::completed(request, &job.record),
-        _ => request.clone(),
+        Some(job) => line::with_output_of(request, &job.record),
+        None => request.clone(),
     };
     if name.is_none() {
         first_word::check(request)?;

@@ -1,0 +1,361 @@
+//! One attempt to make an output: the checks before the command starts, and the commit or the cleanup after it.
+
+use super::extras::{ExtraFiles, Extras};
+use super::file_info::FileInfo;
+use super::inventory::Inventory;
+use super::leftovers::{self, Leftovers, Obstacle};
+use super::mark::Mark;
+use super::rules::{self, Decision, Disposal, Facts, Found, Refusal, Remains, Skip};
+use super::staging::{self, Staging};
+use super::stamp::{Role, Stamp};
+use super::target::{Survey, Target};
+use super::warning::Warning;
+use super::{parent, shown, tree};
+use memchr::memmem;
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub enum Start<'a> {
+    Skip(Skip),
+    Run(Box<Attempt<'a>>),
+}
+
+pub enum CannotStart {
+    /// The input cannot run until the user has acted, for this reason.
+    Blocked(String),
+    /// The attempt's directory cannot be created.
+    Disk(io::Error),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum CommandEnd {
+    Succeeded,
+    Failed,
+}
+
+pub enum AttemptEnd {
+    Created,
+    Replaced,
+    /// Another attempt has completed the output in the meantime.
+    Superseded,
+    Failed {
+        /// Why the output of a successful command was not committed.
+        reason: Option<String>,
+        /// What the user must deal with before the input can run again.
+        obstacle: Option<String>,
+    },
+}
+
+pub struct Attempt<'a> {
+    target: &'a Target<'a>,
+    staging: Staging,
+    leftovers: Leftovers,
+    inventory: Inventory,
+    before: Survey,
+    /// What had the output's name when the attempt started, and when that directory entry was modified.
+    found: Found,
+    found_time: Option<i128>,
+}
+
+impl<'a> Attempt<'a> {
+    /// Decides whether the command must run for `target`, and if so, prepares its directory. The caller must
+    /// [`finish`](Self::finish) the attempt.
+    pub fn start(
+        target: &'a Target<'a>,
+        warnings: &mut Vec<Warning>,
+    ) -> Result<Start<'a>, CannotStart> {
+        let before = target.survey();
+        let leftovers = Leftovers::inspect(target, &before, warnings).map_err(|obstacle| {
+            CannotStart::Blocked(format!("after an earlier attempt, {obstacle}"))
+        })?;
+
+        let facts = target.facts(&before);
+        match rules::judge(facts) {
+            Decision::Make => {}
+            Decision::Refuse(refusal) => {
+                return Err(CannotStart::Blocked(explain(refusal, target)));
+            }
+            Decision::Skip(skip) => {
+                warnings.extend(warning_for(skip, target));
+                leftovers.remove();
+                staging::tidy(&target.path);
+                return Ok(Start::Skip(skip));
+            }
+        }
+
+        let staging = Staging::create(&target.path, before.count()).map_err(CannotStart::Disk)?;
+        let inventory = match Inventory::take(&before, &staging::inventory_of(staging.directory()))
+        {
+            Ok(inventory) => inventory,
+            Err(error) => {
+                staging::remove(staging.directory());
+                leftovers.remove();
+                staging::tidy(&target.path);
+                return Err(CannotStart::Disk(error));
+            }
+        };
+
+        Ok(Start::Run(Box::new(Self {
+            target,
+            staging,
+            leftovers,
+            inventory,
+            before,
+            found: facts.found,
+            found_time: leftovers::modified(&target.path),
+        })))
+    }
+
+    /// Returns the temporary path that the command writes to.
+    pub fn path(&self) -> &Path {
+        self.staging.path()
+    }
+
+    /// Returns the command's error `text` with the output's directory in place of the attempt's directory, whose name
+    /// means nothing to the user and differs for each attempt.
+    pub fn with_final_names(&self, text: &[u8]) -> Vec<u8> {
+        let temporary = self.staging.directory().as_os_str().as_encoded_bytes();
+        let directory = parent(&self.target.path).as_os_str().as_encoded_bytes();
+
+        let mut result = Vec::new();
+        let mut rest = text;
+        while let Some(start) = memmem::find(rest, temporary) {
+            result.extend_from_slice(&rest[..start]);
+            rest = &rest[start + temporary.len()..];
+            match rest.strip_prefix(b"/") {
+                Some(name) if directory == b"." => rest = name,
+                _ => result.extend_from_slice(directory),
+            }
+        }
+
+        result.extend_from_slice(rest);
+        result
+    }
+
+    /// Commits the output of a successful command, and removes what is no longer needed.
+    pub fn finish(self, command: CommandEnd, warnings: &mut Vec<Warning>) -> AttemptEnd {
+        let after = self.target.survey();
+
+        let mut reason = None;
+        if command == CommandEnd::Succeeded && !self.is_superseded() {
+            match self.commit(&after, warnings) {
+                Ok(()) if matches!(self.found, Found::File | Found::Directory) => {
+                    return AttemptEnd::Replaced;
+                }
+                Ok(()) => return AttemptEnd::Created,
+                Err(text) => reason = Some(text),
+            }
+        }
+
+        if self.is_superseded() {
+            self.dispose(&after, Output::Complete, warnings);
+            self.leftovers.remove();
+            staging::tidy(&self.target.path);
+            return AttemptEnd::Superseded;
+        }
+
+        let mut obstacle = self.mark_stray_output();
+        if self.dispose(&after, Output::Missing, warnings) == Disposal::KeepAndBlock {
+            obstacle = Some(leftovers::block(self.staging.directory(), self.target));
+        }
+        self.leftovers.remove();
+        staging::tidy(&self.target.path);
+
+        AttemptEnd::Failed {
+            reason,
+            obstacle: obstacle.map(|obstacle| obstacle.to_string()),
+        }
+    }
+
+    /// Whether another attempt has completed the output since this attempt started.
+    fn is_superseded(&self) -> bool {
+        if !self.staging.is_superseded() && !self.staging.is_evicted() {
+            return false;
+        }
+
+        // Under `--force` the older output is up to date too, so an eviction alone proves nothing.
+        let is_new = self.staging.is_superseded()
+            || leftovers::modified(&self.target.path) != self.found_time;
+        is_new && matches!(self.judge_unforced(), Decision::Skip(_))
+    }
+
+    fn judge_unforced(&self) -> Decision {
+        rules::judge(Facts {
+            is_forced: false,
+            ..self.target.facts(&self.target.survey())
+        })
+    }
+
+    /// Gives the command's result its final name, and cleans up. Returns the reason if that fails.
+    fn commit(&self, after: &Survey, warnings: &mut Vec<Warning>) -> Result<(), String> {
+        let cannot_store =
+            |error: io::Error| format!("cannot store its output `{}`: {error}", self.target);
+        if self.staging.is_evicted() {
+            let text = "{out} was removed with its directory, perhaps by another attempt";
+            return Err(cannot_store(io::Error::other(text)));
+        }
+
+        let extras = self.staging.extra_files().map_err(cannot_store)?;
+        let Some(result) = FileInfo::of_entry(self.path()) else {
+            return Err(describe_missing_result(&extras));
+        };
+
+        let is_stamped = self.stamp(&result, after);
+        self.publish(&extras, after).map_err(cannot_store)?;
+
+        // The directories are removed before the last sync, so that it covers their removal too.
+        self.dispose_of_extras(&extras, after, warnings);
+        self.leftovers.remove();
+        leftovers::supersede_all(self.target, after);
+        tree::sync(parent(&self.target.path)).map_err(cannot_store)?;
+
+        warnings.extend(self.changed_input(&result, after));
+        if !is_stamped && self.judge_unforced() == Decision::Make {
+            warnings.push(Warning::NeverUpToDate(self.target.path.clone()));
+        }
+        Ok(())
+    }
+
+    /// Stamps the command's `result`, and returns whether that was possible. The stamp has the input files as they are
+    /// `after` the command, because a command that edits its input must not run twice.
+    fn stamp(&self, result: &FileInfo, after: &Survey) -> bool {
+        let stamp = Stamp {
+            role: Role::Output,
+            maker: self.target.settings.command_digest,
+            own: result.version,
+            inputs: after.input_versions(),
+        };
+        stamp.write(self.path(), result)
+    }
+
+    /// Syncs the result and renames it, after the `extras` if they are to be kept.
+    fn publish(&self, extras: &[PathBuf], after: &Survey) -> io::Result<()> {
+        let output = &self.target.path;
+        tree::sync_all(self.path())?;
+
+        // A directory that has appeared or was filled during the attempt is not the one that `--force` may replace.
+        let is_directory = after.output.is_some_and(|found| found.is_directory());
+        let replaces_directory = is_directory && self.found == Found::Directory;
+        if is_directory && !replaces_directory && !tree::is_empty(output) {
+            return Err(io::Error::other("a directory with that name has appeared"));
+        }
+
+        if self.target.settings.extra_files == Some(ExtraFiles::Keep) && !extras.is_empty() {
+            Extras::prepare(self.target, extras, after)?.commit(self.staging.directory())?;
+        }
+
+        if replaces_directory {
+            tree::exchange(self.path(), output)
+        } else {
+            tree::replace(self.path(), output)
+        }
+    }
+
+    /// Removes the attempt's directory after the commit, unless its `extras` may be the only copy of an input file.
+    fn dispose_of_extras(&self, extras: &[PathBuf], after: &Survey, warnings: &mut Vec<Warning>) {
+        let choice = self.target.settings.extra_files;
+        if extras.is_empty() || choice == Some(ExtraFiles::Keep) {
+            staging::remove(self.staging.directory());
+            return;
+        }
+
+        let has_files = extras
+            .iter()
+            .any(|extra| !extra.is_dir() || staging::has_files(extra));
+        let disposal = self.dispose(after, Output::Complete, warnings);
+
+        if choice.is_none() && has_files && disposal == Disposal::Delete {
+            let names = extras.iter().filter_map(|extra| extra.file_name());
+            warnings.push(Warning::ExtrasDeleted(names.map(PathBuf::from).collect()));
+        }
+    }
+
+    /// Applies the rule for deleting to the attempt's directory. Blocking the input is left to the caller.
+    fn dispose(&self, after: &Survey, output: Output, warnings: &mut Vec<Warning>) -> Disposal {
+        let directory = self.staging.directory();
+        let disposal = rules::dispose(Remains {
+            has_files: staging::has_files(directory),
+            loss: self.inventory.loss(after),
+            is_output_complete: output == Output::Complete,
+        });
+
+        match disposal {
+            Disposal::Delete => staging::remove(directory),
+            Disposal::Keep => warnings.push(Warning::KeptAttempt(leftovers::keep(
+                directory,
+                self.target,
+            ))),
+            Disposal::KeepAndBlock => {}
+        }
+        disposal
+    }
+
+    /// Records for later attempts if the failed command has written to the final name, where it may have left half a
+    /// file. If it was another attempt that wrote the file, that attempt removes the record.
+    fn mark_stray_output(&self) -> Option<Obstacle> {
+        let output = &self.target.path;
+        let time = leftovers::modified(output).filter(|time| Some(*time) != self.found_time)?;
+
+        let is_committed = self.target.facts(&self.target.survey()).origin.is_some();
+        if is_committed || tree::is_empty(output) {
+            return None;
+        }
+
+        staging::create_marked(output, Mark::Stray(time)).ok()?;
+        Some(Obstacle::StrayOutput(output.clone()))
+    }
+
+    /// Returns a warning if an input file has changed while the command ran. An empty `result` is a marker that the
+    /// command has run, which shows that the command itself has edited the file.
+    fn changed_input(&self, result: &FileInfo, after: &Survey) -> Option<Warning> {
+        if result.is_file() && result.version.size == 0 {
+            return None;
+        }
+
+        let changed = after.input_files().find(|input| {
+            let earlier = self
+                .before
+                .input_files()
+                .find(|earlier| earlier.index == input.index);
+            earlier.is_some_and(|earlier| earlier.file.version != input.file.version)
+        })?;
+        Some(Warning::InputChanged {
+            input: changed.path.clone(),
+            output: self.target.path.clone(),
+        })
+    }
+}
+
+/// The state of the output when an attempt ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Output {
+    Complete,
+    Missing,
+}
+
+fn warning_for(skip: Skip, target: &Target<'_>) -> Option<Warning> {
+    match skip {
+        Skip::UpToDate | Skip::OtherCommand => None,
+        Skip::InPlace => Some(Warning::InPlace(target.path.clone())),
+        Skip::StaleDirectory => Some(Warning::StaleDirectory(target.path.clone())),
+    }
+}
+
+fn explain(refusal: Refusal, target: &Target<'_>) -> String {
+    let reason = match refusal {
+        Refusal::InputGone => "a file from which it was made is gone",
+        Refusal::UnstampedDirectory => "nothing shows that --output has made this directory",
+        Refusal::HoldsInput => "this directory contains the input",
+    };
+    format!("--force does not replace `{target}`, because {reason}; to make it again, move it away")
+}
+
+fn describe_missing_result(extras: &[PathBuf]) -> String {
+    match extras.first().and_then(|extra| extra.file_name()) {
+        Some(name) => format!(
+            "the command succeeded, but created `{}` instead of {{out}}",
+            shown(name.as_ref())
+        ),
+        None => "the command succeeded, but did not create {out}".to_owned(),
+    }
+}

@@ -1,0 +1,159 @@
+//! The two rules of `--output`, without I/O: [`judge`] decides whether an output is made, and [`dispose`] whether the
+//! files of an attempt may be deleted.
+
+/// What exists under the output's final name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Found {
+    Nothing,
+    File,
+    EmptyDirectory,
+    Directory,
+}
+
+/// How the input files compare with those in the output's stamp.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Inputs {
+    Same,
+    /// Some input files are gone, and the others are unchanged.
+    Fewer,
+    Changed,
+}
+
+/// What the stamp of an output says.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Origin {
+    pub inputs: Inputs,
+    pub is_same_command: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Facts {
+    pub found: Found,
+    /// `None` if the output has no stamp, or was edited or touched after it was stamped.
+    pub origin: Option<Origin>,
+    pub is_older_than_input: bool,
+    /// Whether the output is itself a file that the command would read.
+    pub is_input: bool,
+    /// Whether the output is a directory that contains a file which the input names.
+    pub holds_input: bool,
+    pub is_forced: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    Make,
+    Skip(Skip),
+    Refuse(Refusal),
+}
+
+/// Why an input succeeds without running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Skip {
+    UpToDate,
+    /// The output is up to date, but another command has made it.
+    OtherCommand,
+    /// The output is the input file itself.
+    InPlace,
+    /// The input has changed, but the output is a directory, which may hold the user's later work.
+    StaleDirectory,
+}
+
+/// Why `--force` does not replace an output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    /// A file from which the output was made is gone, so the output could not be made again.
+    InputGone,
+    UnstampedDirectory,
+    HoldsInput,
+}
+
+/// Decides whether the command must run.
+pub(super) fn judge(facts: Facts) -> Decision {
+    let is_directory = match facts.found {
+        Found::Nothing => return Decision::Make,
+        Found::EmptyDirectory if facts.origin.is_none() && !facts.is_input => {
+            return Decision::Make;
+        }
+        Found::File => false,
+        Found::EmptyDirectory | Found::Directory => true,
+    };
+
+    if let Some(skip) = protect_input(facts) {
+        return Decision::Skip(skip);
+    }
+
+    if facts.is_forced {
+        return match facts.origin {
+            None if is_directory => Decision::Refuse(Refusal::UnstampedDirectory),
+            Some(origin) if origin.inputs == Inputs::Fewer => Decision::Refuse(Refusal::InputGone),
+            _ if facts.holds_input => Decision::Refuse(Refusal::HoldsInput),
+            _ => Decision::Make,
+        };
+    }
+
+    let is_stale = match facts.origin {
+        Some(origin) => origin.inputs == Inputs::Changed,
+        None => facts.is_older_than_input,
+    };
+    match facts.origin {
+        _ if is_stale && is_directory => Decision::Skip(Skip::StaleDirectory),
+        _ if is_stale => Decision::Make,
+        Some(origin) if !origin.is_same_command => Decision::Skip(Skip::OtherCommand),
+        _ => Decision::Skip(Skip::UpToDate),
+    }
+}
+
+/// Returns why an output that is its own input file stays as it is. Such a file may be replaced only if it was made for
+/// this same input, as a download is.
+fn protect_input(facts: Facts) -> Option<Skip> {
+    if !facts.is_input {
+        return None;
+    }
+    let Some(origin) = facts.origin else {
+        return Some(Skip::InPlace);
+    };
+
+    // A stamp with further input files shows that the file was made for another input.
+    match origin.inputs {
+        Inputs::Fewer if origin.is_same_command => Some(Skip::UpToDate),
+        Inputs::Fewer => Some(Skip::InPlace),
+        Inputs::Same | Inputs::Changed => None,
+    }
+}
+
+/// What has happened to the files that an input names since an attempt started. Later variants are worse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Loss {
+    Nothing,
+    /// Every name still exists, but a file may have other content, as after a log was rotated.
+    Content,
+    /// A file or directory is gone, perhaps from inside a directory.
+    Name,
+}
+
+/// The facts about an attempt that has ended.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Remains {
+    /// Whether the attempt's directory still has any file.
+    pub has_files: bool,
+    pub loss: Loss,
+    pub is_output_complete: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Disposal {
+    Delete,
+    Keep,
+    /// Keep the directory, and run no further attempt, whose output would lack the missing input files.
+    KeepAndBlock,
+}
+
+/// Decides what happens to the directory of an attempt that has ended.
+pub(super) fn dispose(remains: Remains) -> Disposal {
+    match remains.loss {
+        _ if !remains.has_files => Disposal::Delete,
+        Loss::Nothing => Disposal::Delete,
+        Loss::Name if !remains.is_output_complete => Disposal::KeepAndBlock,
+        Loss::Name | Loss::Content => Disposal::Keep,
+    }
+}

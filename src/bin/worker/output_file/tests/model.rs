@@ -1,0 +1,254 @@
+//! Random histories of one input on a real disk. Every file of the user's has a content of its own, so the model is the
+//! set of contents that must still exist somewhere.
+
+use super::*;
+use crate::output_file::ExtraFiles;
+use crate::output_file::stamp::WITHOUT_ATTRIBUTES;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+use tempfile::TempDir;
+
+/// What a command does after it has written its result.
+#[derive(Clone, Copy, Debug)]
+enum Effect {
+    Nothing,
+    AddsExtraFile,
+    /// Moves an input file beside `{out}`.
+    Moves,
+    /// Moves an input file beside `{out}`, and a new file takes its name, as when a log is rotated.
+    Rotates,
+    /// Deletes an input file, after copying it beside `{out}`.
+    Deletes,
+    /// The user changes an input file while the command runs.
+    IsOvertaken,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// The user writes this input file. Its time lies in the past or in the future.
+    Writes {
+        file: u8,
+        is_old: bool,
+    },
+    DeletesOutput,
+    /// A call, whose worker is killed if `end` is `None`.
+    Calls {
+        effect: Effect,
+        end: Option<bool>,
+        is_forced: bool,
+        extra_files: Option<ExtraFiles>,
+    },
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    let effects = vec![
+        Effect::Nothing,
+        Effect::Nothing,
+        Effect::AddsExtraFile,
+        Effect::Moves,
+        Effect::Rotates,
+        Effect::Deletes,
+        Effect::IsOvertaken,
+    ];
+    let ends = vec![Some(true), Some(true), Some(false), None];
+    let choices = vec![None, Some(ExtraFiles::Keep), Some(ExtraFiles::Delete)];
+    let call = (
+        select(effects),
+        select(ends),
+        any::<bool>(),
+        select(choices),
+    );
+
+    prop_oneof![
+        2 => (0..3u8, any::<bool>()).prop_map(|(file, is_old)| Step::Writes { file, is_old }),
+        1 => Just(Step::DeletesOutput),
+        5 => call.prop_map(|(effect, end, is_forced, extra_files)| Step::Calls { effect, end, is_forced, extra_files }),
+    ]
+}
+
+struct World {
+    root: TempDir,
+    input: PathBuf,
+    is_directory: bool,
+    has_attributes: bool,
+    versions: u32,
+    /// The user's contents that neither the user nor a successful command has removed.
+    precious: BTreeSet<String>,
+    /// Whether a warning has said that the current output may be out of date.
+    has_warned: bool,
+}
+
+impl World {
+    fn new(is_directory: bool, has_attributes: bool) -> Self {
+        WITHOUT_ATTRIBUTES.set(!has_attributes);
+        let root = TempDir::new().unwrap();
+        let mut world = Self {
+            input: root.path().join("a"),
+            root,
+            is_directory,
+            has_attributes,
+            versions: 0,
+            precious: BTreeSet::new(),
+            has_warned: false,
+        };
+
+        for file in 0..3 {
+            world.write(&world.input_file(file), true);
+        }
+        world
+    }
+
+    fn input_file(&self, file: u8) -> PathBuf {
+        match file {
+            _ if !self.is_directory => self.input.clone(),
+            0 => self.input.join("deep/0"),
+            _ => self.input.join(file.to_string()),
+        }
+    }
+
+    /// Gives the user's file `path` a new content. The older content is the user's to overwrite.
+    fn write(&mut self, path: &Path, is_old: bool) {
+        if let Ok(older) = fs::read_to_string(path) {
+            self.precious.remove(&older);
+        }
+
+        self.versions += 1;
+        let content = format!("content {:04}", self.versions);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, &content).unwrap();
+        self.precious.insert(content);
+
+        let seconds = u64::from(self.versions) + if is_old { 0 } else { 4_000_000_000 };
+        File::open(path)
+            .unwrap()
+            .set_modified(UNIX_EPOCH + Duration::from_secs(seconds))
+            .unwrap();
+    }
+
+    fn call(&mut self, settings: &OutputSettings, effect: Effect, end: Option<bool>) {
+        let input = self.input.clone();
+        let target = target(settings, &input);
+        let mut warnings = Vec::new();
+
+        match Attempt::start(&target, &mut warnings) {
+            Err(CannotStart::Disk(error)) => panic!("{error}"),
+            Err(CannotStart::Blocked(_)) => return,
+            Ok(Start::Skip(_)) => {}
+            Ok(Start::Run(attempt)) => {
+                let deleted = self.run_command(attempt.path(), effect);
+                let command = match end {
+                    None => return,
+                    Some(true) => CommandEnd::Succeeded,
+                    Some(false) => CommandEnd::Failed,
+                };
+                if matches!(
+                    attempt.finish(command, &mut warnings),
+                    AttemptEnd::Failed { .. }
+                ) {
+                    return;
+                }
+
+                if let Some(content) = deleted {
+                    self.precious.remove(&content);
+                }
+                self.has_warned = warnings
+                    .iter()
+                    .any(|warning| matches!(warning, Warning::InputChanged { .. }));
+            }
+        }
+
+        self.check_output(&target.path);
+    }
+
+    /// Does what a command does, and returns the content that it has deleted.
+    fn run_command(&mut self, out: &Path, effect: Effect) -> Option<String> {
+        let mut files = (0..3).map(|file| self.input_file(file));
+        let file = files.find(|file| file.exists());
+        let content = file.as_ref().map(|file| fs::read_to_string(file).unwrap());
+        fs::write(
+            out,
+            format!("made from {}", content.as_deref().unwrap_or("nothing")),
+        )
+        .unwrap();
+
+        let file = file?;
+        let extra = out.with_extension("extra");
+        match effect {
+            Effect::Nothing => {}
+            Effect::AddsExtraFile => fs::write(extra, "index").unwrap(),
+            Effect::Moves => fs::rename(file, extra).unwrap(),
+            Effect::Rotates => {
+                fs::rename(&file, extra).unwrap();
+                self.write(&file, true);
+            }
+            Effect::Deletes => {
+                fs::copy(&file, extra).unwrap();
+                fs::remove_file(file).unwrap();
+                return content;
+            }
+            Effect::IsOvertaken => self.write(&file, true),
+        }
+        None
+    }
+
+    /// Checks the output after a call that has succeeded.
+    fn check_output(&self, output: &Path) {
+        let result = fs::read_to_string(output).unwrap();
+        let Ok(input) = fs::read_to_string(&self.input) else {
+            return;
+        };
+
+        if self.has_attributes && !self.has_warned {
+            assert_eq!(result, format!("made from {input}"));
+        }
+    }
+
+    fn check_contents(&self) {
+        let mut missing = self.precious.clone();
+        let mut pending = vec![self.root.path().to_owned()];
+        while let Some(path) = pending.pop() {
+            if let Ok(entries) = fs::read_dir(&path) {
+                pending.extend(entries.map(|entry| entry.unwrap().path()));
+            } else if let Ok(content) = fs::read_to_string(&path) {
+                missing.remove(&content);
+            }
+        }
+
+        assert!(missing.is_empty(), "lost: {missing:?}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(99),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn no_content_is_lost_and_no_stamped_output_is_stale(
+        is_directory: bool,
+        has_attributes: bool,
+        steps in proptest::collection::vec(step(), 1..14),
+    ) {
+        let mut world = World::new(is_directory, has_attributes);
+        for step in steps {
+            match step {
+                Step::Writes { file, is_old } => world.write(&world.input_file(file), is_old),
+                Step::DeletesOutput => drop(fs::remove_file(world.input.with_extension("out"))),
+                Step::Calls { effect, end, is_forced, extra_files } => {
+                    let mut settings = settings("a");
+                    settings.is_forced = is_forced;
+                    settings.extra_files = extra_files;
+                    world.call(&settings, effect, end);
+                }
+            }
+            world.check_contents();
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! The warnings of `--output`. Each means that a file may not be what the user expects, so `--quiet` shows them too.
+
+use super::shown;
+use std::fmt;
+use std::path::PathBuf;
+
+/// The maximum number of extra files that a warning names.
+const MAX_NAMES: usize = 3;
+
+/// How many files are reported one by one, for each kind of warning that needs action for each file.
+const MAX_REPORTED_FILES: u64 = 10;
+
+#[derive(Debug, PartialEq, Eq, strum::IntoStaticStr)]
+pub enum Warning {
+    /// An input was skipped because it is its own output.
+    InPlace(PathBuf),
+    /// This output is a directory whose input has changed.
+    StaleDirectory(PathBuf),
+    InputChanged {
+        input: PathBuf,
+        output: PathBuf,
+    },
+    /// This output has just been made, but the next call will make it again.
+    NeverUpToDate(PathBuf),
+    /// The command has created files with these names beside `{out}`, and they were deleted.
+    ExtrasDeleted(Vec<PathBuf>),
+    /// This directory of an attempt may hold the only copy of an input file.
+    KeptAttempt(PathBuf),
+}
+
+impl Warning {
+    /// Returns how many warnings of this kind a worker prints.
+    pub fn limit(&self) -> u64 {
+        match self {
+            Self::InPlace(_) | Self::NeverUpToDate(_) | Self::ExtrasDeleted(_) => 1,
+            Self::StaleDirectory(_) | Self::InputChanged { .. } | Self::KeptAttempt(_) => {
+                MAX_REPORTED_FILES
+            }
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::InPlace(file) => write!(
+                f,
+                "`{}` is skipped because it is its own output, which exists; --output cannot edit a file in \
+                 place, so give the result another name or directory",
+                shown(file)
+            ),
+            Self::StaleDirectory(output) => write!(
+                f,
+                "the input of `{}` has changed, but a directory is not made again, because it may hold your \
+                 later work; delete the directory, or use --force",
+                shown(output)
+            ),
+            Self::InputChanged { input, output } => write!(
+                f,
+                "`{}` changed while its command ran, so `{}` may be out of date; to make that output again, \
+                 delete it",
+                shown(input),
+                shown(output)
+            ),
+            Self::NeverUpToDate(output) => write!(
+                f,
+                "`{}` could not be stamped, and is an empty directory or older than its input, so every call \
+                 will make it again; check the times of the input files",
+                shown(output)
+            ),
+            Self::ExtrasDeleted(names) => write!(
+                f,
+                "the command has created {} beside {{out}}, and such files are deleted; to keep them, add \
+                 `--extra-files keep`, or silence this warning with `--extra-files delete`",
+                enumerated(names)
+            ),
+            Self::KeptAttempt(directory) => write!(
+                f,
+                "an input file has changed or gone, so what its command wrote is kept in `{}`; check that \
+                 directory before you delete it",
+                shown(directory)
+            ),
+        }
+    }
+}
+
+fn enumerated(names: &[PathBuf]) -> String {
+    let first = names.iter().take(MAX_NAMES);
+    let text = first
+        .map(|name| format!("`{}`", shown(name)))
+        .collect::<Vec<_>>()
+        .join(", ");
+
+    match names.len().saturating_sub(MAX_NAMES) {
+        0 => text,
+        more => format!("{text} and {more} more"),
+    }
+}

@@ -1,0 +1,127 @@
+//! Assigns each file of `--output` to one input, its *owner*. A second input with the same output would otherwise
+//! find that file up to date, and be skipped.
+//!
+//! `owners` has the rules, and `case` extends them to disks that ignore case. This module stores the owners in the
+//! job's state directory, because the job may be resumed with a list in another order.
+
+mod case;
+mod owners;
+
+pub use owners::Owners;
+
+use super::ledger::MAX_DIGESTS;
+use super::store::Job;
+use crate::output_file::OutputSettings;
+use crate::template::OUT_COLUMN;
+use owners::Claim;
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::{self, BufReader, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use work_queue::base::{Fault, Kind};
+use work_queue::new_task::ListRecord;
+
+/// The size of a stored [`Claim`]: the hash of the file's name, the hash of the input, and the input's position in
+/// little-endian order.
+const CLAIM_SIZE: u64 = 32;
+
+/// The [`Owners`] of a job's `--output` files (which input may create which file), with the file that stores them.
+pub struct Outputs {
+    owners: Owners,
+    job: Job,
+    file: File,
+    has_checked_columns: bool,
+}
+
+impl Outputs {
+    /// Opens the file that records which input may create each `--output` file, and loads the entries of earlier runs.
+    pub fn open(job: &Job, settings: OutputSettings) -> Result<Self, Fault> {
+        let ledger = job.read_ledger()?;
+        let workdir = job.record.workdir().unwrap_or_else(|| ".".into());
+        let mut owners = Owners::new(settings, &workdir);
+
+        let restore = |claim: Claim| owners.restore(claim, ledger.has_succeeded(claim.position));
+        let file = open_claims(job, restore).map_err(|error| job.cannot_write(&error))?;
+
+        Ok(Self {
+            owners,
+            job: job.clone(),
+            file,
+            has_checked_columns: false,
+        })
+    }
+
+    /// See [`Owners::may_replace_later_input`].
+    pub fn may_replace_later_input(&self, record: &ListRecord) -> bool {
+        self.owners.may_replace_later_input(record)
+    }
+
+    /// Reserves the `--output` file of each input in `records`, and stores the reservations. Marks the records whose
+    /// file another input has reserved. Fails if the input list has a column named `out`.
+    pub fn claim(&mut self, records: &mut VecDeque<ListRecord>) -> Result<(), Fault> {
+        self.check_columns(records)?;
+
+        // The stored reservations are needed only to resume the job with a new input list, which a job of over
+        // `MAX_DIGESTS` inputs does not support.
+        let mut bytes = Vec::new();
+        for claim in self.owners.claim_all(records) {
+            if claim.position <= MAX_DIGESTS {
+                bytes.extend(claim.output);
+                bytes.extend(claim.input);
+                bytes.extend(claim.position.to_le_bytes());
+            }
+        }
+        if bytes.is_empty() {
+            return Ok(());
+        }
+
+        // Sync now, because the reservation of an output file must be on disk before the input's success is recorded.
+        let synced = self
+            .file
+            .write_all(&bytes)
+            .and_then(|()| self.file.sync_data());
+        synced.map_err(|error| self.job.cannot_write(&error))
+    }
+
+    fn check_columns(&mut self, records: &VecDeque<ListRecord>) -> Result<(), Fault> {
+        let Some(first) = records.front() else {
+            return Ok(());
+        };
+        if !self.has_checked_columns && self.owners.template().hides_field(&first.body) {
+            return Err(Fault::new(Kind::Config, OUT_COLUMN));
+        }
+
+        self.has_checked_columns = true;
+        Ok(())
+    }
+}
+
+/// Opens the job's file of claims for appending, and passes each stored claim to `restore`.
+fn open_claims(job: &Job, mut restore: impl FnMut(Claim)) -> io::Result<File> {
+    // The batch ID distinguishes jobs that have the same name.
+    let path = job.file(&format!("outputs-{}", job.record.batch));
+    let file = File::options()
+        .read(true)
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(path)?;
+
+    let count = file.metadata()?.len() / CLAIM_SIZE;
+    file.set_len(count * CLAIM_SIZE)?;
+
+    let mut reader = BufReader::new(&file);
+    for _ in 0..count {
+        let mut claim = Claim::default();
+        let mut position = [0; 8];
+        for field in [&mut claim.output[..], &mut claim.input, &mut position] {
+            reader.read_exact(field)?;
+        }
+
+        claim.position = u64::from_le_bytes(position);
+        if claim.position > 0 {
+            restore(claim);
+        }
+    }
+    Ok(file)
+}

@@ -1,0 +1,223 @@
+//! `--output` deletes only what can be made again.
+
+use super::User;
+use crate::env;
+
+fn stdout(user: &User, line: &str) -> String {
+    user.bash(line).expect(0).stdout
+}
+
+#[test]
+fn files_that_a_failed_command_has_moved_out_of_a_directory_are_kept() {
+    let user = User::new();
+    user.bash("mkdir -p cards/deep; echo 1 > cards/1; echo 2 > cards/deep/2");
+    let line = "worker run --backoff 1ms --output out/{} \
+        'mkdir {out} && mv {}/deep/2 {out} && test -e go && mv {}/1 {out}' ::: cards";
+
+    user.bash(line).expect(1).says("is kept in `out/.wq-");
+    user.bash(line).expect(1).says("is kept in `out/.wq-");
+
+    user.bash("mv out/.wq-*/*/cards/2 cards/deep; touch go")
+        .expect(0);
+    user.bash(line).expect(0);
+    assert_eq!(stdout(&user, "ls -A out; cat out/cards/*"), "cards\n1\n2\n");
+}
+
+#[test]
+fn a_failure_that_leaves_its_directory_alone_is_retried_and_leaves_nothing() {
+    let user = User::new();
+    let line = "mkdir d; touch d/1; worker run --backoff 1ms --output {}/all \
+        'ls {} > {out}; touch {}/log; test $TASK_ATTEMPT = 2' ::: d";
+
+    let ended = user.bash(line).expect(0);
+    assert!(!ended.stderr.contains("kept"), "{ended}");
+    assert_eq!(stdout(&user, "ls -A d"), "1\nall\nlog\n");
+}
+
+/// Writes a playlist and two segments with the input's content.
+const SEGMENTS: &str = "'for f in {out} {out.}0.ts {out.}1.ts; do cp {} \"$f\"; done'";
+
+#[test]
+fn extra_files_are_deleted_with_one_warning_unless_the_option_says_so() {
+    let user = User::new();
+    user.bash("echo 1 > a; echo 2 > b");
+
+    let ended = user.bash(&format!(
+        "worker run --quiet -j 1 --output out/{{}}.m3u8 {SEGMENTS} ::: a b"
+    ));
+    let ended = ended
+        .expect(0)
+        .says("`a0.ts`, `a1.ts`")
+        .says("--extra-files keep");
+    assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
+    assert_eq!(stdout(&user, "ls -A out"), "a.m3u8\nb.m3u8\n");
+
+    let line =
+        format!("worker run --quiet --extra-files delete --output new/{{}}.m3u8 {SEGMENTS} ::: a");
+    assert_eq!(user.bash(&line).expect(0).stderr, "");
+    assert_eq!(stdout(&user, "ls -A new"), "a.m3u8\n");
+}
+
+#[test]
+fn kept_extra_files_replace_only_their_earlier_versions() {
+    let user = User::new();
+    let line = format!(
+        "worker run --retries 0 --extra-files keep --output out/{{}}.m3u8 {SEGMENTS} ::: a"
+    );
+
+    user.bash(&format!("echo old > a; {line}")).expect(0);
+    user.bash(&format!("echo newer > a; {line}")).expect(0);
+    assert_eq!(
+        stdout(&user, "ls -A out; cat out/*"),
+        "a.m3u8\na0.ts\na1.ts\nnewer\nnewer\nnewer\n"
+    );
+
+    let edited = user.bash(&format!("echo mine > out/a1.ts; echo third > a; {line}"));
+    edited.expect(1).says("would replace `out/a1.ts`");
+    assert_eq!(stdout(&user, "cat out/*"), "newer\nnewer\nmine\n");
+}
+
+#[test]
+fn extra_files_outlast_their_input() {
+    let user = User::new();
+    let line = "echo only > a; worker run --quiet --extra-files delete --output out/{} \
+        'mv {} {out}.part && touch {out}' ::: a";
+
+    user.bash(line).expect(0).says("is kept in `out/.wq-");
+    user.bash(line.trim_start_matches("echo only > a; "))
+        .expect(0);
+    assert_eq!(stdout(&user, "cat out/.wq-*/*/a.part"), "only\n");
+}
+
+#[test]
+fn a_listed_file_of_the_users_is_never_replaced() {
+    let user = User::new();
+    user.bash("echo original > a.jpg; touch -d -1hour a.jpg; echo converted > a.gif");
+
+    for line in [
+        "worker run --output {.}.jpg cp {} {out} ::: a.gif a.jpg",
+        "worker run --force --output {.}.jpg cp {} {out} ::: a.jpg a.gif",
+        "worker run --dry-run --output {.}.jpg cp {} {out} ::: a.gif a.jpg",
+        // The two names are so far apart that they are read separately.
+        "{ echo a.gif; yes '' | head -n 300000; echo a.jpg; } > list; worker run -a list --output {.}.jpg cp {} {out}",
+    ] {
+        user.bash(line).expect(1).says("`a.jpg` belongs to input");
+        assert_eq!(stdout(&user, "cat a.jpg"), "original\n", "{line}");
+    }
+}
+
+#[test]
+fn a_pipe_that_stays_open_does_not_hold_an_input_back_for_long() {
+    let user = User::new();
+    let line = "touch -d -1hour a.jpg; echo new > a.gif; \
+        { echo a.gif; until [ -s a.jpg ]; do sleep 0.05; done; echo b.gif; } | \
+        worker run --output {.}.jpg 'echo {} > {out}'";
+
+    user.bash(line).expect(0).says("2 done");
+}
+
+#[test]
+fn a_listed_output_does_not_block_the_input_that_it_was_made_from() {
+    let user = User::new();
+    let line = "worker run --quiet --output {.}.mp3 cp {} {out} ::: a.*";
+    user.bash(&format!("echo old > a.wav; {line}")).expect(0);
+
+    let again = user.bash(&format!("echo newer > a.wav; {line}")).expect(0);
+    assert_eq!(again.stderr, "");
+    assert_eq!(stdout(&user, "cat a.mp3"), "newer\n");
+}
+
+#[test]
+fn a_directory_in_the_way_is_a_failure_and_an_empty_one_is_no_result() {
+    let user = User::new();
+    let line =
+        "worker run --output out/{} 'mkdir -p out/{} {out}; touch {out}/result out/{}/log' ::: a";
+    user.bash(line)
+        .expect(1)
+        .says("a directory with that name has appeared");
+    user.bash(line).expect(1).says("`out/a` may be incomplete");
+
+    let line = "mkdir out/b; worker run --output out/{} 'mkdir {out}; touch {out}/{}' ::: b";
+    user.bash(line).expect(0).says("1 done");
+    assert!(user.path("out/b/b").exists());
+}
+
+#[test]
+fn out_without_output_is_reported_and_a_corrected_command_keeps_the_option() {
+    let user = User::new();
+    let warning = "without --output, `{out}` is plain text";
+    let forgotten = user.bash("touch a; worker run --quiet 'cat {} > {out}' ::: a && rm {out}");
+    assert_eq!(forgotten.expect(0).stderr.matches(warning).count(), 1);
+
+    user.worker("run --retries 0 --output {}.bak false {} {out} ::: a")
+        .expect(1);
+    let corrected = format!(
+        "run --resume -q {} cp {{}} {{out}} ::: a",
+        user.latest_name()
+    );
+    let ended = user.worker(&corrected).expect(0);
+    assert!(!ended.stderr.contains("warning"), "{ended}");
+    assert_eq!(stdout(&user, "ls -A"), "a\na.bak\n");
+}
+
+#[test]
+fn the_files_of_an_attempt_are_no_inputs() {
+    let user = User::new();
+    let list = "printf '%s\\n' a in/.wq-0123456789abcdef in/.wq-0123456789abcdef/x/b c";
+
+    for options in ["-k echo", "--resume -k echo", "-n 4 --stdin cat"] {
+        let ended = user
+            .bash(&format!("{list} | worker run {options}"))
+            .expect(0);
+        assert_eq!(ended.says("are left out").stdout, "a\nc\n", "{options}");
+    }
+}
+
+#[test]
+fn an_error_that_quotes_out_shows_the_final_name() {
+    let user = User::new();
+    let line = "worker run --retries 0 --output out/{}.txt 'echo cannot write {out} >&2; false {}' ::: aa bb";
+
+    let ended = user.bash(line).expect(1).says("2 inputs: ");
+    let (_, summary) = ended.stderr.split_once("2 inputs: ").unwrap();
+    assert!(
+        summary.contains("cannot write out/") && !summary.contains(".wq-"),
+        "{ended}"
+    );
+}
+
+#[test]
+fn editing_in_place_is_reported_in_every_spelling() {
+    let user = User::new();
+    user.bash("echo 1 > a; printf 'file\\na\\n' > rows.csv; ln -s . link");
+
+    for words in [
+        "--csv rows.csv --output {file} cp {file} {out}",
+        "--output link/{} cp {} {out} ::: a",
+        "--force --output ../work/{} cp {} {out} ::: a",
+    ] {
+        let ended = user.worker(&format!("run --quiet {words}"));
+        ended.expect(0).says("cannot edit a file in place");
+    }
+}
+
+#[test]
+fn the_slower_of_two_calls_prints_no_error_and_names_the_way_to_share_a_job() {
+    let user = User::new();
+    let call = || {
+        let mut command = user.command("run -j 1 --output out/{}");
+        let line = "if mkdir first 2> /dev/null; then echo {} >> ran; until [ -e go ]; do sleep 0.02; done; fi; \
+            echo {} > {out}";
+        command.args([line, ":::", "a"]);
+        env::spawn(command)
+    };
+
+    let slow = call();
+    user.wait_until_ran("a");
+    call().ended().expect(0);
+    user.write("go", "");
+
+    let ended = slow.ended().expect(0).says("worker --job");
+    assert!(!ended.stderr.contains(".wq-"), "{ended}");
+    assert_eq!(stdout(&user, "ls -A out"), "a\n");
+}

@@ -1,0 +1,165 @@
+//! An `--output` file remembers what it was made from. The temporary directory must support extended attributes.
+
+use super::User;
+
+const COPY: &str = "worker run --output {}.out cp {} {out} ::: a";
+
+fn stdout(user: &User, line: &str) -> String {
+    user.bash(line).expect(0).stdout
+}
+
+#[test]
+fn a_replaced_input_is_noticed_whatever_its_time() {
+    let user = User::new();
+    user.bash(&format!("echo 1 > a; {COPY}")).expect(0);
+
+    let replaced = user.bash(&format!("echo 2 > a; touch -d -1day a; {COPY}"));
+    replaced
+        .expect(0)
+        .says("1 done")
+        .says("1 file was replaced");
+    assert_eq!(stdout(&user, "cat a.out"), "2\n");
+
+    user.bash(&format!("rm a; {COPY}"))
+        .expect(0)
+        .says("1 up to date");
+}
+
+#[test]
+fn an_input_from_the_future_runs_once_or_is_reported() {
+    let user = User::new();
+    user.bash(&format!("touch -d +3hours a; {COPY}")).expect(0);
+    user.bash(COPY).expect(0).says("1 up to date");
+
+    // A file with a second name gets no stamp.
+    let line = "touch old; worker run --quiet --output {}.link 'ln old {out}; : {}' ::: a";
+    user.bash(line)
+        .expect(0)
+        .says("every call will make it again");
+}
+
+#[test]
+fn an_edited_output_follows_the_times() {
+    let user = User::new();
+    user.bash(&format!("echo 1 > a; {COPY}; echo edited > a.out"))
+        .expect(0);
+
+    user.bash(&format!("touch -d -1day a; {COPY}"))
+        .expect(0)
+        .says("1 up to date");
+    user.bash(&format!("touch -d +1day a; {COPY}"))
+        .expect(0)
+        .says("1 done");
+}
+
+#[test]
+fn a_copied_project_remakes_nothing() {
+    let user = User::new();
+    let line = "worker run --output {}.out 'cp {} {out}; chmod 444 {out}' ::: a";
+    user.bash(&format!("mkdir one; cd one; touch -d +1day a; {line}"))
+        .expect(0);
+
+    let copied = user.bash(&format!("cp -a one two; cd two; {line}"));
+    copied.expect(0).says("0 done, 1 up to date");
+}
+
+#[test]
+fn an_input_that_changes_during_its_command_is_reported_unless_the_output_is_a_marker() {
+    let user = User::new();
+    user.write("a", "1\n");
+
+    let line = "worker run --quiet --output {}.out 'cp {} {out}; echo 2 >> {}' ::: a";
+    user.bash(line)
+        .expect(0)
+        .says("`a` changed while its command ran");
+
+    let line = "worker run --quiet --output {}.done 'echo 3 >> {} && touch {out}' ::: a";
+    assert_eq!(user.bash(&format!("{line}; {line}")).expect(0).stderr, "");
+    assert_eq!(stdout(&user, "cat a"), "1\n2\n3\n");
+}
+
+#[test]
+fn another_command_is_counted_and_force_keeps_the_old_file_until_it_succeeds() {
+    let user = User::new();
+    user.bash(&format!("echo 1 > a; {COPY}")).expect(0);
+    let other = "--retries 0 --output {}.out 'echo new {} > {out}; test -e go' ::: a";
+
+    let skipped = user.bash(&format!("worker run {other}")).expect(0);
+    skipped
+        .says("another command made 1 skipped file")
+        .says("--force");
+
+    let listed = stdout(
+        &user,
+        "worker run --dry-run --force --output {}.out cp {} {out} ::: a",
+    );
+    assert_eq!(listed, "cp a a.out\n");
+
+    user.bash(&format!("worker run --force {other}")).expect(1);
+    assert_eq!(stdout(&user, "cat a.out"), "1\n");
+
+    user.bash("touch go; worker run --resume")
+        .expect(0)
+        .says("1 file was replaced");
+    assert_eq!(stdout(&user, "cat a.out"), "new a\n");
+}
+
+#[test]
+fn force_keeps_an_output_whose_input_is_gone() {
+    let user = User::new();
+    let line = "--output {}.out 'cat {} | sort > {out}; rm -f {}' ::: a";
+    user.bash(&format!("echo only > a; {COPY}; rm a")).expect(0);
+
+    let forced = user.bash(&format!("worker run --force {line}"));
+    forced
+        .expect(1)
+        .says("a file from which it was made is gone");
+    assert_eq!(stdout(&user, "cat a.out"), "only\n");
+}
+
+#[test]
+fn only_force_replaces_a_directory_and_only_one_that_was_made_here() {
+    let user = User::new();
+    let line = "--output out/{} 'mkdir {out}; cp {} {out}/copy' :::";
+    user.bash(&format!(
+        "echo 1 > a; worker run {line} a; touch out/a/notes"
+    ))
+    .expect(0);
+
+    let changed = user.bash(&format!("echo 22 > a; worker run --quiet {line} a"));
+    changed.expect(0).says("the input of `out/a` has changed");
+    assert_eq!(stdout(&user, "ls out/a"), "copy\nnotes\n");
+
+    let forced = user.bash(&format!(
+        "mkdir out/b; touch b out/b/mine; worker run --force {line} a b"
+    ));
+    forced.expect(1).says("--force does not replace `out/b`");
+    assert_eq!(
+        stdout(&user, "ls -A out; cat out/a/*; ls out/b"),
+        "a\nb\n22\nmine\n"
+    );
+}
+
+#[test]
+fn names_that_differ_in_case_are_two_outputs_unless_the_disk_ignores_case() {
+    let user = User::new();
+    user.write("probe", "");
+    let ignores_case = user.path("PROBE").exists();
+
+    let ended = user.bash("worker run --output {}.out 'echo {} > {out}' ::: Intro intro");
+    ended.says(if ignores_case {
+        "1 done, 1 failed"
+    } else {
+        "2 done"
+    });
+    assert!(!stdout(&user, "ls -A").contains(".wq-"));
+}
+
+#[test]
+fn the_options_need_output() {
+    let user = User::new();
+    for option in ["--force", "--extra-files keep"] {
+        let ended = user.worker(&format!("run {option} true ::: a"));
+        ended.expect(2).says("only with --output");
+    }
+}
