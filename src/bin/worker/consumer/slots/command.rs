@@ -46,6 +46,7 @@ impl TaskCommand {
         let c_string = |word: &OsStr| CString::new(word.as_bytes()).unwrap_or_default();
         let dev_null = File::open("/dev/null")
             .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
+
         let syntax = config.mode.syntax();
         let suspects = Suspects::find(&Invocation {
             program: &config.program,
@@ -53,10 +54,14 @@ impl TaskCommand {
             syntax,
             allows_body_as_code: config.allows_body_as_code,
         });
+
         let words = [std::slice::from_ref(&config.program), &config.arguments].concat();
-        let surprises = config
-            .is_for_run
-            .then(|| Surprises::new(&words, config.line.is_some(), syntax));
+        let surprises = if config.is_for_run {
+            Surprises::new(&words, config.line.is_some(), syntax)
+        } else {
+            None
+        };
+
         let (path, prefix, arguments) = if let Some(line) = config.line {
             let shell = Shell::for_line(&line)?;
             let prefix = shell.words().iter().map(|word| c_string(word.as_ref()));
@@ -73,13 +78,14 @@ impl TaskCommand {
                 arguments,
             )
         };
+
         Ok(Self {
             path: c_string(path.as_os_str()),
             prefix,
             arguments,
             is_for_run: config.is_for_run,
             suspects,
-            surprises: surprises.flatten(),
+            surprises,
             mode: config.mode,
             output: config.output,
             limits: config.limits,
@@ -214,9 +220,11 @@ impl TaskCommand {
         let words = self.words(input(slot, job), staged);
         let words = words.map_err(io::Error::other)?;
         let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
+
         let specific = self.environment.specific(slot, job);
         let variables = self.environment.common().iter().chain(&specific);
         let variables: Vec<&CStr> = variables.map(AsRef::as_ref).collect();
+
         spawn(&self.path, &words, &variables, stdio)
     }
 
@@ -246,6 +254,7 @@ impl TaskCommand {
             Some(Errno::NOENT | Errno::ACCESS) => "; it was there when the worker started",
             Some(_) => return Ok(ExitStatus::NotStarted(error.to_string())),
         };
+
         let name = escape(self.prefix.first().map_or(&[], |name| name.to_bytes()));
         let text = format!("cannot run `{name}`: {error}{hint}");
         Err(CannotRun::Missing(Fault::new(Kind::Config, text)))

@@ -59,6 +59,7 @@ const BRACES_IN_SCRIPT: &str = "the script did not read its task, and the braces
 pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
     let mut buffer = vec![0; PIPE_CAPACITY];
     let mut read_delay = READ_DELAY;
+
     for request in requests {
         let mut next = match request {
             SlotRequest::Run(job) => Some(job),
@@ -68,40 +69,54 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
             }
             SlotRequest::Prepare | SlotRequest::Retire => None,
         };
+
         while let Some(job) = next {
-            if slot.command().splits_quoted_csv(job.task.item()) {
-                slot.warn_once(QUOTED_CSV);
-            }
-            if let Some(warning) = slot.command().terminator_warning(job.task.item()) {
-                slot.warn_always_once(warning);
-            }
-            if let Some(warning) = slot.command().surprise(&job) {
-                slot.warn_always_once(warning);
-            }
-            if slot.command().takes_input_as_option(&job) {
-                slot.warn_once(INPUT_AS_OPTION);
-            }
-            let mut start =
-                |staged: Option<&Path>| run(slot, &job, staged, &mut buffer, read_delay);
-            let run = match slot.command().output() {
-                Some(template) => {
-                    output_file::make(slot, template, &job.task, |it| start(Some(it)))
-                }
-                None => match output_file::conflict(&job.task) {
-                    Some(reason) => Ok(ExitStatus::Impossible(reason).into()),
-                    None => start(None),
-                },
-            };
-            let is_large = run
-                .as_ref()
-                .is_ok_and(|run| run.output.size() >= LARGE_OUTPUT);
-            read_delay = if is_large {
-                SHORT_READ_DELAY
-            } else {
-                READ_DELAY
+            warn_about_input(slot, &job);
+            let run = attempt(slot, &job, &mut buffer, read_delay);
+
+            read_delay = match &run {
+                Ok(run) if run.output.size() >= LARGE_OUTPUT => SHORT_READ_DELAY,
+                _ => READ_DELAY,
             };
             next = slot.complete(run);
         }
+    }
+}
+
+/// Warns if the command may misread the input of `job`.
+fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
+    let command = slot.command();
+
+    if command.splits_quoted_csv(job.task.item()) {
+        slot.warn_once(QUOTED_CSV);
+    }
+    if let Some(warning) = command.terminator_warning(job.task.item()) {
+        slot.warn_always_once(warning);
+    }
+    if let Some(warning) = command.surprise(job) {
+        slot.warn_always_once(warning);
+    }
+    if command.takes_input_as_option(job) {
+        slot.warn_once(INPUT_AS_OPTION);
+    }
+}
+
+/// Runs the command for `job`, unless the rules of `--output` skip or refuse the task.
+fn attempt(
+    slot: &Slot,
+    job: &DeliveredTask,
+    buffer: &mut [u8],
+    read_delay: Duration,
+) -> Result<RunOutput, CannotRun> {
+    if let Some(settings) = slot.command().output() {
+        return output_file::make(slot, settings, &job.task, |staged| {
+            run(slot, job, Some(staged), buffer, read_delay)
+        });
+    }
+
+    match output_file::conflict(&job.task) {
+        Some(reason) => Ok(ExitStatus::Impossible(reason).into()),
+        None => run(slot, job, None, buffer, read_delay),
     }
 }
 
@@ -116,6 +131,7 @@ fn run(
     let command = slot.command();
     let body = &job.task.body[..];
     let mut capture = slot.capture(job);
+
     let stdin = if command.reads_body() && !body.is_empty() {
         Stdin::RetainedPipe
     } else {
@@ -126,17 +142,57 @@ fn run(
         Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
     };
     let started = Instant::now();
-    let mut deadline = Deadline::for_task(command.limits(), slot.control());
+
+    let (written, deadline) = exchange(slot, &mut child, body, buffer, &mut capture, read_delay);
+    let unread = child.unread_input();
+
+    slot.await_stop_signal(&child, started.elapsed());
+    let status = child.reap(slot.control());
+    read_late_output(slot, child, buffer, &mut capture);
+    let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+
+    // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the
+    // exit code may only mean that the command could not write its output.
+    if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
+        run.outcome.status = ExitStatus::Exit(0);
+    }
+
+    if unread < written {
+        slot.record_stdin_read();
+    } else if written > 0 && !command.has_body_in_arguments() {
+        check_command_line(slot, job.task.item(), &run.outcome)?;
+        run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
+    }
+    Ok(run)
+}
+
+/// Writes `body` to the `child` and reads its output, until the child has exited. Returns how many bytes were written,
+/// and the deadline that was enforced.
+fn exchange(
+    slot: &Slot,
+    child: &mut Child,
+    body: &[u8],
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    read_delay: Duration,
+) -> (u64, Deadline) {
+    let mut deadline = Deadline::for_task(slot.command().limits(), slot.control());
     // With `--log-dir`, read without delay. A log file needs stdout and stderr in their original order, which only
     // immediate reads of both pipes preserve.
-    let mut read_at = (!slot.has_logs()).then(|| Instant::now() + read_delay);
+    let mut read_at = if slot.has_logs() {
+        None
+    } else {
+        Some(Instant::now() + read_delay)
+    };
     let mut unwritten = body;
     let mut has_warned = false;
+
     while !child.has_exited() {
         unwritten = child.write(unwritten);
         if unwritten.is_empty() {
             child.close_stdin();
         }
+
         let now = Instant::now();
         if read_at.is_none_or(|at| at <= now) {
             read_at = if slot.awaits_announcement() {
@@ -149,40 +205,26 @@ fn run(
                 has_warned = true;
                 Some(now + DISK_RETRY_INTERVAL)
             } else {
-                read_output(&mut child, buffer, &mut capture);
+                read_output(child, buffer, capture);
                 None
             };
         }
+
         deadline.enforce(slot.control());
         let mut interest = PollFlags::OUT;
         interest.set(PollFlags::IN, read_at.is_none());
         child.poll(interest, deadline.due().into_iter().chain(read_at).min());
     }
+
     if slot.awaits_announcement() {
         capture.buffer_all();
     }
     capture.end_live_output();
+
     // The command has exited, so all its own output is in the pipes. Read that without waiting for the end of the
     // pipes, which its background processes may keep open for long.
-    read_output(&mut child, buffer, &mut capture);
-    let written = (body.len() - unwritten.len()) as u64;
-    let unread = child.unread_input();
-    slot.await_stop_signal(&child, started.elapsed());
-    let status = child.reap(slot.control());
-    read_late_output(slot, child, buffer, &mut capture);
-    let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
-    // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the
-    // exit code may only mean that the command could not write its output.
-    if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
-        run.outcome.status = ExitStatus::Exit(0);
-    }
-    if unread < written {
-        slot.record_stdin_read();
-    } else if written > 0 && !command.has_body_in_arguments() {
-        check_command_line(slot, job.task.item(), &run.outcome)?;
-        run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
-    }
-    Ok(run)
+    read_output(child, buffer, capture);
+    ((body.len() - unwritten.len()) as u64, deadline)
 }
 
 /// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`, so that its placeholders
@@ -198,6 +240,7 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
     else {
         return Ok(());
     };
+
     // If the command has failed, blame the unfilled placeholder only if stderr quotes it. A correct command may also
     // fail before it reads stdin, as `ssh HOST jq '{name}'` does when the host is down.
     let is_mistake = match outcome.status {
@@ -208,12 +251,14 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
     if !is_mistake {
         return Ok(());
     }
+
     let Some(option) = option else {
         // The apparent placeholder is inside a script, where the braces may be meant literally, so only warn. A correct
         // script may succeed without reading stdin, as `test -e out || jq '{name}'` does.
         slot.warn_always_once(BRACES_IN_SCRIPT);
         return Ok(());
     };
+
     let text = format!(
         "the command did not get its task: it did not read stdin, and `{placeholder}` is a \
          placeholder only with {option}; add that option, or `-I {{}}` if the braces are meant \
@@ -232,20 +277,25 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
     } else {
         SPAWN_TIME
     };
-    let (mut waited, mut has_output) = (Duration::ZERO, false);
+
+    let mut waited = Duration::ZERO;
+    let mut has_output = false;
     while child.has_open_output() && waited < limit && capture.make_room().is_ok() {
         let start = Instant::now();
         if child.await_late_output(SPAWN_TIME) {
             has_output = true;
             read_output(&mut child, buffer, capture);
         }
+
         // Count at most twice the poll timeout as time waited. An iteration takes longer only if the worker and the
         // command's background processes were suspended, and a suspension must not use up the time limit.
         waited += start.elapsed().min(2 * SPAWN_TIME);
     }
+
     if !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2 {
         slot.warn_once(NEEDLESS_WAIT);
     }
+
     // On a busy machine, a pipe may still be open after a short wait, so check that a process is really left.
     let has_leftovers = || session::members(&[child.pid()].into()).next().is_some();
     if child.has_open_output() && waits {
@@ -257,6 +307,7 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
     {
         slot.warn_once(LATE_OUTPUT);
     }
+
     child.close();
 }
 
@@ -267,5 +318,6 @@ fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) 
         // to the worker's stdout itself.
         child.close_stdout();
     }
+
     child.read_stderr(buffer, |bytes| capture.stderr(bytes));
 }
