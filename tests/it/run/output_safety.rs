@@ -165,7 +165,7 @@ fn the_files_of_an_attempt_are_no_inputs() {
     let user = User::new();
     let list = "printf '%s\\n' a in/.wq-0123456789abcdef in/.wq-0123456789abcdef/x/b c";
 
-    for options in ["-k echo", "--resume -k echo", "-n 4 --stdin cat"] {
+    for options in ["-k echo", "--resume -k env echo", "-n 4 --stdin cat"] {
         let ended = user
             .bash(&format!("{list} | worker run {options}"))
             .expect(0);

@@ -118,6 +118,29 @@ fn force_keeps_an_output_whose_input_is_gone() {
 }
 
 #[test]
+fn force_keeps_an_output_into_which_its_input_was_moved() {
+    let user = User::new();
+    let line = "--output {}.done 'mkdir {out} && mv {}/* {out}' ::: inbox";
+    user.bash(&format!("mkdir inbox; touch inbox/1; worker run {line}"))
+        .expect(0);
+
+    let forced = user.bash(&format!("touch inbox/2; worker run --force {line}"));
+    forced
+        .expect(1)
+        .says("a file from which it was made is gone");
+    assert_eq!(stdout(&user, "ls inbox.done; ls inbox"), "1\n2\n");
+}
+
+#[test]
+fn a_column_that_only_names_the_output_is_no_input_file() {
+    let user = User::new();
+    let line = "touch -d -1hour b; echo new > a; worker run --colsep , --output {2} 'cp {1} {out} 2> {2}.log' ::: a,b";
+
+    user.bash(line).expect(0).says("1 done");
+    assert_eq!(stdout(&user, "cat b"), "new\n");
+}
+
+#[test]
 fn only_force_replaces_a_directory_and_only_one_that_was_made_here() {
     let user = User::new();
     let line = "--output out/{} 'mkdir {out}; cp {} {out}/copy' :::";

@@ -1,19 +1,26 @@
 //! One attempt to make an output: the checks before the command starts, and the commit or the cleanup after it.
 
 use super::extras::{ExtraFiles, Extras};
-use super::file_info::FileInfo;
+use super::file_info::{FileInfo, Version};
 use super::inventory::Inventory;
 use super::leftovers::{self, Leftovers, Obstacle};
 use super::mark::Mark;
-use super::rules::{self, Decision, Disposal, Facts, Found, Refusal, Remains, Skip};
+use super::rules::{self, Decision, Disposal, Facts, Found, Loss, Refusal, Remains, Skip};
 use super::staging::{self, Staging};
 use super::stamp::{Role, Stamp};
 use super::target::{Survey, Target};
 use super::warning::Warning;
 use super::{parent, shown, tree};
 use memchr::memmem;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+
+/// Stands in a stamp for the files that the command has taken out of an input directory.
+const TAKEN_FILES: Version = Version {
+    size: 0,
+    modified: 0,
+};
 
 pub enum Start<'a> {
     Skip(Skip),
@@ -137,13 +144,18 @@ impl<'a> Attempt<'a> {
         let after = self.target.survey();
 
         let mut reason = None;
+        let mut in_the_way = None;
         if command == CommandEnd::Succeeded && !self.is_superseded() {
             match self.commit(&after, warnings) {
                 Ok(()) if matches!(self.found, Found::File | Found::Directory) => {
                     return AttemptEnd::Replaced;
                 }
                 Ok(()) => return AttemptEnd::Created,
-                Err(text) => reason = Some(text),
+                Err(CommitError::Other(text)) => reason = Some(text),
+                Err(CommitError::InTheWay(file)) => {
+                    reason = Some(format!("cannot store its output `{}`", self.target));
+                    in_the_way = Some(Obstacle::InTheWay(file));
+                }
             }
         }
 
@@ -154,7 +166,7 @@ impl<'a> Attempt<'a> {
             return AttemptEnd::Superseded;
         }
 
-        let mut obstacle = self.mark_stray_output();
+        let mut obstacle = self.mark_stray_output().or(in_the_way);
         if self.dispose(&after, Output::Missing, warnings) == Disposal::KeepAndBlock {
             obstacle = Some(leftovers::block(self.staging.directory(), self.target));
         }
@@ -186,10 +198,14 @@ impl<'a> Attempt<'a> {
         })
     }
 
-    /// Gives the command's result its final name, and cleans up. Returns the reason if that fails.
-    fn commit(&self, after: &Survey, warnings: &mut Vec<Warning>) -> Result<(), String> {
-        let cannot_store =
-            |error: io::Error| format!("cannot store its output `{}`: {error}", self.target);
+    /// Gives the command's result its final name, and cleans up.
+    fn commit(&self, after: &Survey, warnings: &mut Vec<Warning>) -> Result<(), CommitError> {
+        let cannot_store = |error: io::Error| {
+            CommitError::Other(format!(
+                "cannot store its output `{}`: {error}",
+                self.target
+            ))
+        };
         if self.staging.is_evicted() {
             let text = "{out} was removed with its directory, perhaps by another attempt";
             return Err(cannot_store(io::Error::other(text)));
@@ -197,11 +213,25 @@ impl<'a> Attempt<'a> {
 
         let extras = self.staging.extra_files().map_err(cannot_store)?;
         let Some(result) = FileInfo::of_entry(self.path()) else {
-            return Err(describe_missing_result(&extras));
+            return Err(CommitError::Other(describe_missing_result(&extras)));
         };
 
-        let is_stamped = self.stamp(&result, after);
-        self.publish(&extras, after).map_err(cannot_store)?;
+        let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
+        let kept = Extras {
+            target: self.target,
+            files: if keeps_extras { &extras } else { &[] },
+        };
+        if let Some(file) = kept.file_in_the_way() {
+            return Err(CommitError::InTheWay(file));
+        }
+
+        // An extra file may be an input file that the command has moved. Without a stamp, it is never replaced.
+        let loss = self.inventory.evident_loss(after, &self.target.path);
+        if loss == Loss::Nothing {
+            kept.stamp();
+        }
+        let is_stamped = self.stamp(&result, after, loss);
+        self.publish(&kept, after).map_err(cannot_store)?;
 
         // The directories are removed before the last sync, so that it covers their removal too.
         self.dispose_of_extras(&extras, after, warnings);
@@ -217,19 +247,30 @@ impl<'a> Attempt<'a> {
     }
 
     /// Stamps the command's `result`, and returns whether that was possible. The stamp has the input files as they are
-    /// `after` the command, because a command that edits its input must not run twice.
-    fn stamp(&self, result: &FileInfo, after: &Survey) -> bool {
+    /// `after` the command, because a command that edits its input must not run twice. It also has the files that the
+    /// command has consumed, which shows that the result cannot be made again.
+    fn stamp(&self, result: &FileInfo, after: &Survey, loss: Loss) -> bool {
+        let files = self.before.input_files().chain(after.input_files());
+        let by_position: BTreeMap<_, _> = files
+            .map(|input| (input.index, input.file.version))
+            .collect();
+
+        let mut inputs: Vec<_> = by_position.into_values().collect();
+        if loss == Loss::Name && inputs.len() == after.input_files().count() {
+            inputs.push(TAKEN_FILES);
+        }
+
         let stamp = Stamp {
             role: Role::Output,
             maker: self.target.settings.command_digest,
             own: result.version,
-            inputs: after.input_versions(),
+            inputs,
         };
         stamp.write(self.path(), result)
     }
 
-    /// Syncs the result and renames it, after the `extras` if they are to be kept.
-    fn publish(&self, extras: &[PathBuf], after: &Survey) -> io::Result<()> {
+    /// Syncs the result and renames it, after the `extras` that are to be kept.
+    fn publish(&self, extras: &Extras<'_>, after: &Survey) -> io::Result<()> {
         let output = &self.target.path;
         tree::sync_all(self.path())?;
 
@@ -240,14 +281,17 @@ impl<'a> Attempt<'a> {
             return Err(io::Error::other("a directory with that name has appeared"));
         }
 
-        if self.target.settings.extra_files == Some(ExtraFiles::Keep) && !extras.is_empty() {
-            Extras::prepare(self.target, extras, after)?.commit(self.staging.directory())?;
-        }
-
-        if replaces_directory {
-            tree::exchange(self.path(), output)
+        let rename = || {
+            if replaces_directory && output.exists() {
+                tree::exchange(self.path(), output)
+            } else {
+                tree::replace(self.path(), output)
+            }
+        };
+        if extras.files.is_empty() {
+            rename()
         } else {
-            tree::replace(self.path(), output)
+            extras.commit(rename)
         }
     }
 
@@ -275,7 +319,7 @@ impl<'a> Attempt<'a> {
         let directory = self.staging.directory();
         let disposal = rules::dispose(Remains {
             has_files: staging::has_files(directory),
-            loss: self.inventory.loss(after),
+            loss: self.inventory.loss(after, &self.target.path),
             is_output_complete: output == Output::Complete,
         });
 
@@ -324,6 +368,12 @@ impl<'a> Attempt<'a> {
             output: self.target.path.clone(),
         })
     }
+}
+
+enum CommitError {
+    /// This file has the name of an extra file.
+    InTheWay(PathBuf),
+    Other(String),
 }
 
 /// The state of the output when an attempt ends.

@@ -2,9 +2,10 @@
 
 use super::file_info::{FileInfo, Version};
 use super::rules::Loss;
-use super::short_digest;
 use super::staging::is_attempts_name;
 use super::target::{Source, Survey};
+use super::tree::contains;
+use super::{parent, short_digest};
 use std::collections::HashMap;
 use std::fs::{self, DirEntry};
 use std::io;
@@ -82,12 +83,21 @@ impl Inventory {
         }
     }
 
-    /// Returns what has been lost between this inventory and the survey `now`.
-    pub fn loss(&self, now: &Survey) -> Loss {
+    /// Returns what has been lost between this inventory and the survey `now`, for an attempt to make `output`.
+    pub fn loss(&self, now: &Survey, output: &Path) -> Loss {
+        self.compare(now, output, usize::MAX)
+    }
+
+    /// Like [`Self::loss`], but quick enough for every success: it may overlook a loss deep in a large directory.
+    pub fn evident_loss(&self, now: &Survey, output: &Path) -> Loss {
+        self.compare(now, output, MAX_ENTRIES)
+    }
+
+    fn compare(&self, now: &Survey, output: &Path, limit: usize) -> Loss {
         let mut current = source_entries(now);
+        let mut unlisted_loss = Loss::Nothing;
         match self.unlisted_since {
-            Some(time) if has_directory_changed(now, time) => return Loss::Name,
-            Some(_) => {}
+            Some(time) => unlisted_loss = loss_by_time(now, output, time, limit),
             None => current.extend(nested_entries(now, usize::MAX).into_iter().flatten()),
         }
 
@@ -100,7 +110,7 @@ impl Inventory {
                 Some(found) if found != version => Loss::Content,
                 Some(_) => Loss::Nothing,
             });
-        losses.max().unwrap_or(Loss::Nothing)
+        losses.fold(unlisted_loss, Loss::max)
     }
 }
 
@@ -126,7 +136,9 @@ fn source_entries(survey: &Survey) -> Vec<Entry> {
         };
         [source.index as u64, version]
     };
-    survey.sources.iter().map(entry).collect()
+
+    let own_inputs = survey.own_inputs.iter().map(|index| [*index as u64, 0]);
+    survey.sources.iter().map(entry).chain(own_inputs).collect()
 }
 
 /// Lists everything inside the directories that the input names. Returns `None` if there are over `limit` entries.
@@ -151,19 +163,40 @@ fn nested_entries(survey: &Survey, limit: usize) -> Option<Vec<Entry>> {
     Some(entries)
 }
 
-/// Whether the entries of any directory that the input names, or of one below it, have changed since `time`.
-fn has_directory_changed(survey: &Survey, time: i128) -> bool {
+/// Returns what may have been lost since `time` from directories that were too large to be listed.
+fn loss_by_time(survey: &Survey, output: &Path, time: i128, limit: usize) -> Loss {
+    let changed = directories(survey).filter(|root| has_changed_below(&root.path, time, limit));
+
+    // A directory that receives outputs changes all the time, which is no reason to stop retrying.
+    let losses = changed.map(|root| {
+        if contains(&root.path, parent(output)) {
+            Loss::Content
+        } else {
+            Loss::Name
+        }
+    });
+    losses.max().unwrap_or(Loss::Nothing)
+}
+
+/// Whether `root`, or a directory among the first `limit` entries below it, has changed since `time`.
+fn has_changed_below(root: &Path, time: i128, limit: usize) -> bool {
     let has_changed =
         |path: &Path| FileInfo::of(path).is_none_or(|file| file.version.modified >= time);
-    let stop_at_change = |entry: &DirEntry, path: &Path| {
-        if is_directory(entry) && has_changed(path) {
+    if has_changed(root) {
+        return true;
+    }
+
+    let mut count = 0;
+    let mut is_changed = false;
+    let _ = walk(root, |entry, path| {
+        count += 1;
+        is_changed = is_directory(entry) && has_changed(path);
+        if is_changed || count == limit {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
-    };
-
-    directories(survey)
-        .any(|root| has_changed(&root.path) || walk(&root.path, stop_at_change).is_break())
+    });
+    is_changed
 }
 
 fn directories(survey: &Survey) -> impl Iterator<Item = &Source> {

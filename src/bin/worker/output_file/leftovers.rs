@@ -16,6 +16,8 @@ pub(super) enum Obstacle {
     Kept(PathBuf),
     /// The output, which may be incomplete: a command wrote directly to it instead of to `{out}`, and then failed.
     StrayOutput(PathBuf),
+    /// A file that has the name of one of the attempt's extra files.
+    InTheWay(PathBuf),
 }
 
 impl fmt::Display for Obstacle {
@@ -31,6 +33,12 @@ impl fmt::Display for Obstacle {
                 "`{}` may be incomplete, because the command wrote that file instead of {{out}}; \
                  move it away or delete it",
                 shown(output)
+            ),
+            Self::InTheWay(file) => write!(
+                f,
+                "an extra file would replace `{}`, which may be yours or another output's; move it away, or give \
+                 each output a directory of its own",
+                shown(file)
             ),
         }
     }
@@ -60,7 +68,7 @@ impl Leftovers {
                 return Err(Obstacle::StrayOutput(target.path.clone()));
             }
 
-            match disposal_of(&directory, now) {
+            match disposal_of(&directory, target, now) {
                 Disposal::Delete => worthless.push(directory),
                 Disposal::Keep if matches!(mark, Some(Mark::Kept(_))) => {}
                 Disposal::Keep => warnings.push(Warning::KeptAttempt(keep(&directory, target))),
@@ -90,7 +98,7 @@ pub(super) fn supersede_all(target: &Target<'_>, now: &Survey) {
     for directory in staging::list(&target.path) {
         if staging::is_locked(&directory) {
             staging::supersede(&directory);
-        } else if disposal_of(&directory, now) == Disposal::Delete {
+        } else if disposal_of(&directory, target, now) == Disposal::Delete {
             staging::evict(&directory);
         }
     }
@@ -117,9 +125,9 @@ pub(super) fn modified(path: &Path) -> Option<i128> {
 }
 
 /// Applies the rule for deleting to the `directory` of another attempt.
-fn disposal_of(directory: &Path, now: &Survey) -> Disposal {
+fn disposal_of(directory: &Path, target: &Target<'_>, now: &Survey) -> Disposal {
     let loss_since = |sources| match Inventory::load(&staging::inventory_of(directory)) {
-        Some(inventory) => inventory.loss(now),
+        Some(inventory) => inventory.loss(now, &target.path),
         None => loss_by_count(sources, now),
     };
     let loss = match Mark::of(directory) {

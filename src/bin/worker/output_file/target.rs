@@ -61,8 +61,10 @@ pub(super) struct Survey {
     pub output: Option<FileInfo>,
     /// The sources other than the output.
     pub sources: Vec<Source>,
-    /// The names under which the input lists its own output.
-    own_names: Vec<PathBuf>,
+    /// The positions of the values that name the output itself, and that the command gets.
+    pub own_inputs: Vec<usize>,
+    /// How many other values name the output.
+    destinations: usize,
 }
 
 impl Survey {
@@ -77,7 +79,7 @@ impl Survey {
 
     /// Counts the input's values that name something which exists.
     pub fn count(&self) -> usize {
-        self.sources.len() + self.own_names.len()
+        self.sources.len() + self.own_inputs.len() + self.destinations
     }
 }
 
@@ -132,7 +134,8 @@ impl<'a> Target<'a> {
         let mut survey = Survey {
             output: FileInfo::of(&self.path),
             sources: Vec::new(),
-            own_names: Vec::new(),
+            own_inputs: Vec::new(),
+            destinations: 0,
         };
 
         for (index, path) in self.names.iter().cloned().enumerate() {
@@ -142,10 +145,12 @@ impl<'a> Target<'a> {
             let is_same_file = survey
                 .output
                 .is_some_and(|output| output.identity == file.identity);
-            if is_same_file && self.is_output(&path, &file) {
-                survey.own_names.push(path);
-            } else {
+            if !(is_same_file && self.is_output(&path, &file)) {
                 survey.sources.push(Source { index, path, file });
+            } else if self.is_read(&path) {
+                survey.own_inputs.push(index);
+            } else {
+                survey.destinations += 1;
             }
         }
         survey
@@ -156,7 +161,7 @@ impl<'a> Target<'a> {
             found: Found::Nothing,
             origin: None,
             is_older_than_input: false,
-            is_input: survey.own_names.iter().any(|name| self.is_read(name)),
+            is_input: !survey.own_inputs.is_empty(),
             holds_input: false,
             is_forced: self.settings.is_forced,
         };
@@ -170,7 +175,8 @@ impl<'a> Target<'a> {
             facts.found = Found::EmptyDirectory;
         } else if output.is_directory() {
             facts.found = Found::Directory;
-            facts.holds_input = self.settings.is_forced && self.holds_source(survey);
+            let is_inside = |source: &Source| tree::contains(&self.path, &source.path);
+            facts.holds_input = self.settings.is_forced && survey.sources.iter().any(is_inside);
         }
 
         let inputs = survey.input_versions();
@@ -208,17 +214,6 @@ impl<'a> Target<'a> {
     /// Whether the command gets the input's value `name`.
     fn is_read(&self, name: &Path) -> bool {
         self.settings.passes_name || name.as_os_str().as_encoded_bytes() == self.body
-    }
-
-    fn holds_source(&self, survey: &Survey) -> bool {
-        let Ok(directory) = self.path.canonicalize() else {
-            return false;
-        };
-        let mut sources = survey
-            .sources
-            .iter()
-            .flat_map(|source| source.path.canonicalize());
-        sources.any(|source| source.starts_with(&directory))
     }
 }
 

@@ -7,7 +7,7 @@ use rustix::io::Errno;
 use std::fs::{self, File, FileType, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The permissions with which the owner of a directory can empty it or move it.
 const OWNER: u32 = 0o700;
@@ -99,16 +99,33 @@ pub(super) fn exchange(new: &Path, old: &Path) -> io::Result<()> {
     }
 
     // Not every file system can exchange two names in one step.
-    set_aside(old, parent(new))?;
-    replace(new, old)
+    let aside = set_aside(old, parent(new))?;
+    replace(new, old).inspect_err(|_| drop(replace(&aside, old)))
 }
 
-/// Moves `path`, if it exists, to a new name in `directory`.
-pub(super) fn set_aside(path: &Path, directory: &Path) -> io::Result<()> {
-    if path.symlink_metadata().is_err() {
-        return Ok(());
+/// Moves `path` to a new name in `directory`, and returns that name.
+pub(super) fn set_aside(path: &Path, directory: &Path) -> io::Result<PathBuf> {
+    let aside = directory.join(new_id());
+    replace(path, &aside)?;
+    Ok(aside)
+}
+
+/// Renames `from` to `to`, and fails if `to` exists, as far as the file system can promise that.
+pub(super) fn move_to_free_name(from: &Path, to: &Path) -> io::Result<()> {
+    match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
+        Ok(()) => Ok(()),
+
+        Err(_) if to.symlink_metadata().is_ok() => Err(Errno::EXIST.into()),
+        Err(_) => replace(from, to),
     }
-    replace(path, &directory.join(new_id()))
+}
+
+/// Whether the existing `path` is `directory`, or lies below it.
+pub(super) fn contains(directory: &Path, path: &Path) -> bool {
+    match (directory.canonicalize(), path.canonicalize()) {
+        (Ok(directory), Ok(path)) => path.starts_with(directory),
+        _ => false,
+    }
 }
 
 /// Whether `path` is a directory without entries.

@@ -4,8 +4,8 @@ use super::parse::{OUT, OutputTemplate, Segment, Syntax};
 use super::path::{Modifier, split_modifier};
 use super::values::{Input, Values};
 use memchr::memmem;
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::PathBuf;
 use work_queue::base::escape;
 
@@ -30,6 +30,21 @@ pub fn unreplaced_out_warning(command: &[OsString], syntax: &Syntax) -> Option<&
         .replace('>', " > ");
     let mut commands = line.split(['|', ';', '&', '\n']);
     commands.any(has_out_as_file).then_some(OUT_WITHOUT_OUTPUT)
+}
+
+/// Whether the segment at index `at` is a whole word of a command, unlike the `{2}` of `{2}.log`.
+fn stands_alone(segments: &[Segment], at: usize) -> bool {
+    let is_boundary = |byte: Option<&u8>| byte.is_none_or(|byte| b" \t\n\"'=<;|&()".contains(byte));
+
+    let starts_word = match segments[..at].last() {
+        Some(Segment::Text(text)) => is_boundary(text.last()),
+        neighbour => neighbour.is_none(),
+    };
+    let ends_word = match segments.get(at + 1) {
+        Some(Segment::Text(text)) => is_boundary(text.first()),
+        neighbour => neighbour.is_none(),
+    };
+    starts_word && ends_word
 }
 
 /// Whether the words of one simple `command` have `{out}` where a file would stand.
@@ -66,7 +81,7 @@ impl OutputTemplate {
             ));
         }
 
-        if Syntax::WithOutput(self.clone().into()).has_out(&self.text) {
+        if self.is_written_by(OsStr::from_bytes(&self.text)) {
             let text = "--output cannot have `{out}`, which belongs in COMMAND";
             return Some(match self.syntax {
                 Syntax::Fields => format!("{text}; a column named `out` needs another name"),
@@ -101,6 +116,11 @@ impl OutputTemplate {
         self.syntax.named_paths(body)
     }
 
+    /// Whether `word` has the placeholder `{out}`, in any of its forms.
+    pub fn is_written_by(&self, word: &OsStr) -> bool {
+        Syntax::WithOutput(self.clone().into()).has_out(word.as_encoded_bytes())
+    }
+
     /// Whether an input consists of several values.
     pub fn has_columns(&self) -> bool {
         match self.syntax {
@@ -111,8 +131,11 @@ impl OutputTemplate {
 
     /// Whether `command` gets, unchanged, each value of the input from which this template builds its name.
     pub fn has_placeholders_of(&self, command: &[OsString]) -> bool {
-        let parse = |word: &OsString| self.syntax.parse(word.as_encoded_bytes());
-        let passed: Vec<_> = command.iter().flat_map(parse).collect();
+        let line = command.join(" ".as_ref());
+        let segments = self.syntax.parse(line.as_encoded_bytes());
+
+        let positions = (0..segments.len()).filter(|at| stands_alone(&segments, *at));
+        let passed: Vec<_> = positions.map(|at| &segments[at]).collect();
 
         let mut needed = self
             .syntax

@@ -4,8 +4,8 @@ use super::delivered_task::DeliveredTask;
 use super::exit_status::{CannotRun, ExitStatus, Outcome};
 use super::policy::Disposition;
 use crate::requests::{Distance, TerminatedTask, WorkerStatus};
-use crate::sink::OutputRemark;
-use crate::sink::{Batches, Halt};
+
+use crate::sink::{Batches, Halt, OutputRemark};
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::sync::Arc;

@@ -252,3 +252,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_rotated_input_that_was_kept_as_an_extra_file_is_not_replaced_by_the_next() {
+    let mut world = World::new(false, true);
+    let mut settings = settings("a");
+    settings.is_forced = true;
+    settings.extra_files = Some(ExtraFiles::Keep);
+
+    for _ in 0..2 {
+        world.call(&settings, Effect::Rotates, Some(true));
+        world.check_contents();
+    }
+}

@@ -17,6 +17,7 @@ pub enum Name {
     FatalExit,
     Fields,
     File,
+    Force,
     Group,
     /// A hidden option whose value is the number of input lists that each contribute one value to an input.
     InternalLists,

@@ -174,6 +174,10 @@ fn take_options(
 
     let worker = work.worker(&[]).map_err(unusable)?;
     announce(job, &work, report);
+    if let (Some(warning), Some(_)) = (worker.command.unreplaced_out_warning(), &correction) {
+        report.warn_always(warning);
+    }
+
     // Check the program before dead letters are replayed, so that they keep their causes if it cannot run.
     worker.check_program()?;
 

@@ -46,6 +46,7 @@ pub struct Owners {
     case_probe: CaseProbe,
     /// The real path of the directory in which the commands run.
     workdir: PathBuf,
+    is_in_workdir: bool,
     /// The parent directory of the previous output file, as written and as resolved. It is cached because the next
     /// output is usually in the same directory.
     latest_parent: Option<(PathBuf, PathBuf)>,
@@ -59,6 +60,7 @@ impl Owners {
             by_folded_name: HashMap::new(),
             case_probe: CaseProbe::default(),
             workdir: resolve(workdir),
+            is_in_workdir: resolve(workdir) == resolve(Path::new(".")),
             latest_parent: None,
         }
     }
@@ -79,7 +81,7 @@ impl Owners {
         }
     }
 
-    /// Whether the output of `record` is a file of the user's that would be its own output if it were listed, as
+    /// Whether `record` would replace a file of the user's that would be its own output if it were listed, as
     /// `a.jpg` is for `a.gif` and `{.}.jpg`. Such a record should be claimed together with the rest of the list.
     pub fn may_replace_later_input(&self, record: &ListRecord) -> bool {
         let Ok(output) = self.template().path(&record.body) else {
@@ -96,8 +98,15 @@ impl Owners {
                 .template()
                 .path(name)
                 .is_ok_and(|next| next.file_name() == output.file_name());
-        may_be_own_output
-            && output_file::owner_of(&self.workdir.join(&output)) == Some(output_file::Owner::User)
+        if !may_be_own_output
+            || output_file::owner_of(&self.workdir.join(&output)) != Some(output_file::Owner::User)
+        {
+            return false;
+        }
+
+        let is_skipped =
+            || Target::new(&self.settings, &record.body).is_ok_and(|target| target.is_skipped());
+        !(self.is_in_workdir && is_skipped())
     }
 
     /// Reserves the `--output` file of each input in `records`, and returns the new claims. If another input has

@@ -44,6 +44,8 @@ pub fn select(
 pub fn completed(request: &Request, record: &Record) -> Request {
     let mut work = record.work();
     work.options.retain(|option| !is_internal(option));
+    // `--force` was meant for the earlier list.
+    Name::Force.remove_from(&mut work.options);
     work.override_with(&request.given);
 
     let reading = record.source.iter().flat_map(Source::reading_options);
@@ -66,8 +68,18 @@ pub fn completed(request: &Request, record: &Record) -> Request {
 /// own.
 pub fn with_output_of(request: &Request, record: &Record) -> Request {
     let mut request = request.clone();
-    let has_out = |word: &std::ffi::OsString| word.to_string_lossy().contains("{out");
-    if Name::Output.is_in(&request.given) || !request.words.iter().any(has_out) {
+    let template = record
+        .work()
+        .command_args()
+        .ok()
+        .and_then(|command| command.output());
+    let has_out = template.is_some_and(|template| {
+        request
+            .words
+            .iter()
+            .any(|word| template.is_written_by(word))
+    });
+    if Name::Output.is_in(&request.given) || !has_out {
         return request;
     }
 
