@@ -78,6 +78,18 @@ fn kept_extra_files_replace_only_their_earlier_versions() {
 }
 
 #[test]
+fn a_smaller_set_leaves_no_extra_file_of_the_older_one() {
+    let user = User::new();
+    let line =
+        "worker run --extra-files keep --output out/{} 'split -l 1 {} {out}. && touch {out}' ::: a";
+
+    for (count, expected) in [(3, "a\na.aa\na.ab\na.ac\n"), (1, "a\na.aa\n"), (0, "a\n")] {
+        user.bash(&format!("seq {count} > a; {line}")).expect(0);
+        assert_eq!(stdout(&user, "ls -A out"), expected);
+    }
+}
+
+#[test]
 fn extra_files_outlast_their_input() {
     let user = User::new();
     let line = "echo only > a; worker run --quiet --extra-files delete --output out/{} \

@@ -13,6 +13,7 @@ use super::warning::Warning;
 use super::{parent, shown, tree};
 use memchr::memmem;
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -219,7 +220,11 @@ impl<'a> Attempt<'a> {
         let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
         let kept = Extras {
             target: self.target,
+            directory: self.staging.directory(),
             files: if keeps_extras { &extras } else { &[] },
+            earlier_first: after
+                .output
+                .and_then(|_| Stamp::read(&self.target.path, Role::Output)?.next),
         };
         if let Some(file) = kept.file_in_the_way() {
             return Err(CommitError::InTheWay(file));
@@ -230,7 +235,7 @@ impl<'a> Attempt<'a> {
         if loss == Loss::Nothing {
             kept.stamp();
         }
-        let is_stamped = self.stamp(&result, after, loss);
+        let is_stamped = self.stamp(&result, after, loss, kept.name(0));
         self.publish(&kept, after).map_err(cannot_store)?;
 
         // The directories are removed before the last sync, so that it covers their removal too.
@@ -249,7 +254,13 @@ impl<'a> Attempt<'a> {
     /// Stamps the command's `result`, and returns whether that was possible. The stamp has the input files as they are
     /// `after` the command, because a command that edits its input must not run twice. It also has the files that the
     /// command has consumed, which shows that the result cannot be made again.
-    fn stamp(&self, result: &FileInfo, after: &Survey, loss: Loss) -> bool {
+    fn stamp(
+        &self,
+        result: &FileInfo,
+        after: &Survey,
+        loss: Loss,
+        first_extra: Option<OsString>,
+    ) -> bool {
         let files = self.before.input_files().chain(after.input_files());
         let by_position: BTreeMap<_, _> = files
             .map(|input| (input.index, input.file.version))
@@ -265,6 +276,7 @@ impl<'a> Attempt<'a> {
             maker: self.target.settings.command_digest,
             own: result.version,
             inputs,
+            next: first_extra,
         };
         stamp.write(self.path(), result)
     }
@@ -288,11 +300,7 @@ impl<'a> Attempt<'a> {
                 tree::replace(self.path(), output)
             }
         };
-        if extras.files.is_empty() {
-            rename()
-        } else {
-            extras.commit(rename)
-        }
+        extras.commit(rename)
     }
 
     /// Removes the attempt's directory after the commit, unless its `extras` may be the only copy of an input file.

@@ -4,6 +4,8 @@ use super::file_info::FileInfo;
 use super::stamp::{Role, Stamp};
 use super::target::Target;
 use super::{name_digest, parent, tree};
+use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -17,7 +19,11 @@ pub enum ExtraFiles {
 /// The extra files of a successful attempt.
 pub(super) struct Extras<'a> {
     pub target: &'a Target<'a>,
+    /// The attempt's directory.
+    pub directory: &'a Path,
     pub files: &'a [PathBuf],
+    /// The first extra file of the output that this attempt replaces.
+    pub earlier_first: Option<OsString>,
 }
 
 impl Extras<'_> {
@@ -31,22 +37,32 @@ impl Extras<'_> {
 
     /// Stamps the files, which allows a later attempt at this output to replace them.
     pub fn stamp(&self) {
-        for path in self.files {
+        for (index, path) in self.files.iter().enumerate() {
             if let Some(file) = FileInfo::of_entry(path) {
                 let stamp = Stamp {
                     role: Role::Extra,
                     maker: name_digest(&self.target.path),
                     own: file.version,
                     inputs: Vec::new(),
+                    next: self.name(index + 1),
                 };
                 stamp.write(path, &file);
             }
         }
     }
 
+    /// Returns the name of the file at `index`.
+    pub fn name(&self, index: usize) -> Option<OsString> {
+        Some(self.files.get(index)?.file_name()?.to_owned())
+    }
+
     /// Gives the files their final names, and then lets `publish_output` do the same for the output. If any step fails,
     /// all files return to where they were.
     pub fn commit(&self, publish_output: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        if self.files.is_empty() && self.earlier_first.is_none() {
+            return publish_output();
+        }
+
         let mut moves = Vec::new();
         let result = self.move_files(&mut moves).and_then(|()| publish_output());
 
@@ -64,12 +80,8 @@ impl Extras<'_> {
             tree::sync_all(file)?;
         }
 
-        let attempt = self
-            .files
-            .first()
-            .map_or(Path::new("."), |file| parent(file));
         for earlier in self.earlier_versions() {
-            let aside = tree::set_aside(&earlier, attempt)?;
+            let aside = tree::set_aside(&earlier, self.directory)?;
             moves.push((earlier, aside));
         }
 
@@ -85,15 +97,29 @@ impl Extras<'_> {
     /// Lists the files that the new set replaces. The output comes first, because its name proves that its set is
     /// complete, so it must not outlast a part of that set.
     fn earlier_versions(&self) -> Vec<PathBuf> {
-        let mut earlier: Vec<_> = self
+        let mut pending: Vec<_> = self
             .files
             .iter()
             .map(|file| self.destination(file))
             .collect();
+        pending.extend(
+            self.earlier_first
+                .iter()
+                .map(|name| self.destination(name.as_ref())),
+        );
+
+        let mut seen = BTreeSet::new();
+        while let Some(path) = pending.pop() {
+            let next = Stamp::read(&path, Role::Extra).and_then(|stamp| stamp.next);
+            if seen.insert(path) {
+                pending.extend(next.map(|name| self.destination(name.as_ref())));
+            }
+        }
+
+        let mut earlier = Vec::from_iter(seen);
         earlier.retain(|path| {
             FileInfo::of_entry(path).is_some_and(|file| self.is_earlier_version(path, &file))
         });
-
         if !earlier.is_empty() && self.target.path.symlink_metadata().is_ok() {
             earlier.insert(0, self.target.path.clone());
         }

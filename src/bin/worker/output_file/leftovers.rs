@@ -25,7 +25,8 @@ impl fmt::Display for Obstacle {
         match self {
             Self::Kept(directory) => write!(
                 f,
-                "a file of its input is gone, so what the command wrote is kept in `{}`",
+                "a file of its input is gone, so what the command wrote is kept in `{}`, and may be \
+                 incomplete; put the missing files back, or empty that directory",
                 shown(directory)
             ),
             Self::StrayOutput(output) => write!(
@@ -36,8 +37,8 @@ impl fmt::Display for Obstacle {
             ),
             Self::InTheWay(file) => write!(
                 f,
-                "an extra file would replace `{}`, which may be yours or another output's; move it away, or give \
-                 each output a directory of its own",
+                "an extra file would replace `{}`, which may be yours or another output's; move the older extra \
+                 files away, or give each output a directory of its own",
                 shown(file)
             ),
         }

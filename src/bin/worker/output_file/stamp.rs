@@ -2,9 +2,12 @@
 
 use super::file_info::{FileInfo, Version};
 use super::rules::Inputs;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use rustix::fs::{XattrFlags, lgetxattr, lsetxattr};
 use rustix::io::Errno;
+use std::ffi::OsString;
 use std::fs::{self, Permissions};
+use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::{fmt, str};
@@ -40,6 +43,9 @@ pub(super) struct Stamp {
     /// The version of the stamped file itself.
     pub own: Version,
     pub inputs: Vec<Version>,
+    /// The name of the next extra file in the same directory. The chain lets a later attempt find the whole set without
+    /// listing the directory.
+    pub next: Option<OsString>,
 }
 
 impl Stamp {
@@ -94,6 +100,11 @@ impl Stamp {
     }
 
     fn parse(text: &str) -> Option<Self> {
+        let (text, next) = match text.split_once(" +") {
+            Some((text, name)) => (text, Some(parse_name(name)?)),
+            None => (text, None),
+        };
+
         let mut words = text.split(' ');
         if words.next()? != FORMAT {
             return None;
@@ -104,6 +115,7 @@ impl Stamp {
             maker: u64::from_str_radix(words.next()?, 16).ok()?,
             own: parse_version(words.next()?)?,
             inputs: words.map(parse_version).collect::<Option<_>>()?,
+            next,
         })
     }
 }
@@ -114,8 +126,27 @@ impl fmt::Display for Stamp {
         for Version { size, modified } in [&self.own].into_iter().chain(&self.inputs) {
             write!(f, " {size}@{modified}")?;
         }
+
+        if let Some(name) = &self.next {
+            write!(
+                f,
+                " +{}",
+                percent_encode(name.as_encoded_bytes(), NON_ALPHANUMERIC)
+            )?;
+        }
         Ok(())
     }
+}
+
+/// Decodes the name of a file, which must not lead to another directory.
+fn parse_name(word: &str) -> Option<OsString> {
+    let name = OsString::from_vec(percent_decode_str(word).collect());
+    Some(
+        Path::new(&name)
+            .file_name()
+            .filter(|last| *last == name)?
+            .to_owned(),
+    )
 }
 
 fn parse_version(word: &str) -> Option<Version> {
@@ -140,7 +171,7 @@ fn with_write_permission<T>(path: &Path, action: impl FnOnce() -> T) -> Option<T
 mod tests {
     use super::*;
 
-    const TEXT: &str = "1 output 00000000000000ff 9@-5 1@10 2@20";
+    const TEXT: &str = "1 output 00000000000000ff 9@-5 1@10 2@20 +a%2Ets";
 
     #[test]
     fn only_the_documented_text_is_a_stamp() {
@@ -151,6 +182,8 @@ mod tests {
             "2 output ff 9@5",
             "1 other ff 9@5",
             "1 output ff 9@5 x",
+            "1 output ff 9@5 +..",
+            "1 output ff 9@5 +a%2Fb",
         ] {
             assert_eq!(Stamp::parse(text), None, "{text}");
         }

@@ -71,7 +71,8 @@ impl fmt::Display for Warning {
             Self::ExtrasDeleted(names) => write!(
                 f,
                 "the command has created {} beside {{out}}, and such files are deleted; to keep them, add \
-                 `--extra-files keep`, or silence this warning with `--extra-files delete`",
+                 `--extra-files keep` (with --force for the outputs that exist), or silence this warning with \
+                 `--extra-files delete`",
                 enumerated(names)
             ),
             Self::KeptAttempt(directory) => write!(
