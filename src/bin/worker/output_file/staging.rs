@@ -212,7 +212,7 @@ pub(super) fn is_attempts_name(name: &[u8]) -> bool {
 pub fn mentions_attempts(text: &[u8]) -> bool {
     memmem::find_iter(text, PREFIX).any(|start| {
         let end = start + PREFIX.len() + DIGITS;
-        let ends_name = text.get(end).is_none_or(|next| *next == b'/');
+        let ends_name = text.get(end).is_none_or(|next| b"/\n\0".contains(next));
         ends_name && text.get(start..end).is_some_and(is_attempts_name)
     })
 }
