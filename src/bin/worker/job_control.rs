@@ -10,9 +10,9 @@ use signal_hook::iterator::Signals;
 use std::fs::File;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::{env, io};
-use work_queue::base::{Fault, Kind, is_ignored, spawn};
+use work_queue::base::{Fault, Kind, is_ignored, lock, spawn};
 use work_queue::output::progress::JobBar;
 
 /// A function that suspends the child processes, calls its argument to stop this process, and then continues the
@@ -31,7 +31,7 @@ const CONTINUED: usize = 0;
 ///
 /// The handler receives a function that hides `bar`, stops this process, and returns when the process is continued.
 pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) -> Result<(), Fault> {
-    let current = || HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
+    let current = || lock(&HANDLER);
     if current().replace(Box::new(handler)).is_some() || is_ignored(SIGTSTP) {
         return Ok(());
     }

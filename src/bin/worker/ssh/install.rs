@@ -11,11 +11,11 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use std::collections::HashMap;
 use std::io::{self, BufRead, Read as _, Write};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 use std::{env, fs};
 use uuid::Uuid;
-use work_queue::base::concurrently;
+use work_queue::base::{concurrently, lock};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -113,7 +113,7 @@ impl Installer {
     }
 
     fn gate(&self, home: &str) -> Gate {
-        let mut homes = self.homes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut homes = lock(&self.homes);
         homes
             .entry(home.to_owned())
             .or_insert_with(|| Gate::new(1))

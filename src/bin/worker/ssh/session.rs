@@ -17,9 +17,9 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, wa
 use std::io::{self, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use work_queue::base::spawn;
+use work_queue::base::{lock, spawn};
 
 /// How long to wait for the error message of ssh on stderr after the connection has closed. Waiting for the end of
 /// stderr could hang, because a `ProxyCommand` may keep it open.
@@ -128,10 +128,6 @@ impl Drop for Session {
             let _ = child.wait();
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Writes `requests`, tunnel `packets` and periodic `renewals` to the `stdin` of `ssh`, until the session ends.

@@ -23,8 +23,8 @@ use crate::sink::{
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use work_queue::base::{Fault, WhenInterrupted, interrupt_handle};
+use std::sync::{Arc, Mutex, MutexGuard};
+use work_queue::base::{Fault, WhenInterrupted, interrupt_handle, lock};
 use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
@@ -288,7 +288,7 @@ impl LedgerSink {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

@@ -23,11 +23,11 @@ use std::os::fd::AsFd as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, ExitStatus};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{process, thread};
 use upstream::Upstream;
-use work_queue::base::spawn;
+use work_queue::base::{lock, spawn};
 use work_queue::cli::disable_process_inspection;
 
 /// How long to wait after sending a signal to the worker. Without a wait, signals could be lost, because the worker
@@ -297,8 +297,4 @@ impl Agent {
         }
         Ok(worker.wait()?)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

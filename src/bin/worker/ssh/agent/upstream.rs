@@ -6,8 +6,9 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::fd::OwnedFd;
 use std::process::Child;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
+use work_queue::base::lock;
 
 /// The maximum number of consecutive reads from the worker's stdout or stderr pipe. This many reads of 64 KiB are
 /// enough to empty the largest pipe.
@@ -46,7 +47,7 @@ impl Upstream {
     /// Sends what the worker has printed so far to `worker -S`, and then the message `frame`. The output goes first
     /// because `frame` may carry a task's acknowledgement to the broker, which must not overtake the task's output.
     pub fn send(&self, frame: Option<&Frame>) -> io::Result<()> {
-        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writer = lock(&self.writer);
         let (launcher, buffer) = &mut *writer;
 
         let mut written = Ok(());

@@ -6,10 +6,10 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
-use work_queue::base::spawn;
+use work_queue::base::{lock, spawn};
 use work_queue::output::stdout_file;
 
 /// The pause between two syncs of a job's file of outcomes. An outcome should reach the disk within a second, and this
@@ -64,11 +64,7 @@ impl Syncer {
     }
 
     pub fn set_file(&self, file: Arc<File>) {
-        *self
-            .files
-            .journal
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = file;
+        *lock(&self.files.journal) = file;
     }
 
     /// Asks the background thread to sync the file soon, without waiting for it.
@@ -94,6 +90,6 @@ fn sync(files: &Files) -> io::Result<()> {
     }
 
     files.digests.iter().try_for_each(File::sync_data)?;
-    let file = Arc::clone(&files.journal.lock().unwrap_or_else(PoisonError::into_inner));
+    let file = Arc::clone(&lock(&files.journal));
     file.sync_data()
 }

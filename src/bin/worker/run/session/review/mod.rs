@@ -17,7 +17,8 @@ pub use spellings::Spellings;
 
 use crate::run::job::ledger::matching::Match;
 use crate::run::job::store::Job;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
+use work_queue::base::lock;
 use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
@@ -68,6 +69,6 @@ impl Review {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
