@@ -2,7 +2,7 @@
 
 use super::Run;
 use super::plan::Plan;
-use crate::consumer::core::{Action, Input, PeerSurvey};
+use crate::consumer::core::{Input, PeerSurvey, WorkerAction};
 use crate::requests::WorkerStatus;
 use crate::sim::actors::{ProcessState, WorkerActor};
 use crate::sim::sabotage::Sabotage;
@@ -18,11 +18,11 @@ impl Run {
                     .random
                     .between(Duration::from_millis(1), Duration::from_secs(2));
                 match request {
-                    Action::CheckPeers => {
+                    WorkerAction::CheckPeers => {
                         let input = Input::Peers(self.survey(worker));
                         self.plan_input(self.world.now + latency, worker, input);
                     }
-                    Action::Prepare(slot) => self.plan_prepared(worker, slot),
+                    WorkerAction::Prepare(slot) => self.plan_prepared(worker, slot),
                     _ => self.plan_permit(worker, latency),
                 }
             }

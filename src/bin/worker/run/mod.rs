@@ -29,7 +29,7 @@ pub use line::help::describe;
 pub use line::spellings::tip;
 
 use crate::terms;
-use line::request::{Form, Request};
+use line::request::{Form, RunRequest};
 use line::spellings;
 use session::{long_form, resume, start};
 use work_queue::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
@@ -47,7 +47,7 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
         return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());
     }
 
-    let request = &Request::new(args);
+    let request = &RunRequest::new(args);
     match request.form {
         Form::New => start::start(request, common, report),
         Form::Short => resume::resume(request, common, report),

@@ -11,11 +11,11 @@ use super::keeper::Keeper;
 use super::notice::Notice;
 use super::outcomes::Outcomes;
 use super::output::{Output, Transcript};
-use super::protocol::{Predecessor, Request};
+use super::protocol::{AgentRequest, Predecessor};
 use super::renewal::revoke_on_suspend;
 use super::session::Session;
 use super::supervisor::{
-    Action, Change, Event, Exit, Failure, Link, Supervisor, SupervisorSettings, TICK,
+    Change, Event, Exit, Failure, Link, Supervisor, SupervisorAction, SupervisorSettings, TICK,
 };
 use super::tunnel::Tunnel;
 use crate::sink::{self, HostFate, HostFates, OutcomeSink};
@@ -33,7 +33,7 @@ use work_queue::base::{
 use work_queue::output::Report;
 
 enum Input {
-    Signal(Request),
+    Signal(AgentRequest),
     /// A notice from an ssh session, with the index of its host and the serial number of the session.
     Session(usize, u64, Notice),
     FreeWorkers(Option<usize>),
@@ -156,7 +156,7 @@ fn send_soon(outbox: &Sender<Input>, input: Input) {
 fn forward_signals(outbox: &Sender<Input>) -> Result<WhenInterrupted> {
     let stops = outbox.clone();
     let interrupt = on_signal(SignalEscalation::WORKER, move || {
-        send_soon(&stops, Input::Signal(Request::Stop));
+        send_soon(&stops, Input::Signal(AgentRequest::Stop));
     })?;
 
     let signals = Signals::new([SIGUSR1, SIGUSR2]);
@@ -165,8 +165,8 @@ fn forward_signals(outbox: &Sender<Input>) -> Result<WhenInterrupted> {
     spawn("slot signals", move || {
         for signal in signals.forever() {
             let _ = outbox.send(Input::Signal(match signal {
-                SIGUSR1 => Request::AddSlot,
-                _ => Request::RemoveSlot,
+                SIGUSR1 => AgentRequest::AddSlot,
+                _ => AgentRequest::RemoveSlot,
             }));
         }
     })?;
@@ -215,8 +215,8 @@ impl Launcher<'_> {
         }
     }
 
-    fn on_signal(&mut self, request: &Request) {
-        if *request == Request::Stop {
+    fn on_signal(&mut self, request: &AgentRequest) {
+        if *request == AgentRequest::Stop {
             self.output.on_stop();
         }
         self.supervisor.on_request(request);
@@ -281,7 +281,9 @@ impl Launcher<'_> {
                 _ => {}
             }
             for connection in self.connections.iter().flatten() {
-                connection.session.send(Request::Notice(notice.clone()));
+                connection
+                    .session
+                    .send(AgentRequest::Notice(notice.clone()));
             }
         }
 
@@ -291,7 +293,7 @@ impl Launcher<'_> {
             if connection.receipted < connection.recorded && self.job.sends_receipts() {
                 connection.receipted = connection.recorded;
                 let receipt = sink::Notice::Recorded(connection.recorded);
-                connection.session.send(Request::Notice(receipt));
+                connection.session.send(AgentRequest::Notice(receipt));
             }
         }
 
@@ -302,26 +304,26 @@ impl Launcher<'_> {
         while let Some((index, action)) = self.supervisor.next_action() {
             let host = self.hosts[index].label();
             match action {
-                Action::Connect => self.connect(index),
-                Action::Send(request) => {
+                SupervisorAction::Connect => self.connect(index),
+                SupervisorAction::Send(request) => {
                     if let Some(connection) = &self.connections[index] {
                         connection.session.send(request);
                     }
                 }
-                Action::Abandon => self.abandon(index),
-                Action::Disconnect => {
+                SupervisorAction::Abandon => self.abandon(index),
+                SupervisorAction::Disconnect => {
                     if let Some(connection) = self.connections[index].take() {
                         self.output.abandon(connection.transcript);
                     }
                 }
-                Action::CountFree => {
+                SupervisorAction::CountFree => {
                     self.output
                         .detail(host, "its tasks wait until another worker is free");
                     let outbox = self.outbox.clone();
                     self.fleet
                         .count_free(move |count| drop(outbox.send(Input::FreeWorkers(count))));
                 }
-                Action::Announce(change, text) => {
+                SupervisorAction::Announce(change, text) => {
                     self.fates[index] = match (change, self.fates[index]) {
                         (Change::Lost, _) | (Change::Refused, HostFate::Returned) => HostFate::Lost,
                         // The host's worker has started but did not find the program to run, so it has run no task.
@@ -331,9 +333,15 @@ impl Launcher<'_> {
                     };
                     self.output.announce(host, change, &text);
                 }
-                Action::Warn(text) => self.output.report().warn_always(&format!("{host}: {text}")),
-                Action::Relay(text) => self.output.report().warn(&format!("{host}: {text}")),
-                Action::Note(text) => self.output.report().note(&format!("{host}: {text}")),
+                SupervisorAction::Warn(text) => {
+                    self.output.report().warn_always(&format!("{host}: {text}"));
+                }
+                SupervisorAction::Relay(text) => {
+                    self.output.report().warn(&format!("{host}: {text}"));
+                }
+                SupervisorAction::Note(text) => {
+                    self.output.report().note(&format!("{host}: {text}"));
+                }
             }
         }
     }

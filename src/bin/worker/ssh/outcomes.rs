@@ -1,7 +1,7 @@
 //! Passes the task outcomes of all hosts to `worker run`, and tells the hosts which inputs are finished and when to
 //! halt.
 
-use super::protocol::Request;
+use super::protocol::AgentRequest;
 use super::uplink::Message;
 use crate::sink::{HostFates, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt, Waker};
 use crossbeam_channel::Receiver;
@@ -35,10 +35,12 @@ impl<'a> Outcomes<'a> {
 
     /// Returns the first messages for a newly connected host: the list of finished inputs, `Notice::Recorded(0)` to
     /// mark the end of that list, and everything that `worker run` has told the other hosts so far, such as a halt.
-    pub fn greeting(&self) -> impl Iterator<Item = Request> {
+    pub fn greeting(&self) -> impl Iterator<Item = AgentRequest> {
         let notices = finished(&self.sink.finished()).into_iter();
         let notices = notices.chain([Notice::Recorded(0)]);
-        notices.chain(self.standing.clone()).map(Request::Notice)
+        notices
+            .chain(self.standing.clone())
+            .map(AgentRequest::Notice)
     }
 
     /// Passes a remote worker's `message` and the task's `output` to `worker run`. Returns whether the message was a

@@ -2,7 +2,7 @@
 //! the stdin and stdout of `ssh`.
 //!
 //! The agent prints [`READY`], and the launcher sends an [`Assignment`] as a line of JSON. Then the launcher
-//! sends [`Request`]s, and the agent [`Frame`]s. Each is a tag, the payload's length, and the payload. Neither
+//! sends [`AgentRequest`]s, and the agent [`Frame`]s. Each is a tag, the payload's length, and the payload. Neither
 //! arguments nor passwords pass through a shell.
 
 use crate::sink::Notice;
@@ -51,7 +51,7 @@ pub(super) struct Assignment {
     /// The content of the worker's stdin. It must not be secret, as it passes through a temporary file.
     pub stdin: Option<Vec<u8>>,
     /// How long the commands may run before they are suspended, counted from the timestamp in the latest
-    /// [`Request::Renew`] that the host has received.
+    /// [`AgentRequest::Renew`] that the host has received.
     pub lease: Duration,
     /// The job's previous worker on this host. It may still be running, if it has not noticed that its ssh session
     /// ended.
@@ -77,7 +77,7 @@ pub(super) enum Packet {
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
-pub(super) enum Request {
+pub(super) enum AgentRequest {
     Ping,
     /// The local `worker -S` process is not reading the host's messages, because its own stdout is blocked.
     Stalled,
@@ -125,7 +125,7 @@ pub(super) enum Frame {
     Abandoned,
 }
 
-impl Request {
+impl AgentRequest {
     pub fn write(&self, to: &mut impl Write) -> io::Result<()> {
         match self {
             Self::Tunnel(Packet::Data(id, bytes)) => write_data(to, *id, bytes),

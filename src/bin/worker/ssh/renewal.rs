@@ -3,7 +3,7 @@
 //! renewals are still in transit.
 
 use super::clock::SessionClock;
-use super::protocol::{Frame, PING_INTERVAL, Request};
+use super::protocol::{AgentRequest, Frame, PING_INTERVAL};
 use crate::job_control::on_suspend;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -72,18 +72,18 @@ impl Renewals {
     /// Returns the message that renews the host's time-limited permission to run commands, or revokes it during Ctrl+Z.
     /// The permission counts from now or, if the host's heartbeat is overdue, from when it was due, so that a silent
     /// host gains no time. Returns `None` before the host's worker has started, and after `close`.
-    pub fn renew(&mut self) -> Option<Request> {
+    pub fn renew(&mut self) -> Option<AgentRequest> {
         if self.is_closed {
             return None;
         }
         let clock = self.clock?;
         let now = Instant::now();
         if IS_SUSPENDING.load(Ordering::SeqCst) {
-            return Some(Request::Revoke);
+            return Some(AgentRequest::Revoke);
         }
 
         self.renewed_at = self.heard_at.map_or(now, |at| now.min(at + PING_INTERVAL));
-        Some(Request::Renew(clock.at(self.renewed_at)))
+        Some(AgentRequest::Renew(clock.at(self.renewed_at)))
     }
 
     /// Stops renewing the host's lease (its permission to run commands), and returns the time of the last renewal.

@@ -6,7 +6,7 @@ use super::host::Host;
 use super::host_setup::HostSetup;
 use super::install::read_line;
 use super::notice::{Listener, Notice};
-use super::protocol::{Frame, PING_INTERVAL, Packet, Predecessor, READY, Request};
+use super::protocol::{AgentRequest, Frame, PING_INTERVAL, Packet, Predecessor, READY};
 use super::renewal::Renewals;
 use super::supervisor::{Failure, LOGIN_HINT};
 use super::tunnel::Emit;
@@ -42,7 +42,7 @@ enum Process {
 /// One `ssh` connection that runs a worker on a host. Dropping it kills `ssh`, which makes the host stop the worker.
 pub(super) struct Session {
     process: Arc<Mutex<Process>>,
-    requests: Sender<Request>,
+    requests: Sender<AgentRequest>,
     packets: Sender<Packet>,
     renewals: Arc<Mutex<Renewals>>,
 }
@@ -85,7 +85,7 @@ impl Session {
     }
 
     /// Queues `request` for sending to the host, without blocking.
-    pub fn send(&self, request: Request) {
+    pub fn send(&self, request: AgentRequest) {
         let _ = self.requests.send(request);
     }
 
@@ -133,7 +133,7 @@ impl Drop for Session {
 /// Writes `requests`, tunnel `packets` and periodic `renewals` to the `stdin` of `ssh`, until the session ends.
 fn write_requests(
     stdin: &mut ChildStdin,
-    requests: &Receiver<Request>,
+    requests: &Receiver<AgentRequest>,
     packets: &Receiver<Packet>,
     renewals: &Mutex<Renewals>,
 ) -> Result<()> {
@@ -143,16 +143,16 @@ fn write_requests(
     loop {
         select! {
             recv(requests) -> request => request?.write(stdin)?,
-            recv(packets) -> packet => Request::Tunnel(packet?).write(stdin)?,
+            recv(packets) -> packet => AgentRequest::Tunnel(packet?).write(stdin)?,
             recv(ticks) -> _ => {
                 let renewal = lock(renewals).renew();
-                renewal.unwrap_or(Request::Ping).write(stdin)?;
+                renewal.unwrap_or(AgentRequest::Ping).write(stdin)?;
 
                 // Tell the host if the main loop is not accepting its messages. Accepting a message always takes a
                 // moment, so do this only if a message was waiting at two ticks in a row.
                 let is_blocked = lock(renewals).is_delivering();
                 if was_blocked && is_blocked {
-                    Request::Stalled.write(stdin)?;
+                    AgentRequest::Stalled.write(stdin)?;
                 }
                 was_blocked = is_blocked;
             }
@@ -177,7 +177,7 @@ struct Link {
 impl Link {
     /// Starts this program on the host, and passes each message from the host to `listener` until the worker has ended.
     /// Errors are returned raw; the caller turns them into a [`Failure`] for the user with [`Self::explain`].
-    fn run(&mut self, requests: Receiver<Request>, packets: Receiver<Packet>) -> Result<()> {
+    fn run(&mut self, requests: Receiver<AgentRequest>, packets: Receiver<Packet>) -> Result<()> {
         let (mut stdin, mut stdout) = self.start_agent()?;
 
         let messages: Vec<_> = self.messages.try_iter().collect();

@@ -3,8 +3,8 @@
 use super::super::command::Kind;
 use super::{Host, ProcessState, Run, WorkerActor};
 use crate::consumer::core::{
-    Action, CannotRun, ConsumeOn, DeliveredTask, Event, ExitStatus, Input, Outcome, Outgoing,
-    PublishOutcome, TaskEvent,
+    CannotRun, ConsumeOn, DeliveredTask, Event, ExitStatus, Input, Outcome, Outgoing,
+    PublishOutcome, TaskEvent, WorkerAction,
 };
 use crate::consumer::fleet::core::Notice;
 use crate::sim::audit::{Audit, Origin};
@@ -17,27 +17,27 @@ use work_queue::queues::Destination;
 use work_queue::task::headers;
 
 impl WorkerActor {
-    pub(super) fn act(&mut self, world: &mut World, audit: &mut Audit, action: Action) {
+    pub(super) fn act(&mut self, world: &mut World, audit: &mut Audit, action: WorkerAction) {
         match action {
-            Action::Connect => {
+            WorkerAction::Connect => {
                 self.consuming.reconnect(world);
             }
-            Action::Consume(ConsumeOn::New) => self.consuming.open(world),
-            Action::Consume(ConsumeOn::Same) => self.consume(world, audit),
-            Action::CancelConsumer => self.consuming.cancel(world),
-            Action::Start(..) if self.host == Host::Busy => {
+            WorkerAction::Consume(ConsumeOn::New) => self.consuming.open(world),
+            WorkerAction::Consume(ConsumeOn::Same) => self.consume(world, audit),
+            WorkerAction::CancelConsumer => self.consuming.cancel(world),
+            WorkerAction::Start(..) if self.host == Host::Busy => {
                 audit.violation(format!("{:?} starts a task on a busy host", self.port));
             }
-            Action::Start(slot, job) => self.start(world, audit, slot, &job),
-            Action::CheckPeers | Action::RequestPermit | Action::Prepare(_) => {
+            WorkerAction::Start(slot, job) => self.start(world, audit, slot, &job),
+            WorkerAction::CheckPeers | WorkerAction::RequestPermit | WorkerAction::Prepare(_) => {
                 self.requests.push(action);
             }
-            Action::CheckOutput(..) => {
+            WorkerAction::CheckOutput(..) => {
                 audit.violation(format!("{:?} checks an output without --output", self.port));
             }
-            Action::Watch(occupation) => self.watching = Some(occupation),
-            Action::StopWatching => self.watching = None,
-            Action::Signal(signal) => {
+            WorkerAction::Watch(occupation) => self.watching = Some(occupation),
+            WorkerAction::StopWatching => self.watching = None,
+            WorkerAction::Signal(signal) => {
                 self.is_signalled = true;
                 world
                     .trace
@@ -47,16 +47,16 @@ impl WorkerActor {
                     self.end(world, slot);
                 }
             }
-            Action::TerminateTask(slot, _) => self.end(world, slot),
-            Action::Publish(outgoing) => self.publish(world, *outgoing),
-            Action::Withdraw(number) => self.publishing.withdraw(world, number),
-            Action::Acknowledge(tokens) => self.acknowledge(world, tokens),
-            Action::Requeue(token) => {
+            WorkerAction::TerminateTask(slot, _) => self.end(world, slot),
+            WorkerAction::Publish(outgoing) => self.publish(world, *outgoing),
+            WorkerAction::Withdraw(number) => self.publishing.withdraw(world, number),
+            WorkerAction::Acknowledge(tokens) => self.acknowledge(world, tokens),
+            WorkerAction::Requeue(token) => {
                 self.consuming.requeue(world, token);
             }
-            Action::Count(queues) => self.consuming.count(world, queues),
-            Action::Report(event) => self.report(world, audit, event),
-            Action::Exit(end) => {
+            WorkerAction::Count(queues) => self.consuming.count(world, queues),
+            WorkerAction::Report(event) => self.report(world, audit, event),
+            WorkerAction::Exit(end) => {
                 // Closing the connection requeues all unsettled deliveries.
                 self.consuming.end(world, InFlight::All);
                 self.publishing.end(world, InFlight::All);

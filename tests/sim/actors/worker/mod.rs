@@ -9,8 +9,8 @@ use super::consuming::Consuming;
 use super::publishing::{Output, Publishing, Results, unknown};
 use super::sender::type_name;
 use crate::consumer::core::{
-    Action, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
-    PublishOutcome, Worker, watcher_id,
+    ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
+    PublishOutcome, Worker, WorkerAction, watcher_id,
 };
 use crate::consumer::fleet::core::{Fleet, Notice};
 use crate::requests::Distance;
@@ -78,7 +78,7 @@ pub struct WorkerActor {
     host: Host,
     wakes: Wakes,
     /// Peer checks and permit requests that the run has not served yet.
-    requests: Vec<Action>,
+    requests: Vec<WorkerAction>,
     /// A permit is being handled and no task has used it.
     has_permit: bool,
     watching: Option<Occupation>,
@@ -183,7 +183,7 @@ impl WorkerActor {
             .filter(|_| self.state == ProcessState::Running)
     }
 
-    pub fn take_requests(&mut self) -> Vec<Action> {
+    pub fn take_requests(&mut self) -> Vec<WorkerAction> {
         std::mem::take(&mut self.requests)
     }
 

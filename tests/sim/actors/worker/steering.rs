@@ -3,7 +3,7 @@
 use super::WorkerActor;
 use super::settings::policy;
 use crate::consumer::core::Input;
-use crate::consumer::fleet::core::{Action, Command, Notice, Outbound, StreamEvent};
+use crate::consumer::fleet::core::{Command, FleetAction, Notice, Outbound, StreamEvent};
 use crate::requests::WorkerStatus;
 use crate::sim::audit::{Audit, key};
 use crate::sim::broker::Time;
@@ -65,16 +65,16 @@ impl WorkerActor {
     pub(super) fn execute_fleet_actions(&mut self, world: &mut World, audit: &mut Audit) {
         while let Some(action) = self.fleet.poll() {
             match action {
-                Action::Input(input) => self.feed(world, input),
-                Action::Warn(text) => world.trace.note(world.now, || text),
-                Action::QueryStatus(pending) => {
+                FleetAction::Input(input) => self.feed(world, input),
+                FleetAction::Warn(text) => world.trace.note(world.now, || text),
+                FleetAction::QueryStatus(pending) => {
                     for event in self.core.take_events() {
                         self.report(world, audit, event);
                     }
                     let notice = Notice::Status(pending, Box::new(self.status(world)));
                     self.fleet.handle(world.instant(), notice);
                 }
-                Action::Command(command) => {
+                FleetAction::Command(command) => {
                     self.check_confirmation(world, audit, &command);
                     self.threads.execute(world, self.consuming.wire(), command);
                 }

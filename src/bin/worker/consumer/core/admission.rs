@@ -2,7 +2,7 @@
 
 use super::consumer::Phase;
 use super::tasks::{COPYING, IN_SLOT, STARTABLE, Stage};
-use super::{Ack, Action, Event, HoldCause, Worker};
+use super::{Ack, Event, HoldCause, Worker, WorkerAction};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -206,7 +206,7 @@ impl Worker {
     pub(super) fn request_permit(&mut self) {
         if self.admission.permit == Permit::None && !self.is_stopping() {
             self.admission.permit = Permit::Requested;
-            self.act(Action::RequestPermit);
+            self.act(WorkerAction::RequestPermit);
         }
     }
 

@@ -15,7 +15,7 @@ pub(super) use state::{Consumer, Phase};
 use super::long_tasks::LongTasks;
 use super::prefetch::Estimator;
 use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
-use super::{Ack, Action, ConsumeOn, Event, PrefetchMode, Worker};
+use super::{Ack, ConsumeOn, Event, PrefetchMode, Worker, WorkerAction};
 use crate::terms::TASK;
 use std::num::NonZeroU16;
 use std::time::Duration;
@@ -101,7 +101,7 @@ impl Worker {
         if on == ConsumeOn::New || self.remaining_deliveries() > 0 {
             self.size_consumer();
             self.consumer.start(on);
-            self.act(Action::Consume(on));
+            self.act(WorkerAction::Consume(on));
         }
     }
 
@@ -167,7 +167,7 @@ impl Worker {
     pub(super) fn cancel_consumer(&mut self) {
         if self.consumer.phase == Phase::Consuming {
             self.consumer.phase = Phase::Cancelling;
-            self.act(Action::CancelConsumer);
+            self.act(WorkerAction::CancelConsumer);
         }
     }
 
@@ -279,7 +279,7 @@ impl Worker {
             let has_pending_copy = held.settlement.number > 0 && held.settlement.reply.is_none();
             if has_pending_copy && !held.job.task.has_generated_id() {
                 self.actions
-                    .push_back(Action::Withdraw(held.settlement.number));
+                    .push_back(WorkerAction::Withdraw(held.settlement.number));
             }
         }
     }
@@ -322,7 +322,7 @@ impl Worker {
                 1 => format!("{fault}; reconnecting; 1 running {TASK} continues"),
                 count => format!("{fault}; reconnecting; {count} running {TASK}s continue"),
             });
-            self.act(Action::Connect);
+            self.act(WorkerAction::Connect);
         } else {
             self.fail(fault);
         }

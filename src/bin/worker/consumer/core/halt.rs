@@ -2,7 +2,7 @@
 //! prints it.
 
 use super::tasks::Stage;
-use super::{Action, Event, StopReason, TaskEvent, Worker};
+use super::{Event, StopReason, TaskEvent, Worker, WorkerAction};
 use crate::sink::Halt;
 
 impl Worker {
@@ -20,14 +20,14 @@ impl Worker {
     /// likely: the halt is caused by a task's outcome, and that task's slot has just been given to the next task.
     fn withdraw_starts(&mut self) {
         let starts = self.actions.iter().filter_map(|action| match action {
-            Action::Start(slot, _) => Some(*slot),
+            WorkerAction::Start(slot, _) => Some(*slot),
             _ => None,
         });
         let slots: Vec<usize> = starts.collect();
 
         self.actions.retain(|action| match action {
-            Action::Start(..) => false,
-            Action::Report(Event::Task(job, TaskEvent::Received)) => {
+            WorkerAction::Start(..) => false,
+            WorkerAction::Report(Event::Task(job, TaskEvent::Received)) => {
                 !job.slot.is_some_and(|slot| slots.contains(&slot))
             }
             _ => true,

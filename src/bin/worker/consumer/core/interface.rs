@@ -1,4 +1,4 @@
-//! The interface of the worker's state machine: [`Input`]s go in, [`Action`]s and [`Event`]s come out.
+//! The interface of the worker's state machine: [`Input`]s go in, [`WorkerAction`]s and [`Event`]s come out.
 
 use super::delivered_task::DeliveredTask;
 use super::exit_status::{CannotRun, ExitStatus, Outcome};
@@ -19,9 +19,9 @@ use work_queue::task::Task;
 /// Something that happened outside the worker's state machine, and that the state machine must handle.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The connection to the broker is open. This is the reply to [`Action::Connect`].
+    /// The connection to the broker is open. This is the reply to [`WorkerAction::Connect`].
     Connected,
-    /// No node of the broker has accepted a connection. [`Action::Connect`] keeps trying.
+    /// No node of the broker has accepted a connection. [`WorkerAction::Connect`] keeps trying.
     Unreachable,
     /// The longest time for which this broker, after a restart, may keep delayed tasks in their delay queues although
     /// they are due. Sent before [`Input::Connected`].
@@ -43,13 +43,14 @@ pub enum Input {
         /// Whether a requeued task keeps its position in the queue and does not count as redelivered.
         requeue_is_free: bool,
     },
-    /// The consumer has started. This is the reply to [`Action::Consume`].
+    /// The consumer has started. This is the reply to [`WorkerAction::Consume`].
     Consuming,
     /// The channel is open, but no consumer was started because [`super::Worker::may_consume`] is false. This is a
-    /// reply to [`Action::Consume`].
+    /// reply to [`WorkerAction::Consume`].
     ConsumerWithheld,
     Delivery(DeliveredTask, AckToken),
-    /// The consumer is cancelled, and its last delivery has arrived. This is the reply to [`Action::CancelConsumer`].
+    /// The consumer is cancelled, and its last delivery has arrived. This is the reply to
+    /// [`WorkerAction::CancelConsumer`].
     ConsumerStopped,
     /// The broker cancelled the consumer, and the text says why: the queue was deleted or moved, or an acknowledgement
     /// timed out. The channel stays open.
@@ -65,20 +66,22 @@ pub enum Input {
     FinishedAndContinued(usize, Outcome),
     /// The command in this slot could not be started.
     NotStarted(usize, CannotRun),
-    /// The result of the [`Action::Publish`] whose message has this number.
+    /// The result of the [`WorkerAction::Publish`] whose message has this number.
     PublishOutcome(u64, PublishOutcome),
     /// A user cancelled tasks.
     Cancelled(Cancellation),
-    /// The broker's task and consumer counts, in reply to [`Action::Count`]. Arrives after all deliveries that the
-    /// broker sent before it counted.
+    /// The broker's task and consumer counts, in reply to [`WorkerAction::Count`]. Arrives after all deliveries that
+    /// the broker sent before it counted.
     Counts(Counts),
-    /// The reply to [`Action::Count`] if the broker's counts cannot be trusted, as when a quorum queue has no leader.
+    /// The reply to [`WorkerAction::Count`] if the broker's counts cannot be trusted, as when a quorum queue has no
+    /// leader.
     CountsUnknown,
-    /// The status of the queue's other workers, in reply to [`Action::CheckPeers`].
+    /// The status of the queue's other workers, in reply to [`WorkerAction::CheckPeers`].
     Peers(PeerSurvey),
     /// The circuit breaker of some worker has closed.
     PeerRecovered,
-    /// `--rate` allows one task to start until the time `expires`. This is the reply to [`Action::RequestPermit`].
+    /// `--rate` allows one task to start until the time `expires`. This is the reply to
+    /// [`WorkerAction::RequestPermit`].
     Permit {
         expires: Instant,
     },
@@ -106,10 +109,10 @@ pub enum Input {
     Complete,
     /// `worker run` is halting the job, so no further task may start.
     Halt(Halt),
-    /// This slot's persistent command is ready to take a task. This is the reply to [`Action::Prepare`].
+    /// This slot's persistent command is ready to take a task. This is the reply to [`WorkerAction::Prepare`].
     Prepared(usize),
-    /// The reply to [`Action::CheckOutput`]. `needs_process` is false if the `--output` file of `task` is up to date,
-    /// so that its command need not run.
+    /// The reply to [`WorkerAction::CheckOutput`]. `needs_process` is false if the `--output` file of `task` is up to
+    /// date, so that its command need not run.
     OutputChecked {
         task: Arc<Task>,
         needs_process: bool,
@@ -157,7 +160,7 @@ pub enum HoldCause {
 pub struct Counts {
     /// Tasks that are ready in the work queue.
     pub ready: u32,
-    /// The number of tasks in the delay queues that were listed in `Action::Count`.
+    /// The number of tasks in the delay queues that were listed in `WorkerAction::Count`.
     pub delayed: u32,
     /// Consumers of the work queue, including this worker's.
     pub consumers: u32,
@@ -175,7 +178,7 @@ pub struct PeerSurvey {
 
 /// Something that the event loop must do. Actions are executed in order.
 #[derive(Clone, Debug)]
-pub enum Action {
+pub enum WorkerAction {
     /// Connect, with backoff if the last connection was short-lived.
     Connect,
     /// Start a consumer with [`super::Worker::prefetch`], if [`super::Worker::may_consume`] is true

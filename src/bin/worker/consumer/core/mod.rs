@@ -1,7 +1,7 @@
 //! The worker's decisions: deliveries in, starts and acknowledgements out.
 //!
 //! [`Worker`] is a state machine without I/O, threads, clock or randomness. The event loop passes
-//! it each [`Input`] with the current [`Moment`], and executes the resulting [`Action`]s:
+//! it each [`Input`] with the current [`Moment`], and executes the resulting [`WorkerAction`]s:
 //!
 //! ```text
 //! loop {
@@ -83,8 +83,8 @@ pub use delivered_task::DeliveredTask;
 pub use exit::{DISTANT, watcher_id};
 pub use exit_status::{CannotRun, ExitStatus, Outcome};
 pub use interface::{
-    Action, ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Occupation, Outgoing,
-    PeerSurvey, PublishOutcome, StopReason, StopSignal, TaskEvent,
+    ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Occupation, Outgoing, PeerSurvey,
+    PublishOutcome, StopReason, StopSignal, TaskEvent, WorkerAction,
 };
 pub use policy::{Disposition, FailurePolicy, OnFailure};
 pub use settings::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
@@ -113,7 +113,7 @@ pub struct Worker {
     exit: exit::ExitWatch,
     stop: stop::Stop,
     tally: tally::Tally,
-    actions: VecDeque<Action>,
+    actions: VecDeque<WorkerAction>,
 }
 
 impl Worker {
@@ -141,22 +141,22 @@ impl Worker {
             exit: exit::ExitWatch::new(&settings.exit, now.instant),
             stop: stop::Stop::default(),
             tally: tally::Tally::default(),
-            actions: VecDeque::from([Action::Connect]),
+            actions: VecDeque::from([WorkerAction::Connect]),
             settings,
         }
     }
 
     /// Removes and returns the next action that the event loop must execute.
-    pub fn poll(&mut self) -> Option<Action> {
+    pub fn poll(&mut self) -> Option<WorkerAction> {
         self.actions.pop_front()
     }
 
-    /// Removes the pending `Action::Report`s and returns their events. The other actions stay queued, in order.
+    /// Removes the pending `WorkerAction::Report`s and returns their events. The other actions stay queued, in order.
     pub fn take_events(&mut self) -> Vec<Event> {
         let mut events = Vec::new();
         for _ in 0..self.actions.len() {
             match self.actions.pop_front() {
-                Some(Action::Report(event)) => events.push(event),
+                Some(WorkerAction::Report(event)) => events.push(event),
                 other => self.actions.extend(other),
             }
         }
@@ -369,7 +369,7 @@ impl Worker {
     }
 
     fn withdraw(&mut self, held: Held) {
-        self.act(Action::Withdraw(held.settlement.number));
+        self.act(WorkerAction::Withdraw(held.settlement.number));
         self.put(Stage::Withdrawing, held);
     }
 
@@ -377,12 +377,12 @@ impl Worker {
         self.tasks.put(stage, held, self.now);
     }
 
-    fn act(&mut self, action: Action) {
+    fn act(&mut self, action: WorkerAction) {
         self.actions.push_back(action);
     }
 
     fn report(&mut self, event: Event) {
-        self.act(Action::Report(event));
+        self.act(WorkerAction::Report(event));
     }
 
     fn report_task(&mut self, held: &Held, event: TaskEvent) {

@@ -6,7 +6,7 @@ use super::exit::{self, Situation};
 use super::health::{self, Probe};
 use super::long_tasks::Load;
 use super::tasks::{IN_SLOT, STARTABLE, Stage};
-use super::{Action, ConsumeOn, Counts, Event, HoldCause, PeerSurvey, Worker};
+use super::{ConsumeOn, Counts, Event, HoldCause, PeerSurvey, Worker, WorkerAction};
 
 impl Worker {
     pub(super) fn situation(&self) -> Situation {
@@ -35,8 +35,8 @@ impl Worker {
                 exit::Decision::Count(delay_queues) => self.count_queues(delay_queues),
                 exit::Decision::CancelConsumer => self.cancel_consumer(),
                 exit::Decision::Consume => self.consume(ConsumeOn::Same),
-                exit::Decision::Watch(occupation) => self.act(Action::Watch(occupation)),
-                exit::Decision::StopWatching => self.act(Action::StopWatching),
+                exit::Decision::Watch(occupation) => self.act(WorkerAction::Watch(occupation)),
+                exit::Decision::StopWatching => self.act(WorkerAction::StopWatching),
                 exit::Decision::LongWait(text) => self.report(Event::LongWait(text)),
                 exit::Decision::Stop(reason) => self.stop(reason),
             }
@@ -59,7 +59,7 @@ impl Worker {
     pub(super) fn apply_health_decisions(&mut self) {
         while let Some(decision) = self.health.poll() {
             match decision {
-                health::Decision::Survey => self.act(Action::CheckPeers),
+                health::Decision::Survey => self.act(WorkerAction::CheckPeers),
                 health::Decision::Report(event) => self.report(event),
                 health::Decision::Switched => {
                     // The circuit breaker has opened or closed, so commands have been failing. Their run times say
@@ -121,7 +121,7 @@ impl Worker {
 
     fn count_queues(&mut self, delay_queues: Vec<String>) {
         self.consumer.set_counting(true);
-        self.act(Action::Count(delay_queues));
+        self.act(WorkerAction::Count(delay_queues));
     }
 
     pub(super) fn on_counts(&mut self, counts: Counts) {

@@ -10,7 +10,7 @@ use super::consumer::Phase;
 use super::settlement::{AttemptReport, Settlement};
 use super::tasks::{Held, STARTABLE, Stage};
 use super::{
-    Ack, Action, Disposition, Event, Outgoing, PublishOutcome, TaskEvent, Worker, messages,
+    Ack, Disposition, Event, Outgoing, PublishOutcome, TaskEvent, Worker, WorkerAction, messages,
 };
 use work_queue::amqp::AckToken;
 use work_queue::base::{Fault, Kind, escape};
@@ -72,7 +72,7 @@ impl Worker {
         held.settlement.number = number;
 
         let (to, payload) = messages::next(&self.settings, &held.job, &held.settlement, self.wall);
-        self.act(Action::Publish(Box::new(Outgoing {
+        self.act(WorkerAction::Publish(Box::new(Outgoing {
             number,
             to,
             payload,
@@ -317,7 +317,7 @@ impl Worker {
     pub(super) fn acknowledge(&mut self, tokens: Vec<AckToken>) {
         if !tokens.is_empty() {
             self.before_acknowledging(&tokens);
-            self.act(Action::Acknowledge(tokens));
+            self.act(WorkerAction::Acknowledge(tokens));
         }
     }
 
@@ -357,7 +357,7 @@ impl Worker {
         }
         if let Some(token) = token {
             self.consumer.settled(token);
-            self.act(Action::Requeue(token));
+            self.act(WorkerAction::Requeue(token));
         }
     }
 }

@@ -7,7 +7,7 @@ use super::settlement::{AttemptReport, Settlement};
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
 use super::turns::Need;
-use super::{Ack, Action, CannotRun, DeliveredTask, Disposition, Event, TaskEvent, Worker};
+use super::{Ack, CannotRun, DeliveredTask, Disposition, Event, TaskEvent, Worker, WorkerAction};
 use crate::requests::TerminatedTask;
 use crate::terms::WORKER;
 use std::ops::ControlFlow;
@@ -74,7 +74,7 @@ impl Worker {
                     let prepared = self.prepared.take_ready();
                     let slot = prepared.unwrap_or_else(|| self.tasks.free_slot());
                     let job = self.mark_running(held, slot);
-                    self.act(Action::Start(slot, job));
+                    self.act(WorkerAction::Start(slot, job));
                 }
                 None => return,
             }
@@ -94,7 +94,7 @@ impl Worker {
     fn check_output(&mut self, stages: &'static [Stage]) {
         if let Some(task) = self.tasks.first(stages).map(|held| held.job.task.clone()) {
             self.output_check.on_request(task.clone());
-            self.act(Action::CheckOutput(self.tasks.free_slot(), task));
+            self.act(WorkerAction::CheckOutput(self.tasks.free_slot(), task));
         }
     }
 
@@ -110,7 +110,8 @@ impl Worker {
             let wanted = room.min(self.tasks.count(STARTABLE));
             let free = (0..self.settings.slots).filter(|slot| !self.tasks.occupies(*slot));
             let slots = self.prepared.prepare(free, wanted);
-            self.actions.extend(slots.into_iter().map(Action::Prepare));
+            self.actions
+                .extend(slots.into_iter().map(WorkerAction::Prepare));
         }
 
         self.prepared.first_ready().is_some()
@@ -285,7 +286,7 @@ impl Worker {
 
         self.spend_permit();
         let slot = held.job.slot.unwrap_or_default();
-        self.act(Action::Start(slot, held.job.clone()));
+        self.act(WorkerAction::Start(slot, held.job.clone()));
         self.put(Stage::Running, held);
     }
 
@@ -308,7 +309,7 @@ impl Worker {
         for held in self.tasks.running() {
             if !held.is_terminated && self.cancelled.has(&held.job.task) {
                 held.is_terminated = true;
-                let terminate = |slot| Action::TerminateTask(slot, held.job.task.clone());
+                let terminate = |slot| WorkerAction::TerminateTask(slot, held.job.task.clone());
                 self.actions.extend(held.job.slot.map(terminate));
 
                 let task = TerminatedTask {
@@ -316,7 +317,7 @@ impl Worker {
                     body: body_preview(&held.job.task),
                 };
                 let event = Event::Terminated { cancelled_at, task };
-                self.actions.push_back(Action::Report(event));
+                self.actions.push_back(WorkerAction::Report(event));
             }
         }
     }

@@ -161,7 +161,7 @@ fn frame_too_large() -> Fault {
     refused_with(501, Kind::NotAccepted)
 }
 
-/// The reply to [`Action::Count`] for a queue with `ready` tasks and one consumer.
+/// The reply to [`WorkerAction::Count`] for a queue with `ready` tasks and one consumer.
 fn ready(ready: u32) -> Input {
     Input::Counts(Counts {
         ready,
@@ -185,36 +185,36 @@ fn refused_with(code: u16, kind: Kind) -> Fault {
 }
 
 /// Summarises an action for assertions. Notes and `Received` events yield `None`.
-fn describe_action(action: &Action) -> Option<String> {
+fn describe_action(action: &WorkerAction) -> Option<String> {
     Some(match action {
-        Action::Connect => "connect".to_owned(),
-        Action::Consume(ConsumeOn::New) => "consume on new".to_owned(),
-        Action::Consume(ConsumeOn::Same) => "consume".to_owned(),
-        Action::CancelConsumer => "cancel".to_owned(),
-        Action::Start(slot, job) => {
+        WorkerAction::Connect => "connect".to_owned(),
+        WorkerAction::Consume(ConsumeOn::New) => "consume on new".to_owned(),
+        WorkerAction::Consume(ConsumeOn::Same) => "consume".to_owned(),
+        WorkerAction::CancelConsumer => "cancel".to_owned(),
+        WorkerAction::Start(slot, job) => {
             format!("start {} in {slot}", body(&job.task))
         }
-        Action::Signal(StopSignal::Term) => "term".to_owned(),
-        Action::Signal(StopSignal::Kill) => "kill".to_owned(),
-        Action::TerminateTask(slot, _) => format!("end {slot}"),
-        Action::Publish(message) => describe_publish(message),
-        Action::Withdraw(number) => format!("withdraw {number}"),
-        Action::Acknowledge(tokens) => {
+        WorkerAction::Signal(StopSignal::Term) => "term".to_owned(),
+        WorkerAction::Signal(StopSignal::Kill) => "kill".to_owned(),
+        WorkerAction::TerminateTask(slot, _) => format!("end {slot}"),
+        WorkerAction::Publish(message) => describe_publish(message),
+        WorkerAction::Withdraw(number) => format!("withdraw {number}"),
+        WorkerAction::Acknowledge(tokens) => {
             let tags: Vec<String> = tokens.iter().map(|token| token.tag.to_string()).collect();
             format!("ack {}", tags.join(" "))
         }
-        Action::Requeue(token) => format!("return {}", token.tag),
-        Action::Count(queues) if queues.is_empty() => "count".to_owned(),
-        Action::Count(queues) => format!("count {}", queues.join(" ")),
-        Action::CheckPeers => "check peers".to_owned(),
-        Action::Prepare(slot) => format!("prepare {slot}"),
-        Action::CheckOutput(slot, task) => format!("check {} in {slot}", body(task)),
-        Action::RequestPermit => "request permit".to_owned(),
-        Action::Watch(Occupation::Idle) => "watch".to_owned(),
-        Action::Watch(Occupation::Busy) => "watch while busy".to_owned(),
-        Action::StopWatching => "unwatch".to_owned(),
-        Action::Report(event) => return describe_event(event),
-        Action::Exit(end) => match &end.fault {
+        WorkerAction::Requeue(token) => format!("return {}", token.tag),
+        WorkerAction::Count(queues) if queues.is_empty() => "count".to_owned(),
+        WorkerAction::Count(queues) => format!("count {}", queues.join(" ")),
+        WorkerAction::CheckPeers => "check peers".to_owned(),
+        WorkerAction::Prepare(slot) => format!("prepare {slot}"),
+        WorkerAction::CheckOutput(slot, task) => format!("check {} in {slot}", body(task)),
+        WorkerAction::RequestPermit => "request permit".to_owned(),
+        WorkerAction::Watch(Occupation::Idle) => "watch".to_owned(),
+        WorkerAction::Watch(Occupation::Busy) => "watch while busy".to_owned(),
+        WorkerAction::StopWatching => "unwatch".to_owned(),
+        WorkerAction::Report(event) => return describe_event(event),
+        WorkerAction::Exit(end) => match &end.fault {
             Some(fault) => format!("end {}: {fault}", <&str>::from(end.reason)),
             None => format!("end {}", <&str>::from(end.reason)),
         },

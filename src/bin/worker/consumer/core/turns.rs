@@ -11,7 +11,7 @@ use work_queue::task::Task;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// The slot is starting its persistent command, and has not replied to [`super::Action::Prepare`] yet.
+    /// The slot is starting its persistent command, and has not replied to [`super::WorkerAction::Prepare`] yet.
     Preparing,
     Ready,
 }
@@ -61,7 +61,7 @@ impl PreparedSlots {
 /// Whether the next task must wait for its turn under `--rate`. It need not if its `--output` file is up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// A slot is still checking the task's `--output` file ([`super::Action::CheckOutput`]).
+    /// A slot is still checking the task's `--output` file ([`super::WorkerAction::CheckOutput`]).
     Unknown,
     Turn,
     Nothing,

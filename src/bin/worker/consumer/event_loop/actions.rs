@@ -6,8 +6,8 @@
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
 use crate::consumer::core::{
-    Ack, Action, CannotRun, ConsumeOn, DeliveredTask, Exit, ExitStatus, Input, Outgoing,
-    PublishOutcome,
+    Ack, CannotRun, ConsumeOn, DeliveredTask, Exit, ExitStatus, Input, Outgoing, PublishOutcome,
+    WorkerAction,
 };
 use std::time::Duration;
 use work_queue::amqp::AckToken;
@@ -41,7 +41,7 @@ impl EventLoop<'_> {
 
             let action = self.core.poll();
             // The publisher is flushed only at the end of a series of `Publish` actions, so that they form one batch.
-            if !matches!(action, Some(Action::Publish(_))) {
+            if !matches!(action, Some(WorkerAction::Publish(_))) {
                 self.publishing.flush();
             }
 
@@ -65,48 +65,59 @@ impl EventLoop<'_> {
 
     fn execute(
         &mut self,
-        action: Action,
+        action: WorkerAction,
         subscription: Option<&mut Subscription>,
     ) -> Result<Option<Transition>, Fault> {
         match (action, subscription) {
-            (Action::Connect, _) => return Ok(Some(Transition::Connect)),
-            (Action::Consume(on), _) => return Ok(Some(Transition::Consume(on))),
-            (Action::Exit(exit), subscription) => {
+            (WorkerAction::Connect, _) => return Ok(Some(Transition::Connect)),
+            (WorkerAction::Consume(on), _) => return Ok(Some(Transition::Consume(on))),
+            (WorkerAction::Exit(exit), subscription) => {
                 if let Some(subscription) = subscription {
                     self.acknowledge_last(subscription);
                 }
                 return Ok(Some(Transition::Exit(exit)));
             }
-            (Action::Report(event), _) => self.report(event),
-            (Action::Prepare(slot), _) => self.executor.prepare(slot),
-            (Action::CheckOutput(slot, task), _) => self.executor.check_output(slot, task),
-            (Action::Start(slot, job), _) => self.start(slot, job),
-            (Action::TerminateTask(slot, task), _) => self.executor.terminate_task(slot, task),
-            (Action::Signal(signal), _) => self.executor.signal(signal),
-            (Action::Publish(outgoing), _) => self.publish(*outgoing),
-            (Action::Withdraw(number), _) => self.publishing.withdraw(number),
-            (Action::CheckPeers, _) => self.peers.check(),
-            (Action::Watch(occupation), _) => {
+            (WorkerAction::Report(event), _) => self.report(event),
+            (WorkerAction::Prepare(slot), _) => self.executor.prepare(slot),
+            (WorkerAction::CheckOutput(slot, task), _) => self.executor.check_output(slot, task),
+            (WorkerAction::Start(slot, job), _) => self.start(slot, job),
+            (WorkerAction::TerminateTask(slot, task), _) => {
+                self.executor.terminate_task(slot, task);
+            }
+            (WorkerAction::Signal(signal), _) => self.executor.signal(signal),
+            (WorkerAction::Publish(outgoing), _) => self.publish(*outgoing),
+            (WorkerAction::Withdraw(number), _) => self.publishing.withdraw(number),
+            (WorkerAction::CheckPeers, _) => self.peers.check(),
+            (WorkerAction::Watch(occupation), _) => {
                 self.watcher
                     .watch(self.config, self.core.watcher_id(), occupation);
             }
-            (Action::StopWatching, _) => self.watcher.stop(),
-            (Action::RequestPermit, _) => {
+            (WorkerAction::StopWatching, _) => self.watcher.stop(),
+            (WorkerAction::RequestPermit, _) => {
                 if let Some(limiter) = &self.rate_limiter {
                     limiter.request();
                 }
             }
-            (Action::Acknowledge(tokens), Some(subscription)) => {
+            (WorkerAction::Acknowledge(tokens), Some(subscription)) => {
                 self.acknowledge(tokens, subscription)?;
             }
-            (Action::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
-            (Action::CancelConsumer, Some(subscription)) => self.cancel_consumer(subscription)?,
-            (Action::Count(queues), Some(subscription)) => self.count(&queues, subscription)?,
+            (WorkerAction::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
+            (WorkerAction::CancelConsumer, Some(subscription)) => {
+                self.cancel_consumer(subscription)?;
+            }
+            (WorkerAction::Count(queues), Some(subscription)) => {
+                self.count(&queues, subscription)?;
+            }
             // In a `worker run`, an acknowledgement is simply dropped while there is no connection. The run records
             // finished inputs itself, and skips them when it is resumed.
-            (Action::Acknowledge(_), None) if self.outcomes.is_some() => {}
-            (Action::Acknowledge(tokens), None) => self.input(Input::NotAcknowledged(tokens.len())),
-            (Action::Requeue(_) | Action::CancelConsumer | Action::Count(_), None) => {}
+            (WorkerAction::Acknowledge(_), None) if self.outcomes.is_some() => {}
+            (WorkerAction::Acknowledge(tokens), None) => {
+                self.input(Input::NotAcknowledged(tokens.len()));
+            }
+            (
+                WorkerAction::Requeue(_) | WorkerAction::CancelConsumer | WorkerAction::Count(_),
+                None,
+            ) => {}
         }
         Ok(None)
     }

@@ -1,7 +1,7 @@
 //! Drives `Fleet`, the state machine that handles control requests (such as `worker stop`), cancellations and pauses.
 
 use super::EventLoop;
-use crate::consumer::fleet::core::{Action, Notice};
+use crate::consumer::fleet::core::{FleetAction, Notice};
 use crate::consumer::inbox::Incoming;
 use std::time::Instant;
 
@@ -16,13 +16,13 @@ impl EventLoop<'_> {
     pub(super) fn execute_fleet_actions(&mut self) {
         while let Some(action) = self.fleet.poll() {
             match action {
-                Action::Input(input) => self.receive(Incoming::Input(input)),
-                Action::Warn(text) => self.reporter.warn(&text),
-                Action::QueryStatus(pending) => {
+                FleetAction::Input(input) => self.receive(Incoming::Input(input)),
+                FleetAction::Warn(text) => self.reporter.warn(&text),
+                FleetAction::QueryStatus(pending) => {
                     let notice = Notice::Status(pending, Box::new(self.status()));
                     self.fleet.handle(Instant::now(), notice);
                 }
-                Action::Command(command) => {
+                FleetAction::Command(command) => {
                     if let Some(notice) = self.fleet_threads.execute(command) {
                         self.fleet.handle(Instant::now(), notice);
                     }

@@ -1,7 +1,7 @@
 //! Tells the user how to continue a stopped job, or that nothing is left to do.
 
 use super::broker::{Broker, admin_config, with_connection};
-use super::progress::figures::{Figures, State};
+use super::progress::figures::{Figures, JobStatus};
 use super::record::word::display;
 use super::store::Job;
 use crate::admin;
@@ -15,14 +15,14 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     let name = &job.name;
     let text = match (figures.state, &job.record.stop_reason) {
         _ if job.record.end.is_some() || report.is_json() => return,
-        (State::Running | State::Done, _) => return,
-        (State::Failed, _) => format!("job {name} has failed inputs; to run them again:"),
+        (JobStatus::Running | JobStatus::Done, _) => return,
+        (JobStatus::Failed, _) => format!("job {name} has failed inputs; to run them again:"),
         (_, Some(reason)) => format!("job {name} has stopped, because {reason}; to continue:"),
         (_, None) => format!("job {name} has stopped; to continue:"),
     };
 
-    let is_gone = figures.state == State::Failed && figures.dead == 0;
-    let needs_list = is_gone || !has_queue || figures.state == State::Incomplete;
+    let is_gone = figures.state == JobStatus::Failed && figures.dead == 0;
+    let needs_list = is_gone || !has_queue || figures.state == JobStatus::Incomplete;
     let line = broker.next_line(job, needs_list);
 
     report.note(&text);

@@ -1,7 +1,7 @@
 //! Finds where the command begins after `--resume`.
 
 use super::args::RunArgs;
-use super::request::{Form, Request, is_separator};
+use super::request::{Form, RunRequest, is_separator};
 use super::spellings::is_program;
 use std::ffi::OsString;
 use work_queue::base::{escape, quoted};
@@ -29,7 +29,7 @@ pub fn disambiguate(
     };
 
     let is_name = word.parse().is_ok_and(|name| is_job(&name));
-    let is_command = Request::new(&options).name.is_some()
+    let is_command = RunRequest::new(&options).name.is_some()
         || after.iter().any(|word| is_separator(word))
         || (!is_name && looks_like_command(&word, after));
     if is_command {
@@ -37,7 +37,7 @@ pub fn disambiguate(
         return Ok(arguments);
     }
 
-    let request = parse(&arguments).map(|args| Request::new(&args));
+    let request = parse(&arguments).map(|args| RunRequest::new(&args));
     let has_list = request
         .as_ref()
         .is_ok_and(|request| request.form == Form::Long);

@@ -1,7 +1,7 @@
 //! Separates the command from its input lists, and builds the `new_task` arguments that send the inputs.
 
 use super::name::{Name, is_one_of};
-use super::request::{Request, is_separator};
+use super::request::{RunRequest, is_separator};
 use super::scope::{Scope, within};
 use std::ffi::OsString;
 use work_queue::cli::{GivenOption, parse_options};
@@ -12,7 +12,7 @@ use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
 const CONFIRM_TIMEOUT: &str = "1year";
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
-pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), String> {
+pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), String> {
     let mut parts = request.words.split(|word| is_separator(word));
     let command = parts.next().unwrap_or_default();
 

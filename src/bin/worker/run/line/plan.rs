@@ -3,7 +3,7 @@
 use super::args::RunArgs;
 use super::name::{Name, is_one_of};
 use super::request::Form;
-use super::request::Request;
+use super::request::RunRequest;
 use super::scope::{Scope, within};
 use super::work::Work;
 use super::{advice, inputs, spellings, warnings};
@@ -44,7 +44,7 @@ impl RunArgs {
         }
 
         let has_two_names = !self.resumes_unnamed_job() && Name::Queue.is_in(&self.given);
-        let request = Request::new(self);
+        let request = RunRequest::new(self);
         match request.form {
             Form::Short => Plan::check_resume(&request).err(),
             Form::Long if has_two_names => Some("the job is named twice; leave out -q".to_owned()),
@@ -57,7 +57,7 @@ impl RunArgs {
 
 impl Plan {
     /// Builds the plan for `request`. Fails with a usage error.
-    pub fn new(request: &Request) -> Result<Self, String> {
+    pub fn new(request: &RunRequest) -> Result<Self, String> {
         let (command, lists) = inputs::split(request)?;
         check_options(request, command, lists.len())?;
 
@@ -93,7 +93,7 @@ impl Plan {
     }
 
     /// Checks a `--resume` without a command. Fails if it comes with an option that cannot change during a job.
-    pub fn check_resume(request: &Request) -> Result<(), String> {
+    pub fn check_resume(request: &RunRequest) -> Result<(), String> {
         match within(&request.given, &Scope::FIXED).first() {
             Some(option) if Name::Queue.matches(option) => {
                 Err("to name the job, write: worker run --resume NAME; to give the job a list on stdin, \
@@ -110,7 +110,7 @@ impl Plan {
 
 /// Returns the command and the options that the job records. `lists` is the number of input lists. Fails with a usage
 /// error.
-fn work_of(request: &Request, command: &[OsString], lists: usize) -> Result<Work, String> {
+fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<Work, String> {
     let has = |name: Name| name.is_in(&request.given);
     let mut work = Work {
         command: command.to_vec(),
@@ -139,7 +139,7 @@ fn work_of(request: &Request, command: &[OsString], lists: usize) -> Result<Work
 }
 
 /// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
-fn check_options(request: &Request, command: &[OsString], lists: usize) -> Result<(), String> {
+fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Result<(), String> {
     let given = |name: Name| name.value(&request.given);
     let tip = |option| advice::tip(option).unwrap_or_default();
 

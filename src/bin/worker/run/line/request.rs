@@ -20,7 +20,7 @@ pub enum Form {
 }
 
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct RunRequest {
     pub form: Form,
     /// The job's name, from `--resume`, `--job` or `-q`.
     pub name: Option<QueueName>,
@@ -58,7 +58,7 @@ pub struct OutputRequest {
     pub joblog: Option<PathBuf>,
 }
 
-impl Request {
+impl RunRequest {
     pub fn new(args: &RunArgs) -> Self {
         let text = |name: Name| name.value(&args.given)?.to_str();
 

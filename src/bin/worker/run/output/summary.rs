@@ -6,7 +6,7 @@ use crate::admin::{self, columns::compact};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
 use crate::run::job::ledger::{Counts, Totals};
-use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, State};
+use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
 use crate::run::job::progress::restarts::Restarted;
 use crate::run::job::record::End;
 use crate::run::job::store::Job;
@@ -73,7 +73,7 @@ impl Summary<'_> {
         }
 
         let figures = self.figures.as_ref();
-        let is_done = figures.is_ok_and(|figures| figures.state == State::Done);
+        let is_done = figures.is_ok_and(|figures| figures.state == JobStatus::Done);
         let lines = if is_done && resume.is_none() {
             self.lines_when_done(config)
         } else {
@@ -199,7 +199,7 @@ impl Summary<'_> {
     fn ways_to_continue(&self, resume: &str) -> Vec<String> {
         let figures = self.figures.as_ref();
         let only_failed =
-            figures.is_ok_and(|figures| figures.state == State::Failed && figures.left == 0);
+            figures.is_ok_and(|figures| figures.state == JobStatus::Failed && figures.left == 0);
         let purpose = if only_failed {
             "to run the failed inputs again:"
         } else {
@@ -320,7 +320,7 @@ impl Summary<'_> {
 
     fn may_resume(&self) -> bool {
         self.figures.as_ref().ok().is_none_or(|figures| {
-            let is_open = matches!(figures.state, State::Unfinished | State::Done);
+            let is_open = matches!(figures.state, JobStatus::Unfinished | JobStatus::Done);
             figures.left + figures.dead + self.totals.held > 0
                 || (is_open && self.job.record.end.is_none())
         })

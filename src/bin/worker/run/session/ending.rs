@@ -3,7 +3,7 @@
 use super::Origin;
 use super::halting::Halted;
 use crate::observe::Leftovers;
-use crate::run::job::progress::figures::{Figures, State};
+use crate::run::job::progress::figures::{Figures, JobStatus};
 use crate::run::job::record::End;
 use crate::run::job::record::transition::Outcome;
 use work_queue::base::{ExitCode, Fault, Kind};
@@ -87,7 +87,7 @@ pub fn decide(facts: &Facts) -> RunEnding {
 
     let mut figures = facts.figures.clone();
     if let (Ok(figures), Some(End::Failed)) = (&mut figures, end) {
-        figures.state = State::Failed;
+        figures.state = JobStatus::Failed;
     }
 
     RunEnding {
@@ -104,7 +104,7 @@ impl Facts {
         let verdict = self.stop.verdict?;
         let figures = self.figures.as_ref().ok()?;
 
-        if figures.state != State::Done || self.errors.of_sink.is_some() {
+        if figures.state != JobStatus::Done || self.errors.of_sink.is_some() {
             None
         } else if verdict.is_doubtful {
             Some(End::Failed)

@@ -19,7 +19,7 @@ use crate::run::job::record::word::display;
 use crate::run::job::store::lock::LineLock;
 use crate::run::job::store::{Job, Lock};
 use crate::run::join::{DEPARTURE_TIME, is_same_work};
-use crate::run::line::request::Request;
+use crate::run::line::request::RunRequest;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::base::{ExitCode, Fault, Kind, sleep_until};
@@ -50,7 +50,7 @@ impl LaterList {
     /// Sends the inputs that have not succeeded, and runs them.
     pub fn send(
         mut self,
-        request: &Request,
+        request: &RunRequest,
         common: &Common,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
@@ -141,7 +141,7 @@ impl LaterList {
     /// connected, and the counts of the queue if it existed.
     fn arrive(
         &mut self,
-        request: &Request,
+        request: &RunRequest,
         broker: &Broker,
         config: &admin::Config,
         connection: &mut Connection,

@@ -17,7 +17,7 @@ use crate::run::job::record::transition::{Correction, Transition};
 use crate::run::job::record::word::display;
 use crate::run::job::store::{Job, Lock};
 use crate::run::line::name::Name;
-use crate::run::line::request::Request;
+use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
 use crate::run::output::joblog;
 use crate::run::output::summary::DELETED_OUTPUTS;
@@ -27,7 +27,11 @@ use work_queue::output::{Report, Verbosity};
 use work_queue::queues::QueueName;
 
 /// Continues the job that `request` selects. If `request` has a command, it replaces the job's command.
-pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+pub fn resume(
+    request: &RunRequest,
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
     let (name, common) = &select(request, common, report)?;
     let (broker, choice) = find(name.as_ref(), request, common, report)?;
     let leftovers = choice.leftovers;
@@ -67,7 +71,7 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
 
 /// Returns the name of the job, if the request has one, and the options that lead to its broker.
 fn select(
-    request: &Request,
+    request: &RunRequest,
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<(Option<QueueName>, Common)> {
@@ -81,7 +85,7 @@ fn select(
 /// Opens the broker, and finds the job `name` on it, or else this directory's latest job.
 fn find(
     name: Option<&QueueName>,
-    request: &Request,
+    request: &RunRequest,
     common: &Common,
     report: &Report,
 ) -> anyhow::Result<(Broker, Choice)> {
@@ -153,7 +157,7 @@ fn replay_dead_letters(
 /// Gives the job the `given` options, and any command or job log of the `request`. Fails if no worker could start.
 fn take_options(
     job: &mut Job,
-    request: &Request,
+    request: &RunRequest,
     given: &[GivenOption],
     report: &Report,
 ) -> Result<(), Fault> {

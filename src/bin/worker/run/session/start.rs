@@ -19,7 +19,7 @@ use crate::run::job::store::lock::LineLock;
 use crate::run::job::store::{Job, Lock};
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
-use crate::run::line::request::Request;
+use crate::run::line::request::RunRequest;
 use crate::run::output::joblog;
 use std::ffi::OsStr;
 use std::path::Path;
@@ -48,7 +48,11 @@ pub struct NewJob<'a> {
     pub line_lock: Option<LineLock>,
 }
 
-pub fn start(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+pub fn start(
+    request: &RunRequest,
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
     let (plan, record) = prepare(request, report)?;
     let Some(list) = &plan.list else {
         report.note(NO_INPUT);
@@ -76,7 +80,7 @@ pub fn start(request: &Request, common: &Common, report: &mut Report) -> anyhow:
 }
 
 /// Checks the command line, and returns the record that a new job would get from it.
-pub fn prepare(request: &Request, report: &Report) -> Result<(Plan, Record), Fault> {
+pub fn prepare(request: &RunRequest, report: &Report) -> Result<(Plan, Record), Fault> {
     let plan = Plan::new(request).map_err(|text| Fault::new(Kind::Config, text))?;
     for text in &plan.warnings {
         report.warn(text);
@@ -110,7 +114,7 @@ impl NewJob<'_> {
     /// Creates the job, and works on it.
     pub fn run(
         mut self,
-        request: &Request,
+        request: &RunRequest,
         common: &Common,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
@@ -145,7 +149,7 @@ impl NewJob<'_> {
 
     fn choose_broker(
         &self,
-        request: &Request,
+        request: &RunRequest,
         common: &Common,
         report: &Report,
     ) -> anyhow::Result<Broker> {
@@ -161,7 +165,7 @@ impl NewJob<'_> {
     /// Creates the job under the name that the user has chosen, or else under a random name.
     fn create_job(
         &self,
-        request: &Request,
+        request: &RunRequest,
         broker: &Broker,
         connection: &mut Connection,
     ) -> Result<(Job, Lock), Fault> {

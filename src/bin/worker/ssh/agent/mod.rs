@@ -9,7 +9,7 @@ mod start;
 mod upstream;
 
 use super::clock::SessionClock;
-use super::protocol::{Assignment, Frame, PING_INTERVAL, Packet, READY, Request};
+use super::protocol::{AgentRequest, Assignment, Frame, PING_INTERVAL, Packet, READY};
 use super::tunnel::Tunnel;
 use crate::sink::Notice;
 use anyhow::{Context as _, Result};
@@ -154,23 +154,23 @@ impl Agent {
     fn read_requests(
         self: &Arc<Self>,
         notices: Option<Sender<Notice>>,
-    ) -> Result<Receiver<Request>> {
+    ) -> Result<Receiver<AgentRequest>> {
         let agent = Arc::clone(self);
         let (sender, requests) = unbounded();
 
         spawn("stdin", move || {
             let mut stdin = io::stdin().lock();
-            while let Ok(request) = Request::read(&mut stdin) {
+            while let Ok(request) = AgentRequest::read(&mut stdin) {
                 let _ = sender.send(match request {
-                    Request::Tunnel(packet) => {
+                    AgentRequest::Tunnel(packet) => {
                         lock(&agent.tunnel).receive(packet);
-                        Request::Ping
+                        AgentRequest::Ping
                     }
-                    Request::Notice(notice) => {
+                    AgentRequest::Notice(notice) => {
                         if let Some(worker) = &notices {
                             let _ = worker.send(notice);
                         }
-                        Request::Ping
+                        AgentRequest::Ping
                     }
                     other => other,
                 });
@@ -181,7 +181,7 @@ impl Agent {
 
     /// Sends the worker the signals that the `requests` of `worker -S` ask for. Suspends the worker while `worker -S`
     /// fails to renew this host's permission to run commands, and terminates it when `requests` is disconnected.
-    fn serve_requests(&self, requests: &Receiver<Request>) {
+    fn serve_requests(&self, requests: &Receiver<AgentRequest>) {
         let mut stops = 0;
         loop {
             let remaining = lock(&self.lease).remaining(self.now());
@@ -190,15 +190,15 @@ impl Agent {
                 request => request.ok(),
             };
 
-            if matches!(request, None | Some(Request::Stalled)) {
+            if matches!(request, None | Some(AgentRequest::Stalled)) {
                 let _ = kill_process(self.worker, Signal::URG);
             }
             match request {
-                Some(Request::Renew(time)) => {
+                Some(AgentRequest::Renew(time)) => {
                     lock(&self.clock).observe(time);
                     lock(&self.lease).renew(time);
                 }
-                Some(Request::Revoke) => lock(&self.lease).revoke(),
+                Some(AgentRequest::Revoke) => lock(&self.lease).revoke(),
                 _ => {}
             }
 
@@ -216,9 +216,9 @@ impl Agent {
             }
 
             match request {
-                Some(Request::AddSlot) => self.signal(Signal::USR1),
-                Some(Request::RemoveSlot) => self.signal(Signal::USR2),
-                Some(Request::Stop) => {
+                Some(AgentRequest::AddSlot) => self.signal(Signal::USR1),
+                Some(AgentRequest::RemoveSlot) => self.signal(Signal::USR2),
+                Some(AgentRequest::Stop) => {
                     stops += 1;
                     self.signal(Signal::TERM);
                 }

@@ -1,10 +1,10 @@
 //! What follows when a host's worker exits, is lost, or does not start.
 
 use super::{
-    Action, Change, EXIT_TIMEOUT, Exit, Failure, GivenUp, MIN_BACKOFF, Phase, REQUEUE_TIME, Reason,
-    Supervisor, TICK, Trouble,
+    Change, EXIT_TIMEOUT, Exit, Failure, GivenUp, MIN_BACKOFF, Phase, REQUEUE_TIME, Reason,
+    Supervisor, SupervisorAction, TICK, Trouble,
 };
-use crate::ssh::protocol::{PING_INTERVAL, Request};
+use crate::ssh::protocol::{AgentRequest, PING_INTERVAL};
 use crate::terms::TASK;
 use std::mem;
 use std::time::Duration;
@@ -18,7 +18,7 @@ impl Supervisor {
             let unexplained = || format!("the worker exited with {}", exit.code.0);
             self.act(
                 index,
-                Action::Warn(exit.error.clone().unwrap_or_else(unexplained)),
+                SupervisorAction::Warn(exit.error.clone().unwrap_or_else(unexplained)),
             );
             self.hosts[index].trouble = Some(Trouble {
                 code: Some(exit.code),
@@ -91,7 +91,7 @@ impl Supervisor {
         let was_running = self.hosts[index].phase == Phase::Running;
         if was_running {
             self.given_up = self.given_up.max(GivenUp::Unknown);
-            self.act(index, Action::Abandon);
+            self.act(index, SupervisorAction::Abandon);
         }
 
         // Decide how long to wait before starting the host's next worker. Normally that is until the lost worker's
@@ -127,13 +127,13 @@ impl Supervisor {
 
         if host.absence.is_suspended() {
             let text = "its suspended commands keep their locks until the host is reachable again, for an hour at most";
-            self.act(index, Action::Warn(text.to_owned()));
+            self.act(index, SupervisorAction::Warn(text.to_owned()));
         } else if self.link.is_tunnelled {
             let text = format!(
                 "its commands may still run, so its {TASK}s wait for up to {}",
                 rounded(requeued_at.saturating_sub(self.now))
             );
-            self.act(index, Action::Note(text));
+            self.act(index, SupervisorAction::Note(text));
         }
     }
 
@@ -178,7 +178,7 @@ impl Supervisor {
                 (true, true) => (Change::Lost, format!("lost: {failure}")),
                 (false, _) => (Change::Refused, format!("not started: {failure}")),
             };
-            self.act(index, Action::Announce(change, text));
+            self.act(index, SupervisorAction::Announce(change, text));
         }
     }
 
@@ -192,7 +192,7 @@ impl Supervisor {
         let host = &mut self.hosts[index];
         let due = finished_at.max(host.printed_at) + EXIT_TIMEOUT + self.settings.closing_time;
         if self.now > due && !mem::replace(&mut host.is_dismissed, true) {
-            self.act(index, Action::Send(Request::Stop));
+            self.act(index, SupervisorAction::Send(AgentRequest::Stop));
         } else if self.now > due + EXIT_TIMEOUT {
             let reason = "its worker does not exit".to_owned();
             self.on_broken_session(index, &Failure::transient(reason));

@@ -1,6 +1,6 @@
 //! The events and settings that the supervisor of the `-S` hosts receives, and the actions that it returns.
 
-use crate::ssh::protocol::Request;
+use crate::ssh::protocol::AgentRequest;
 use std::fmt;
 use std::time::Duration;
 use strum::{EnumString, IntoStaticStr};
@@ -132,9 +132,9 @@ pub enum Event {
 
 /// An action that the main loop of `worker -S` must carry out for a host.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum SupervisorAction {
     Connect,
-    Send(Request),
+    Send(AgentRequest),
     Disconnect,
     /// Gives up a host whose worker may still be running. Its tunnelled broker connections stay open until its commands
     /// must have stopped, so that no task is requeued too early. A [`Self::Disconnect`] always follows this action.

@@ -24,9 +24,11 @@ mod silence;
 mod suspension;
 mod verdict;
 
-pub use interface::{Action, Change, Event, Exit, Failure, Link, Reason, SupervisorSettings};
+pub use interface::{
+    Change, Event, Exit, Failure, Link, Reason, SupervisorAction, SupervisorSettings,
+};
 
-use super::protocol::Request;
+use super::protocol::AgentRequest;
 use silence::Takeover;
 use std::collections::VecDeque;
 use std::mem;
@@ -128,7 +130,7 @@ pub(super) struct Supervisor {
     was_asked_to_stop: bool,
     given_up: GivenUp,
     consumer_reports: Vec<ConsumerReport>,
-    actions: VecDeque<(usize, Action)>,
+    actions: VecDeque<(usize, SupervisorAction)>,
 }
 
 impl Supervisor {
@@ -162,11 +164,13 @@ impl Supervisor {
             was_asked_to_stop: false,
             given_up: GivenUp::No,
             consumer_reports: Vec::new(),
-            actions: (0..hosts).map(|host| (host, Action::Connect)).collect(),
+            actions: (0..hosts)
+                .map(|host| (host, SupervisorAction::Connect))
+                .collect(),
         }
     }
 
-    pub fn next_action(&mut self) -> Option<(usize, Action)> {
+    pub fn next_action(&mut self) -> Option<(usize, SupervisorAction)> {
         self.actions.pop_front()
     }
 
@@ -217,11 +221,11 @@ impl Supervisor {
     }
 
     /// Sends `request` to all running workers. After a stop request, hosts without a worker are no longer tried.
-    pub fn on_request(&mut self, request: &Request) {
-        self.signals += u32::from(*request == Request::Stop);
+    pub fn on_request(&mut self, request: &AgentRequest) {
+        self.signals += u32::from(*request == AgentRequest::Stop);
         for index in 0..self.hosts.len() {
             match self.hosts[index].phase {
-                Phase::Running => self.act(index, Action::Send(request.clone())),
+                Phase::Running => self.act(index, SupervisorAction::Send(request.clone())),
                 _ if self.was_signalled() => self.disconnect(index),
                 _ => {}
             }
@@ -272,7 +276,7 @@ impl Supervisor {
                 Phase::Waiting { until } if self.now >= until => {
                     host.phase = Phase::Connecting;
                     host.heard_at = self.now;
-                    self.act(index, Action::Connect);
+                    self.act(index, SupervisorAction::Connect);
                 }
                 _ => {}
             }
@@ -291,7 +295,7 @@ impl Supervisor {
             host.backoff.reset();
             self.act(
                 index,
-                Action::Announce(Change::Returned, "working again".to_owned()),
+                SupervisorAction::Announce(Change::Returned, "working again".to_owned()),
             );
         }
     }
@@ -331,7 +335,7 @@ impl Supervisor {
             } = self.hosts[index];
             if phase == Phase::Connecting && !is_named {
                 let text = "not started: the job ended while it was connecting";
-                self.act(index, Action::Note(text.to_owned()));
+                self.act(index, SupervisorAction::Note(text.to_owned()));
             }
             if phase != Phase::Running {
                 self.disconnect(index);
@@ -339,14 +343,14 @@ impl Supervisor {
         }
     }
 
-    fn act(&mut self, index: usize, action: Action) {
+    fn act(&mut self, index: usize, action: SupervisorAction) {
         self.actions.push_back((index, action));
     }
 
     fn disconnect(&mut self, index: usize) {
         let phase = mem::replace(&mut self.hosts[index].phase, Phase::Over);
         if matches!(phase, Phase::Connecting | Phase::Running) {
-            self.act(index, Action::Disconnect);
+            self.act(index, SupervisorAction::Disconnect);
         }
     }
 }

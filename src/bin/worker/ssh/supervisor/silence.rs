@@ -2,7 +2,7 @@
 //! suspends its commands, and can continue them when it returns. Giving it up discards that work, and so is worthwhile
 //! only when another worker would otherwise be idle.
 
-use super::{Action, Change, Failure, Phase, REQUEUE_TIME, Supervisor};
+use super::{Change, Failure, Phase, REQUEUE_TIME, Supervisor, SupervisorAction};
 use crate::ssh::protocol::MAX_SUSPENSION;
 use crate::terms::{TASK, WORKER};
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl Supervisor {
         let silence = self.silence(index);
         if silence > NOTICE_TIME && !std::mem::replace(&mut self.hosts[index].is_silent, true) {
             let text = format!("silent for {}; {}", rounded(NOTICE_TIME), self.outlook());
-            self.act(index, Action::Announce(Change::Silent, text));
+            self.act(index, SupervisorAction::Announce(Change::Silent, text));
         }
 
         let notice_time = NOTICE_TIME.min(self.link.silence_timeout);
@@ -66,7 +66,7 @@ impl Supervisor {
                 self.hand_over(index, idle);
             } else {
                 self.takeover.is_counting = true;
-                self.act(index, Action::CountFree);
+                self.act(index, SupervisorAction::CountFree);
             }
         }
     }
@@ -113,7 +113,7 @@ impl Supervisor {
         if std::mem::take(&mut host.is_silent) {
             self.on_return(silence);
             let text = format!("back after {}", rounded(silence));
-            self.act(index, Action::Announce(Change::Returned, text));
+            self.act(index, SupervisorAction::Announce(Change::Returned, text));
         }
     }
 

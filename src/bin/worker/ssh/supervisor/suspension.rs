@@ -1,7 +1,7 @@
 //! Warns the user about the side effects of a host that has stopped responding. Its suspended commands keep their
 //! locks, and its worker still counts as a consumer of the queue but does not reply to the other workers.
 
-use super::{Action, Phase, Supervisor};
+use super::{Phase, Supervisor, SupervisorAction};
 use crate::ssh::protocol::{MAX_SUSPENSION, PING_INTERVAL};
 use std::mem;
 use std::time::Duration;
@@ -62,7 +62,7 @@ impl Supervisor {
         if !self.hosts[index].absence.is_suspended() {
             self.hosts[index].absence.suspended_at = Some(self.now);
             let text = "its commands are suspended now, and keep any locks that they hold";
-            self.act(index, Action::Warn(text.to_owned()));
+            self.act(index, SupervisorAction::Warn(text.to_owned()));
         }
     }
 
@@ -86,7 +86,7 @@ impl Supervisor {
             {
                 absence.reminded_at = Some(now);
                 let text = "its suspended commands may hold a lock that the failed task needs";
-                self.act(index, Action::Warn(text.to_owned()));
+                self.act(index, SupervisorAction::Warn(text.to_owned()));
             }
         }
     }
@@ -113,7 +113,7 @@ impl Supervisor {
             if self.now < report.received_at + ATTRIBUTION_TIME {
                 self.consumer_reports.push(report);
             } else {
-                self.act(report.host, Action::Relay(report.text));
+                self.act(report.host, SupervisorAction::Relay(report.text));
             }
         }
     }
@@ -136,7 +136,7 @@ impl Supervisor {
             if named_at.is_none_or(|at| is_silent && at < host.heard_at) {
                 host.absence.named_at = Some(self.now);
                 let text = "its worker does not reply, so the job waits for its tasks";
-                self.act(index, Action::Note(text.to_owned()));
+                self.act(index, SupervisorAction::Note(text.to_owned()));
             }
         }
         is_explained
@@ -152,7 +152,7 @@ impl Supervisor {
                     "{} failed while its commands were suspended; those commands may have held locks",
                     counted(failures, "attempt")
                 );
-                self.act(index, Action::Warn(text));
+                self.act(index, SupervisorAction::Warn(text));
             }
         }
     }

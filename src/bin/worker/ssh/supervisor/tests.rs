@@ -31,7 +31,7 @@ impl Supervisor {
         supervisor
     }
 
-    fn taken(&mut self) -> Vec<(usize, Action)> {
+    fn taken(&mut self) -> Vec<(usize, SupervisorAction)> {
         self.actions.drain(..).collect()
     }
 
@@ -76,16 +76,18 @@ impl Supervisor {
     /// The number of warnings and of connection attempts since the last call.
     fn counts(&mut self) -> (usize, usize) {
         let actions = self.taken();
-        let count =
-            |is: fn(&Action) -> bool| actions.iter().filter(|(_, action)| is(action)).count();
+        let count = |is: fn(&SupervisorAction) -> bool| {
+            actions.iter().filter(|(_, action)| is(action)).count()
+        };
         (
             count(|action| {
                 matches!(
                     action,
-                    Action::Warn(_) | Action::Announce(Change::Lost | Change::Refused, _)
+                    SupervisorAction::Warn(_)
+                        | SupervisorAction::Announce(Change::Lost | Change::Refused, _)
                 )
             }),
-            count(|action| *action == Action::Connect),
+            count(|action| *action == SupervisorAction::Connect),
         )
     }
 }
@@ -134,7 +136,7 @@ fn lost_hosts_are_awaited_until_retry_for_or_a_signal() {
         job.cut(1);
         job.pass(9, &[]);
         assert_eq!(job.code(), None);
-        (0..signals).for_each(|_| job.on_request(&Request::Stop));
+        (0..signals).for_each(|_| job.on_request(&AgentRequest::Stop));
         job.pass(seconds, &[]);
         assert_eq!(job.code(), Some(code));
     }
@@ -169,7 +171,10 @@ fn a_worker_may_close_its_commands_and_finish_its_output() {
     }
     assert_eq!((job.taken(), job.code()), (vec![], None));
     job.pass(8, &[1]);
-    assert_eq!(job.taken(), [(1, Action::Send(Request::Stop))]);
+    assert_eq!(
+        job.taken(),
+        [(1, SupervisorAction::Send(AgentRequest::Stop))]
+    );
     job.exit(1, 75, Some("stopped early"));
     assert_eq!(job.code(), Some(0));
 }

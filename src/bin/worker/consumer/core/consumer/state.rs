@@ -41,7 +41,7 @@ pub struct Consumer {
     /// consumer.
     pub(super) deliveries: Vec<Deliveries>,
     pub(super) requeue_is_free: bool,
-    /// Whether a request to count the tasks in the queue (`Action::Count`) still awaits its reply.
+    /// Whether a request to count the tasks in the queue (`WorkerAction::Count`) still awaits its reply.
     pub(super) is_counting: bool,
 }
 

@@ -1,7 +1,7 @@
 //! The steps by which a stopping worker ends its commands: TERM, then KILL, and then no more waiting.
 
 use super::super::tasks::IN_SLOT;
-use super::super::{Action, Event, StopSignal, Worker};
+use super::super::{Event, StopSignal, Worker, WorkerAction};
 use crate::terms::{TASK, Term};
 use std::time::Duration;
 use work_queue::base::counted;
@@ -61,7 +61,7 @@ impl Worker {
             Escalation::Term => {
                 self.stop.escalation = Escalation::Kill;
                 self.stop.escalates_at = Some(self.now + KILL_TIMEOUT);
-                self.act(Action::Signal(StopSignal::Kill));
+                self.act(WorkerAction::Signal(StopSignal::Kill));
             }
             Escalation::Kill | Escalation::Abandoned => self.abandon(),
         }
@@ -82,7 +82,7 @@ impl Worker {
         self.stop.escalation = Escalation::Term;
         self.stop.escalates_at = Some(self.now + kill_after);
         if self.running() > 0 {
-            self.act(Action::Signal(StopSignal::Term));
+            self.act(WorkerAction::Signal(StopSignal::Term));
         }
     }
 

@@ -5,7 +5,7 @@ mod escalation;
 
 use super::consumer::Phase;
 use super::tasks::{Held, POSTPONED, SETTLING, Stage, WAITING};
-use super::{Ack, Action, Disposition, Event, Exit, StopReason, Worker};
+use super::{Ack, Disposition, Event, Exit, StopReason, Worker, WorkerAction};
 use crate::terms::{TASK, TERMINATES};
 use escalation::Escalation;
 use std::time::{Duration, Instant};
@@ -42,7 +42,7 @@ pub(super) struct Stop {
     /// Until when the stopping worker may still start prefetched tasks; `None` if it may not, or is not stopping.
     starts_until: Option<Instant>,
     confirm_deadline: Option<Instant>,
-    /// Whether [`Action::Exit`] has been queued.
+    /// Whether [`WorkerAction::Exit`] has been queued.
     has_exited: bool,
 }
 
@@ -219,7 +219,7 @@ impl Worker {
         let mut count = self.tasks.take_all(&[Stage::AckPending]).len();
         for action in std::mem::take(&mut self.actions) {
             match action {
-                Action::Acknowledge(tokens) => count += tokens.len(),
+                WorkerAction::Acknowledge(tokens) => count += tokens.len(),
                 other => self.act(other),
             }
         }
@@ -285,7 +285,10 @@ impl Worker {
     /// Returns all tasks in `stages` to the queue, and removes their pending starts.
     fn interrupt_all(&mut self, stages: &[Stage]) {
         for held in self.tasks.take_all(stages) {
-            let is_its_start = |action: &Action| matches!(action, Action::Start(slot, _) if Some(*slot) == held.job.slot);
+            let is_its_start = |action: &WorkerAction| match action {
+                WorkerAction::Start(slot, _) => Some(*slot) == held.job.slot,
+                _ => false,
+            };
             self.actions.retain(|action| !is_its_start(action));
             self.interrupt(held);
         }
@@ -316,11 +319,11 @@ impl Worker {
         self.now < *deadline
     }
 
-    /// Takes back a queued `Action::Exit` that reports no error. Called when an earlier action (an acknowledgement or a
-    /// write to stdout) has failed, so that the worker can exit with that error instead.
+    /// Takes back a queued `WorkerAction::Exit` that reports no error. Called when an earlier action (an
+    /// acknowledgement or a write to stdout) has failed, so that the worker can exit with that error instead.
     pub(super) fn retract_exit(&mut self) {
         let is_clean =
-            matches!(self.actions.back(), Some(Action::Exit(exit)) if exit.fault.is_none());
+            matches!(self.actions.back(), Some(WorkerAction::Exit(exit)) if exit.fault.is_none());
         if is_clean && !self.stop.is_forced() {
             self.actions.pop_back();
             self.stop.has_exited = false;
@@ -342,7 +345,7 @@ impl Worker {
             if held.settlement.disposition == Disposition::Done {
                 self.tally.requeued_done += 1;
             }
-            self.act(Action::Withdraw(held.settlement.number));
+            self.act(WorkerAction::Withdraw(held.settlement.number));
             self.nack(held.token);
         }
         self.requeue_waiting();
@@ -355,7 +358,7 @@ impl Worker {
             Some(reason) if !is_forced => reason,
             _ => StopReason::Interrupted,
         };
-        self.act(Action::Exit(Exit {
+        self.act(WorkerAction::Exit(Exit {
             reason,
             fault,
             requeued_done: self.tally.requeued_done,

@@ -63,7 +63,7 @@ impl Script {
             .handle(self.now, Input::Finished(0, ExitStatus::Exit(1).into()));
         let mut actions = std::iter::from_fn(|| self.worker.poll());
         let copy = actions.find_map(|action| match action {
-            Action::Publish(copy) => Some(*copy),
+            WorkerAction::Publish(copy) => Some(*copy),
             _ => None,
         });
         self.confirmed(self.worker.tally.messages);

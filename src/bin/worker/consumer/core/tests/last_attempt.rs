@@ -48,8 +48,8 @@ impl Script {
         self.worker.handle(self.now, delivery);
         while let Some(action) = self.worker.poll() {
             match action {
-                Action::CheckPeers => self.worker.handle(self.now, survey([peer.clone()])),
-                Action::Publish(copy) => {
+                WorkerAction::CheckPeers => self.worker.handle(self.now, survey([peer.clone()])),
+                WorkerAction::Publish(copy) => {
                     self.confirmed(copy.number);
                     return Some(*copy);
                 }

@@ -71,7 +71,7 @@ fn copies_keep_the_redelivery_count() {
     script.worker.handle(script.now, Input::ConsumerStopped);
     let mut counts = Vec::new();
     while let Some(action) = script.worker.poll() {
-        if let Action::Publish(message) = action {
+        if let WorkerAction::Publish(message) = action {
             let count = message.payload.properties.header(headers::REDELIVERIES);
             counts.push((body(&message.payload), count.unwrap_or_default()));
         }

@@ -249,7 +249,7 @@ fn a_failed_final_acknowledgement_makes_the_exit_an_error() {
     script
         .worker
         .handle(script.now, Input::Finished(0, ExitStatus::Exit(0).into()));
-    while !matches!(script.worker.poll().unwrap(), Action::Acknowledge(_)) {}
+    while !matches!(script.worker.poll().unwrap(), WorkerAction::Acknowledge(_)) {}
     let end = "end failed: 1 finished task could not be acknowledged and will run again";
     assert_eq!(script.on(Input::NotAcknowledged(1))[1..], [end]);
 }

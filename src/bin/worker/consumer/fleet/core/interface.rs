@@ -1,4 +1,4 @@
-//! The interface of the `Fleet` state machine: [`Notice`]s go in, [`Action`]s come out.
+//! The interface of the `Fleet` state machine: [`Notice`]s go in, [`FleetAction`]s come out.
 
 use crate::consumer::core::{Event, Input};
 use crate::requests::{Reply, TerminatedTask, WorkerRequest, WorkerStatus};
@@ -30,8 +30,8 @@ pub enum Notice {
     NoThread(Fault),
     /// The worker's reply to `worker stop` has been sent, or cannot be sent. Either way, the worker may now stop.
     StopAcknowledged,
-    /// The answer to [`Action::QueryStatus`]: the reply that is waiting to be sent, and the worker's status to put in
-    /// it.
+    /// The answer to [`FleetAction::QueryStatus`]: the reply that is waiting to be sent, and the worker's status to put
+    /// in it.
     Status(PendingReply, Box<WorkerStatus>),
     /// The worker is paused, for whatever cause.
     Paused,
@@ -89,7 +89,7 @@ pub struct ReplyAddress {
 
 /// Something that the event loop must do. Actions are executed in order.
 #[derive(Debug)]
-pub enum Action {
+pub enum FleetAction {
     /// Pass this input to the state machine that decides about tasks.
     Input(Input),
     /// Collect the worker's current status for this reply, and pass both back as a [`Notice::Status`].

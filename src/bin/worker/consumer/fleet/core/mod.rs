@@ -1,7 +1,7 @@
 //! Decides how a worker reacts to control requests (such as `worker stop`), cancellations and pauses.
 //!
 //! [`Fleet`] is a state machine without I/O, threads or clock, like the worker's core. The event loop
-//! passes it each [`Notice`] with the current time, and executes the resulting [`Action`]s.
+//! passes it each [`Notice`] with the current time, and executes the resulting [`FleetAction`]s.
 //!
 //! - `requests` answers control requests, with the help of `receipts`.
 //! - `stream` applies cancellations and pauses, and holds the worker as `stream_state` demands.
@@ -17,7 +17,7 @@ mod stream_state;
 mod visibility;
 
 pub use interface::{
-    Access, Action, Command, Duty, Notice, Outbound, PendingReply, ReplyAddress, StreamEvent,
+    Access, Command, Duty, FleetAction, Notice, Outbound, PendingReply, ReplyAddress, StreamEvent,
 };
 pub(super) use stream::is_permanent;
 
@@ -61,7 +61,7 @@ pub struct Fleet {
     receipts: Receipts,
     /// When any worker last announced that its circuit breaker has closed.
     recovered_at: Option<Instant>,
-    actions: VecDeque<Action>,
+    actions: VecDeque<FleetAction>,
 }
 
 impl Fleet {
@@ -80,7 +80,7 @@ impl Fleet {
     }
 
     /// Removes and returns the next action that the event loop must execute.
-    pub fn poll(&mut self) -> Option<Action> {
+    pub fn poll(&mut self) -> Option<FleetAction> {
         self.actions.pop_front()
     }
 
@@ -213,15 +213,15 @@ impl Fleet {
     }
 
     fn input(&mut self, input: Input) {
-        self.actions.push_back(Action::Input(input));
+        self.actions.push_back(FleetAction::Input(input));
     }
 
     fn warn(&mut self, text: String) {
-        self.actions.push_back(Action::Warn(text));
+        self.actions.push_back(FleetAction::Warn(text));
     }
 
     fn command(&mut self, command: Command) {
-        self.actions.push_back(Action::Command(command));
+        self.actions.push_back(FleetAction::Command(command));
     }
 
     fn send(&mut self, message: Outbound) {

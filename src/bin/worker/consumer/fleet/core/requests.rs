@@ -2,7 +2,7 @@
 
 use super::interface::Outcome;
 use super::stream_state::StreamState;
-use super::{Action, Fleet, Outbound, PendingReply, ReplyAddress, Settings};
+use super::{Fleet, FleetAction, Outbound, PendingReply, ReplyAddress, Settings};
 use crate::completion::core::SMALL_FLEET;
 use crate::consumer::core::{HoldCause, Input};
 use crate::requests::{Reply, Target, WorkerRequest, WorkerStatus};
@@ -118,7 +118,7 @@ impl Fleet {
     /// actions that are already queued.
     fn queue_reply(&mut self, to: ReplyAddress, outcome: Outcome) {
         self.actions
-            .push_back(Action::QueryStatus(PendingReply { to, outcome }));
+            .push_back(FleetAction::QueryStatus(PendingReply { to, outcome }));
     }
 
     pub(super) fn reply(&mut self, pending: PendingReply, mut status: WorkerStatus) {

@@ -55,22 +55,24 @@ impl Script {
         let mut actions = Vec::new();
         while let Some(action) = self.fleet.poll() {
             actions.push(match action {
-                Action::QueryStatus(pending) => {
+                FleetAction::QueryStatus(pending) => {
                     self.fleet
                         .handle(self.now, Notice::Status(pending, Box::default()));
                     continue;
                 }
-                Action::Input(Input::Hold(cause, _)) => format!("Hold({cause:?})"),
-                Action::Input(Input::Cancelled(_)) => "Cancelled".to_owned(),
-                Action::Input(input) => format!("{input:?}"),
-                Action::Warn(_) => "Warn".to_owned(),
-                Action::Command(Command::Assign { duties, generation }) => {
+                FleetAction::Input(Input::Hold(cause, _)) => format!("Hold({cause:?})"),
+                FleetAction::Input(Input::Cancelled(_)) => "Cancelled".to_owned(),
+                FleetAction::Input(input) => format!("{input:?}"),
+                FleetAction::Warn(_) => "Warn".to_owned(),
+                FleetAction::Command(Command::Assign { duties, generation }) => {
                     self.generation = generation;
                     format!("{duties:?}")
                 }
-                Action::Command(Command::Follow { access, .. }) => format!("Follow({access:?})"),
-                Action::Command(Command::Send(message)) => describe(&message),
-                Action::Command(command) => format!("{command:?}"),
+                FleetAction::Command(Command::Follow { access, .. }) => {
+                    format!("Follow({access:?})")
+                }
+                FleetAction::Command(Command::Send(message)) => describe(&message),
+                FleetAction::Command(command) => format!("{command:?}"),
             });
         }
         actions

@@ -7,7 +7,7 @@ use super::cleanup::delete::delete_jobs;
 use super::cleanup::prune::{KEPT_JOBS, is_pruned};
 use super::lookup::jobs_elsewhere;
 use super::next_step;
-use super::progress::figures::{Figures, Progress, State};
+use super::progress::figures::{Figures, JobStatus, Progress};
 use super::progress::other_workers::Others;
 use super::record::word::display;
 use super::store::Job;
@@ -153,7 +153,12 @@ pub fn note_next_step(
 }
 
 fn note_stopped_jobs(jobs: &[Row], broker: &Broker, connector: &Connector, report: &Report) {
-    let has_work = |row: &&Row| matches!(row.figures.state, State::Unfinished | State::Incomplete);
+    let has_work = |row: &&Row| {
+        matches!(
+            row.figures.state,
+            JobStatus::Unfinished | JobStatus::Incomplete
+        )
+    };
     let stopped: Vec<_> = jobs.iter().filter(has_work).collect();
     let (older, latest) = stopped.split_at(stopped.len().saturating_sub(MAX_EXPLAINED));
 
@@ -169,7 +174,7 @@ fn note_stopped_jobs(jobs: &[Row], broker: &Broker, connector: &Connector, repor
 }
 
 fn note_old_jobs(jobs: &[Row], broker: &Broker, report: &Report) {
-    let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != State::Running;
+    let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != JobStatus::Running;
     if !jobs.iter().any(is_old) {
         return;
     }

@@ -17,7 +17,7 @@ pub const DOUBTFUL: &str = "its persistent command has misbehaved, so inputs tha
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
-pub enum State {
+pub enum JobStatus {
     Running,
     /// Sending the job's input list to the broker was cut short.
     Incomplete,
@@ -28,7 +28,7 @@ pub enum State {
     Done,
 }
 
-impl State {
+impl JobStatus {
     /// Returns the exit code of a run that ends with the job in this state.
     pub fn exit_code(self) -> ExitCode {
         match self {
@@ -50,7 +50,7 @@ pub enum Progress {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figures {
-    pub state: State,
+    pub state: JobStatus,
     pub done: u64,
     /// The number of tasks that are waiting, running or delayed.
     pub left: u64,
@@ -97,13 +97,13 @@ impl Figures {
         let discarded = gone + inputs.discarded + added.discarded;
 
         let state = match record.end {
-            _ if progress == Progress::Running => State::Running,
-            _ if record.sent.is_none() => State::Incomplete,
-            _ if left > 0 || totals.held > 0 => State::Unfinished,
-            _ if dead > 0 || discarded > 0 => State::Failed,
-            Some(End::Failed) => State::Failed,
-            _ if has_ended => State::Done,
-            _ => State::Unfinished,
+            _ if progress == Progress::Running => JobStatus::Running,
+            _ if record.sent.is_none() => JobStatus::Incomplete,
+            _ if left > 0 || totals.held > 0 => JobStatus::Unfinished,
+            _ if dead > 0 || discarded > 0 => JobStatus::Failed,
+            Some(End::Failed) => JobStatus::Failed,
+            _ if has_ended => JobStatus::Done,
+            _ => JobStatus::Unfinished,
         };
 
         Self {

@@ -2,7 +2,7 @@
 
 use super::word::{Word, display};
 use crate::run::line::name::{Name, is_one_of};
-use crate::run::line::request::Request;
+use crate::run::line::request::RunRequest;
 use crate::run::line::request::is_separator;
 use crate::run::line::scope::{Scope, within};
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ impl Stamp {
 
 impl Source {
     /// Describes the list of `request`. Relative paths are resolved against `directory`, the working directory.
-    pub fn new(request: &Request, directory: &Path) -> Self {
+    pub fn new(request: &RunRequest, directory: &Path) -> Self {
         let mut options = within(&request.given, &[Scope::List]);
         let combines = |option: &&GivenOption| is_one_of(option, &[Name::ArgFile, Name::Link]);
         options.extend(request.given.iter().filter(combines).cloned());

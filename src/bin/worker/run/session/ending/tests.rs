@@ -12,7 +12,7 @@ fn ending(changes: &[Change]) -> RunEnding {
         },
         errors: Errors::default(),
         has_used_broker: true,
-        figures: Ok(figures(State::Done, 10)),
+        figures: Ok(figures(JobStatus::Done, 10)),
         successes: 10,
         suspects: 0,
     };
@@ -23,7 +23,7 @@ fn ending(changes: &[Change]) -> RunEnding {
     decide(&facts)
 }
 
-fn figures(state: State, done: u64) -> Figures {
+fn figures(state: JobStatus, done: u64) -> Figures {
     Figures {
         state,
         done,
@@ -46,10 +46,10 @@ fn halt(facts: &mut Facts, code: ExitCode) {
 
 const STOPPED: Change = |facts| {
     facts.stop.verdict = None;
-    facts.figures = Ok(figures(State::Unfinished, 4));
+    facts.figures = Ok(figures(JobStatus::Unfinished, 4));
 };
-const FAILED: Change = |facts| facts.figures = Ok(figures(State::Failed, 9));
-const UNTOUCHED: Change = |facts| facts.figures = Ok(figures(State::Unfinished, 0));
+const FAILED: Change = |facts| facts.figures = Ok(figures(JobStatus::Failed, 9));
+const UNTOUCHED: Change = |facts| facts.figures = Ok(figures(JobStatus::Unfinished, 0));
 const UNCOUNTED: Change = |facts| facts.figures = Err(Fault::new(Kind::Queue, ""));
 const DOUBTFUL: Change = |facts| facts.stop.verdict.as_mut().unwrap().is_doubtful = true;
 const SUSPECT: Change = |facts| facts.suspects = 1;

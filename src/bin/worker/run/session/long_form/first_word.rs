@@ -3,7 +3,7 @@
 
 use crate::run::job::lookup;
 use crate::run::job::record::word::{Word, display};
-use crate::run::line::request::Request;
+use crate::run::line::request::RunRequest;
 use crate::run::line::request::is_separator;
 use crate::run::line::spellings::is_program;
 use std::env;
@@ -17,7 +17,7 @@ const LAUNCHERS: &str = "bash bun chronic command dash deno doas env exec flock 
     xargs xvfb-run zsh";
 
 /// Fails if the command's first word is the name of a job and not of a program.
-pub fn check(request: &Request) -> Result<(), Fault> {
+pub fn check(request: &RunRequest) -> Result<(), Fault> {
     let word = request.words.first().cloned().unwrap_or_default();
     let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
     let Some(name) = name.filter(|name| !is_program(name.as_str().as_ref())) else {
@@ -33,7 +33,7 @@ pub fn check(request: &Request) -> Result<(), Fault> {
 
 /// Adds a suggested command line with `-q` to `fault`, if the command's first word is not a program and may be a job
 /// name.
-pub fn with_advice(fault: Fault, request: &Request) -> Fault {
+pub fn with_advice(fault: Fault, request: &RunRequest) -> Fault {
     let has_further_word = request.words.get(1).is_some_and(|word| !is_separator(word));
     match line_with_name(request) {
         Some((name, line)) if has_further_word && !is_program(name.as_str().as_ref()) => {
@@ -49,7 +49,7 @@ pub fn with_advice(fault: Fault, request: &Request) -> Fault {
 
 /// Returns a warning if the command looks like `NAME ./program`, where the user may have meant the first word as the
 /// job's name for `--resume`. There is no warning if the first word is a program that runs others, such as `sudo`.
-pub fn warning(request: &Request) -> Option<String> {
+pub fn warning(request: &RunRequest) -> Option<String> {
     let is_path = |word: &&OsString| word.as_encoded_bytes().contains(&b'/');
     let second = request
         .words
@@ -76,7 +76,7 @@ pub fn warning(request: &Request) -> Option<String> {
 }
 
 /// Returns the word that directly follows `--resume`, and this call's command line with `-q` before that word.
-fn line_with_name(request: &Request) -> Option<(QueueName, String)> {
+fn line_with_name(request: &RunRequest) -> Option<(QueueName, String)> {
     let first = request.words.first().filter(|_| request.name.is_none())?;
     let is_plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     let name = first

@@ -6,7 +6,7 @@ use crate::run::job::record::source::Source;
 use crate::run::job::record::word::display;
 use crate::run::job::store::Job;
 use crate::run::line::name::{Name, is_among, is_internal, is_one_of};
-use crate::run::line::request::Request;
+use crate::run::line::request::RunRequest;
 use work_queue::base::{Fault, escape};
 use work_queue::cli::Common;
 use work_queue::output::Report;
@@ -15,7 +15,7 @@ use work_queue::queues::QueueName;
 /// Returns the job's name, if the request gives a name, and the options for reaching the broker. `--job` also selects
 /// the broker that has the job.
 pub fn select(
-    request: &Request,
+    request: &RunRequest,
     common: &Common,
     report: &Report,
 ) -> Result<(Option<QueueName>, Common), Fault> {
@@ -41,7 +41,7 @@ pub fn select(
 
 /// Completes a `request` that has no command. It gets the command from the job's `record`, and each recorded option
 /// that the request does not give itself.
-pub fn completed(request: &Request, record: &Record) -> Request {
+pub fn completed(request: &RunRequest, record: &Record) -> RunRequest {
     let mut work = record.work();
     work.options.retain(|option| !is_internal(option));
     // `--force` was meant for the earlier list.
@@ -66,7 +66,7 @@ pub fn completed(request: &Request, record: &Record) -> Request {
 
 /// Gives a corrected command that writes to `{out}` the `--output` of the job's `record`, unless the `request` has its
 /// own.
-pub fn with_output_of(request: &Request, record: &Record) -> Request {
+pub fn with_output_of(request: &RunRequest, record: &Record) -> RunRequest {
     let mut request = request.clone();
     let template = record
         .work()

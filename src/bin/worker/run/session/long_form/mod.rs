@@ -22,7 +22,7 @@ use crate::run::job::record::Record;
 use crate::run::job::store::lock::LineLock;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
-use crate::run::line::request::Request;
+use crate::run::line::request::RunRequest;
 use decision::{Action, Similarity};
 use gather::Gathered;
 use work_queue::base::{ExitCode, working_directory};
@@ -33,7 +33,7 @@ use work_queue::queues::QueueName;
 
 /// One invocation of `worker run --resume COMMAND`.
 struct Call<'a> {
-    request: &'a Request,
+    request: &'a RunRequest,
     name: Option<&'a QueueName>,
     common: &'a Common,
     /// The chosen broker, which has been neither started nor contacted.
@@ -46,7 +46,7 @@ struct Call<'a> {
     line_lock: Option<LineLock>,
 }
 
-pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     let (name, common) = &line::select(request, common, report)?;
     let name = name.as_ref();
     let broker = &Broker::offline(common, &request.given, report)?;

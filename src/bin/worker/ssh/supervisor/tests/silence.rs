@@ -16,8 +16,8 @@ impl Supervisor {
             self.pass(1, alive);
             while let Some((index, action)) = self.next_action() {
                 match action {
-                    Action::CountFree => self.on_free_workers(free),
-                    Action::Announce(change, _) => changes.push((index, change)),
+                    SupervisorAction::CountFree => self.on_free_workers(free),
+                    SupervisorAction::Announce(change, _) => changes.push((index, change)),
                     _ => {}
                 }
             }

@@ -9,7 +9,9 @@ impl Supervisor {
             .taken()
             .into_iter()
             .filter_map(|(_, action)| match action {
-                Action::Warn(text) | Action::Note(text) | Action::Relay(text) => Some(text),
+                SupervisorAction::Warn(text)
+                | SupervisorAction::Note(text)
+                | SupervisorAction::Relay(text) => Some(text),
                 _ => None,
             });
         texts.collect()
@@ -62,9 +64,9 @@ fn an_idle_worker_returns_for_the_tasks_of_a_host_that_is_not_reached_again() {
     job.exit(0, 0, None);
     job.pass(35, &[]);
     assert_eq!(job.code(), None);
-    assert!(!job.taken().contains(&(0, Action::Connect)));
+    assert!(!job.taken().contains(&(0, SupervisorAction::Connect)));
     job.pass(1, &[]);
-    assert!(job.taken().contains(&(0, Action::Connect)));
+    assert!(job.taken().contains(&(0, SupervisorAction::Connect)));
     job.on_event(0, Event::Started);
     job.exit(0, 0, None);
     assert_eq!(job.code(), Some(0));
