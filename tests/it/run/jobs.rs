@@ -135,6 +135,56 @@ fn only_old_jobs_with_nothing_left_are_deleted() {
 }
 
 #[test]
+fn an_old_ledger_goes_when_newer_jobs_of_its_line_have_its_inputs() {
+    let user = User::new();
+    let night = |options: &str, inputs: &str| {
+        user.start(options, inputs).ended().expect(0);
+        let name = user.latest_name();
+        user.again(options, inputs).expect(0);
+        name
+    };
+    let named = night(&format!("-q {}", env::unique("named")), "a");
+    let only_one_with_x = night("", "a x");
+    let only_one_with_log = night("--joblog log", "a");
+    let superseded = night("", "a b");
+    let latest = night("", "a b c");
+
+    // Copies of a newer job's record make these jobs old.
+    let copied = env::unique("copied");
+    user.worker(&format!("run -q {copied} true ::: a"))
+        .expect(0);
+    let copy = format!(
+        "cd ../state/work-queue/jobs/*; record=$(grep -l {copied} */record.json); \
+         for n in {{1..19}}; do mkdir copy$n; cp $record copy$n; done"
+    );
+    user.bash(&copy).expect(0);
+    let records = || {
+        user.bash("cat ../state/work-queue/jobs/*/*/record.json")
+            .expect(0)
+            .stdout
+    };
+
+    user.worker("run true ::: a").expect(0);
+    let left = records();
+    for kept in [&named, &only_one_with_x, &only_one_with_log, &latest] {
+        assert!(left.contains(kept), "{kept}: {left}");
+    }
+    assert!(!left.contains(&superseded), "{left}");
+
+    // A job that has already lost its queues goes when its line runs again.
+    user.start("", "a b c d").ended().expect(0);
+    user.again("", "a b c d").expect(0);
+    user.start("", "e").ended().expect(0);
+    assert!(!records().contains(&latest));
+
+    user.bash("rm -r ../state/work-queue/jobs/*/copy*")
+        .expect(0);
+    let ran = user.ran();
+    user.again("--joblog log", "a b c d x").expect(0);
+    assert_eq!(user.ran(), ran);
+}
+
+#[test]
 fn many_leftover_jobs_are_mentioned_on_a_terminal_once_a_day() {
     let user = User::new();
     user.worker("run --retries 0 false ::: a").expect(1);

@@ -101,6 +101,7 @@ pub fn prepare(request: &RunRequest, report: &Report) -> Result<(Plan, Record), 
         keep_order: request.output.keeps_order,
         batch: format!("{:012x}", new_batch()),
         is_nested: is_inside_task(),
+        is_anonymous: request.name.is_none(),
         source: Some(Source::new(request, &directory)),
         needs: Needs::of(&plan.work),
         ..Record::default()
@@ -141,7 +142,7 @@ impl NewJob<'_> {
         let session = Session::new(job, lock, &broker, &signals);
         let mut silent = report.for_thread(Verbosity::Quiet);
         let ((), code) = concurrently(
-            || prune(&earlier, &connector, &mut silent),
+            || prune(&earlier, &self.record, &connector, &mut silent),
             || session.run(Origin::New, Some(self.feed), report),
         );
         code

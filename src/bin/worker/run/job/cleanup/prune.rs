@@ -1,10 +1,12 @@
 //! Deletes old jobs that have succeeded. If `--resume` may still need a job's outcomes, only its queues are deleted.
 
+use super::{Extent, superseded};
 use crate::admin;
 use crate::run::job::broker::deletion_config;
-use crate::run::job::record::Kinship;
 use crate::run::job::record::transition::Transition;
+use crate::run::job::record::{Kinship, Record};
 use crate::run::job::store::Job;
+use std::collections::HashSet;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::Fault;
 use work_queue::output::Report;
@@ -12,17 +14,47 @@ use work_queue::output::Report;
 /// The number of latest jobs that are kept, whatever their outcome.
 pub const KEPT_JOBS: usize = 20;
 
-/// Deletes the old successful jobs among `earlier`, which must be sorted latest first. If a job cannot be deleted now,
-/// the next run tries again.
-pub fn prune(earlier: &[Job], connector: &Connector, report: &mut Report) {
-    let connector = connector.without_retries();
+/// Deletes the old successful jobs among `earlier`, which must be sorted latest first. `new` is the record of the job
+/// that is starting. If a job cannot be deleted now, the next run tries again.
+pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut Report) {
     let old = earlier.iter().skip(KEPT_JOBS - 1);
-    for job in old.filter(|job| job.record.has_succeeded() && !job.record.queues.is_pruned) {
-        let deleted = delete(job, amends_line(job, earlier), &connector, report);
-        if deleted.is_err_and(|fault| fault.is_transient()) {
+    let old: Vec<&Job> = old.filter(|job| job.record.has_succeeded()).collect();
+    let superseded: HashSet<&str> = lines_to_check(&old, new)
+        .into_iter()
+        .flat_map(|line| superseded::of_line(line, earlier))
+        .map(|job| job.name.as_str())
+        .collect();
+
+    let connector = connector.without_retries();
+    for job in old {
+        let extent = if superseded.contains(job.name.as_str()) {
+            Extent::WholeJob
+        } else if job.record.keeps_ledger && job.record.queues.is_pruned {
+            continue;
+        } else if job.record.keeps_ledger || amends_line(job, earlier) {
+            Extent::Queues
+        } else {
+            Extent::WholeJob
+        };
+
+        if delete(job, extent, &connector, report).is_err_and(|fault| fault.is_transient()) {
             return;
         }
     }
+}
+
+/// Returns a record for each command line whose `old` jobs may have become superseded. That check reads the hashes of
+/// all inputs of the line, so it is made only when a job has just become old, or when its line gets the `new` job.
+fn lines_to_check<'a>(old: &[&'a Job], new: &Record) -> Vec<&'a Record> {
+    let mut lines: Vec<&Record> = Vec::new();
+    for job in old.iter().filter(|job| job.record.keeps_ledger) {
+        let is_of = |line: &Record| job.record.kinship(line) == Some(Kinship::SameLine);
+        let is_due = !job.record.queues.is_pruned || is_of(new);
+        if is_due && !lines.iter().any(|line| is_of(line)) {
+            lines.push(&job.record);
+        }
+    }
+    lines
 }
 
 /// Whether `job` is a small rerun, made without `--resume`, of a command line that an older job in `earlier` ran with
@@ -43,7 +75,7 @@ fn amends_line(job: &Job, earlier: &[Job]) -> bool {
 
 fn delete(
     job: &Job,
-    amends_line: bool,
+    extent: Extent,
     connector: &Connector,
     report: &mut Report,
 ) -> Result<(), Fault> {
@@ -58,14 +90,15 @@ fn delete(
         return Ok(());
     };
 
-    if !admin::delete_if_empty(&deletion_config(connector, &job, report)?, report)? {
+    let has_queues = !job.record.queues.is_pruned;
+    if has_queues && !admin::delete_if_empty(&deletion_config(connector, &job, report)?, report)? {
         return Ok(());
     }
 
-    if job.record.keeps_ledger || amends_line {
-        return job.advance(Transition::Pruned);
+    match extent {
+        Extent::Queues => job.advance(Transition::Pruned)?,
+        Extent::WholeJob => job.remove(lock),
     }
-    job.remove(lock);
     Ok(())
 }
 

@@ -70,6 +70,11 @@ impl Merger {
         self.jobs += 1;
     }
 
+    /// Returns how many inputs the jobs added so far decide.
+    pub fn inputs(&self) -> usize {
+        self.inputs.len()
+    }
+
     pub fn finish(self) -> Verdicts {
         let inherited = self
             .inputs

@@ -60,6 +60,10 @@ pub struct Record {
     /// Whether this job was started from within a task of another job.
     #[serde(default)]
     pub is_nested: bool,
+    /// Whether the job has a generated name, which no call with an input list has used. Records of release 0.7.0 and
+    /// earlier lack this field, so their jobs count as named.
+    #[serde(default)]
+    pub is_anonymous: bool,
     pub end: Option<End>,
     /// Why the job's latest run stopped early, as a clause that follows "because". `None` if the run reached the end.
     #[serde(skip_serializing_if = "Option::is_none")]

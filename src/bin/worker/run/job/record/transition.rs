@@ -170,6 +170,7 @@ impl Record {
         self.change_joblog(joblog);
 
         self.name = old.name;
+        self.is_anonymous &= old.is_anonymous;
         self.batch = old.batch;
         self.queues = old.queues;
         self.sent = old.sent;

@@ -1,0 +1,68 @@
+//! Finds the jobs whose ledger `--resume` no longer needs, because newer jobs decide all their inputs.
+
+use crate::run::job::ledger::merging::Merger;
+use crate::run::job::ledger::{Ledger, Order};
+use crate::run::job::record::word::Word;
+use crate::run::job::record::{Kinship, Record};
+use crate::run::job::store::Job;
+use work_queue::new_task::joblog::has_content;
+
+/// Returns those `jobs` of the command line `line` whose deletion changes no later `--resume`. `jobs` must be sorted
+/// latest first.
+pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
+    let is_of_line = |job: &&Job| job.record.kinship(line) == Some(Kinship::SameLine);
+    let jobs: Vec<&Job> = jobs.iter().filter(is_of_line).collect();
+    let lasting: Vec<&Job> = jobs.iter().copied().filter(|job| is_lasting(job)).collect();
+    if lasting.len() < 2 {
+        return Vec::new();
+    }
+
+    // Only the presence of an input matters, because the latest job that has an input decides it either way.
+    let no_outcomes = Ledger::new(Order::AsFinished);
+    let mut merger = Merger::default();
+    let mut superseded = Vec::new();
+    for (index, &job) in lasting.iter().enumerate() {
+        let inputs_before = merger.inputs();
+        let read = job.read_digests(|digests| merger.add(digests, &no_outcomes, false));
+        if read.is_err() {
+            break;
+        }
+
+        let decides_inputs = index == 0 || merger.inputs() > inputs_before;
+        if !decides_inputs && !hides_jobs(job, &jobs) && !has_own_joblog(job, &lasting[..index]) {
+            superseded.push(job);
+        }
+    }
+    superseded
+}
+
+/// Whether `job` stays with its command line until newer jobs supersede it. A job that the user has named does not
+/// qualify: `--resume -q NAME` consults no other job, and may give the job another command.
+fn is_lasting(job: &Job) -> bool {
+    let record = &job.record;
+    record.is_anonymous && record.keeps_ledger && record.has_succeeded() && job.has_digests()
+}
+
+/// Whether `job` has started over, so that the successes of some of the `others` would count again without it.
+fn hides_jobs(job: &Job, others: &[&Job]) -> bool {
+    let Some(time) = job.record.hides_before() else {
+        return false;
+    };
+    others.iter().any(|other| other.record.started_ms < time)
+}
+
+/// Whether `job` has written a `--joblog` file that none of the `newer` jobs has. Without `job`, `--resume` would
+/// refuse to append to that file.
+fn has_own_joblog(job: &Job, newer: &[&Job]) -> bool {
+    let is_shared = |log: &Word| {
+        newer
+            .iter()
+            .flat_map(|other| joblogs(other))
+            .any(|other| other == log)
+    };
+    joblogs(job).any(|log| !is_shared(log) && has_content(&log.to_path()))
+}
+
+fn joblogs(job: &Job) -> impl Iterator<Item = &Word> {
+    job.record.joblog.iter().chain(&job.record.earlier_joblogs)
+}
