@@ -92,6 +92,12 @@ impl OpenFiles {
         self.open > self.limit - self.limit / 8 || self.open > self.limit_after_restart() / 2
     }
 
+    /// Whether the broker is within a quarter of the point at which its file descriptors [are scarce](Self::are_scarce).
+    pub(super) fn are_nearly_scarce(self) -> bool {
+        let open = self.open + self.open / 3;
+        Self { open, ..self }.are_scarce()
+    }
+
     fn limit_after_restart(self) -> u64 {
         let own = raised_limit().or(getrlimit(Resource::Nofile).current);
         own.unwrap_or(u64::MAX).max(self.limit)

@@ -169,6 +169,12 @@ pub fn lack_of_files(report: &Report) -> Option<OpenFiles> {
     OpenFiles::of(&directory(report).ok()?).filter(|files| files.are_scarce())
 }
 
+/// Whether the running broker has too few free file descriptors for a new job, or nearly so.
+pub fn is_nearly_full(report: &Report) -> bool {
+    let files = directory(report).ok().and_then(|path| OpenFiles::of(&path));
+    files.is_some_and(OpenFiles::are_nearly_scarce)
+}
+
 /// Returns the broker's URL, or `None` if the broker has never been started.
 pub fn saved_url(report: &Report) -> Option<String> {
     let state = state::load(&directory(report).ok()?, report.host()).ok()??;

@@ -38,11 +38,20 @@ fn a_new_job_is_refused_before_the_broker_runs_out_of_files() {
     let long_form = owner.worker("run --resume -q old1 sh task ::: a b");
     long_form.expect(0).says("2 done");
 
+    // The suggested line makes room, and forgets no success.
+    let listed = owner.worker("jobs --delete-older-than 0");
+    listed.expect(1).says("but not their ledgers");
+    let freed = owner.worker("jobs --delete-older-than 0 --yes").expect(0);
+    assert_eq!(freed.stdout.matches("Deleted the queues of").count(), jobs);
+    let repeated = owner.worker("run --resume -q old1 sh task ::: a b");
+    repeated.expect(0).says("2 done earlier");
+    assert_eq!(owner.worker("run echo ::: a").expect(0).stdout, "a\n");
+
+    // A broker with room lets the same line delete whole jobs.
     let listed = owner.worker("jobs --delete-older-than 0");
     listed
         .expect(1)
         .says("1 finished job that --resume has used, such as old1");
     let deleted = owner.worker("jobs --delete-older-than 0 --yes").expect(0);
-    assert_eq!(deleted.stdout.matches("Deleted job").count(), jobs);
-    assert_eq!(owner.worker("run echo ::: a").expect(0).stdout, "a\n");
+    assert_eq!(deleted.stdout.matches("Deleted job").count(), jobs + 1);
 }

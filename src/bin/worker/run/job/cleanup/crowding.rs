@@ -1,6 +1,7 @@
 //! Keeps accumulated jobs from exhausting the broker, by reminding the user and refusing new jobs. This module deletes
 //! no job.
 
+use super::Extent;
 use crate::broker as private;
 use crate::run::job::broker::Broker;
 use crate::run::job::store::Job;
@@ -38,14 +39,26 @@ pub fn check_room(broker: &Broker, report: &Report) -> Result<(), Fault> {
 
     let text = format!(
         "the private broker has no room for a new job: it has {} of at most {} files open, and needs the rest for \
-         resuming and for a restart. Each old job keeps some files open. {}, or delete old jobs; the command below \
-         lists them, and deletes them if you add --yes:",
+         resuming and for a restart. Each old job keeps some files open. {}, or delete the queues of old jobs. The \
+         command below lists those jobs. If you add --yes, it deletes their queues, and keeps their lists of finished \
+         inputs:",
         files.open,
         files.limit,
         files.remedy()
     );
     let line = deletion_line(&leftover_jobs(broker), broker);
     Err(Fault::new(Kind::InputOutput, text).with_commands(vec![line]))
+}
+
+/// Returns how much of a job `worker jobs --delete-older-than` deletes. A user whose broker is full needs only the
+/// queues to go, and a lost ledger would make `--resume` repeat finished work. A nearly full broker counts too, because
+/// its number of open files may have fallen a little since [`check_room`] suggested the command.
+pub fn extent_of_deletion(broker: &Broker, report: &Report) -> Extent {
+    if broker.is_private && private::is_nearly_full(report) {
+        Extent::Queues
+    } else {
+        Extent::WholeJob
+    }
 }
 
 /// Reminds the user if many unfinished or failed jobs have accumulated. Prints only on a terminal, and at most once a
@@ -75,9 +88,12 @@ pub fn remind(broker: &Broker, report: &Report) {
     }
 }
 
+/// Returns the unfinished and failed jobs that still have queues in the broker.
 fn leftover_jobs(broker: &Broker) -> Vec<Job> {
     let mut jobs = broker.store.jobs();
-    jobs.retain(|job| !job.record.has_succeeded() && !job.is_running());
+    jobs.retain(|job| {
+        !job.record.has_succeeded() && !job.record.queues.is_pruned && !job.is_running()
+    });
     jobs
 }
 

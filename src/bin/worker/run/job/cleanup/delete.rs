@@ -1,9 +1,11 @@
 //! Deletes the jobs that the user asks for, whatever their state, and whether or not a broker has their queues.
 
+use super::Extent;
 use crate::admin::{self, AdminAction, Consent};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{deletion_config, store_of, with_connection};
 use crate::run::job::lookup::{Reach, find_job};
+use crate::run::job::record::transition::Transition;
 use crate::run::job::store::Job;
 use serde_json::json;
 use work_queue::amqp::connector::Connector;
@@ -16,6 +18,7 @@ use work_queue::queues::QueueName;
 /// Deletes `jobs`, which the caller has just shown to the user. If a job is in use, the other jobs are still deleted.
 pub fn delete_jobs(
     jobs: &[&Job],
+    extent: Extent,
     consent: Consent,
     connector: &Connector,
     report: &mut Report,
@@ -26,11 +29,16 @@ pub fn delete_jobs(
     }
 
     if consent == Consent::Missing {
-        warn_about_ledgers(jobs, report);
-        let jobs = counted(jobs.len() as u64, "job");
+        let count = counted(jobs.len() as u64, "job");
+        let what = match extent {
+            Extent::Queues => format!("the queues of {count}, but not their ledgers"),
+            Extent::WholeJob => {
+                warn_about_ledgers(jobs, report);
+                format!("{count} with their queues and ledgers")
+            }
+        };
         let text = format!(
-            "nothing was deleted; to delete {jobs} with their queues and ledgers (the lists of finished inputs), add \
-             --yes"
+            "nothing was deleted; to delete {what} (the lists of finished inputs), add --yes"
         );
         return Err(Fault::new(Kind::Other, text));
     }
@@ -40,8 +48,8 @@ pub fn delete_jobs(
     for (done, job) in (0..).zip(jobs) {
         let name = &job.name;
         bar.count(done, jobs.len() as u64, "jobs deleted");
-        match delete(job, connector, report) {
-            Ok(()) => bar.suspend(|| emit(name, report)),
+        match delete(job, extent, connector, report) {
+            Ok(()) => bar.suspend(|| emit(name, extent, report)),
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
                 return Err(fault);
             }
@@ -53,6 +61,9 @@ pub fn delete_jobs(
         }
     }
 
+    if extent == Extent::Queues {
+        bar.suspend(|| report.note("the broker was short of open files, so the jobs have kept their ledgers (the lists of finished inputs)"));
+    }
     report.result().map(|()| code)
 }
 
@@ -71,12 +82,12 @@ fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
     }
 }
 
-fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
+fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> Result<(), Fault> {
     let lock = job.lock()?;
     // Read the job's record again now that the job is locked. Since the first read, a new job may have taken the name,
     // or the job may have been resumed with a new input list.
-    let is_same = |now: Job| now.record.started_ms == job.record.started_ms;
-    let (Some(lock), true) = (lock, job.reload()?.is_some_and(is_same)) else {
+    let is_same = |now: &Job| now.record.started_ms == job.record.started_ms;
+    let (Some(lock), Some(mut current)) = (lock, job.reload()?.filter(is_same)) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
 
@@ -90,6 +101,7 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     let mut silent = report.for_thread(Verbosity::Quiet);
     match admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent) {
         Err(fault) if !has_no_queue(&fault) => return Err(fault),
+        _ if extent == Extent::Queues => current.advance(Transition::QueuesDeleted)?,
         _ => job.remove(lock),
     }
     Ok(())
@@ -165,7 +177,7 @@ fn delete_record(job: &Job, consent: Consent, report: &mut Report) -> Result<(),
         (Consent::Given, Some(lock)) => job.remove(lock),
     }
 
-    emit(name, report);
+    emit(name, Extent::WholeJob, report);
     report.result()
 }
 
@@ -174,8 +186,13 @@ fn has_no_queue(fault: &Fault) -> bool {
     fault.kind == Kind::Queue && fault.reply().is_none()
 }
 
-fn emit(name: &QueueName, report: &mut Report) {
-    let fields = || json!({ "kind": "job", "name": name.as_str(), "messages": null });
-    report.event("deleted", || Some(format!("Deleted job {name}")), fields);
+fn emit(name: &QueueName, extent: Extent, report: &mut Report) {
+    let (kind, noun) = match extent {
+        Extent::Queues => ("job_queues", "the queues of job"),
+        Extent::WholeJob => ("job", "job"),
+    };
+
+    let fields = || json!({ "kind": kind, "name": name.as_str(), "messages": null });
+    report.event("deleted", || Some(format!("Deleted {noun} {name}")), fields);
     report.flush();
 }

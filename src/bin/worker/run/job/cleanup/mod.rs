@@ -12,7 +12,7 @@ mod superseded;
 
 /// How much of a job is deleted.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
+pub enum Extent {
     /// The job's record and ledger stay.
     Queues,
     WholeJob,

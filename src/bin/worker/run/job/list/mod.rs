@@ -3,6 +3,7 @@
 mod offline;
 
 use super::broker::{Broker, admin_config, store, with_connection};
+use super::cleanup::crowding::extent_of_deletion;
 use super::cleanup::delete::delete_jobs;
 use super::cleanup::prune::{KEPT_JOBS, is_pruned};
 use super::lookup::jobs_elsewhere;
@@ -104,7 +105,8 @@ pub fn list_jobs(
         } else {
             Consent::Missing
         };
-        return Ok(delete_jobs(&jobs, consent, &connector, report)?);
+        let extent = extent_of_deletion(&broker, report);
+        return Ok(delete_jobs(&jobs, extent, consent, &connector, report)?);
     }
 
     note_other_jobs(jobs.len(), common, report)?;
@@ -191,7 +193,7 @@ fn note_old_jobs(jobs: &[Row], broker: &Broker, report: &Report) {
 /// that there are no jobs at all. `listed` is the number of jobs that the caller has already printed.
 fn note_other_jobs(listed: usize, common: &Common, report: &Report) -> Result<(), Fault> {
     let mut jobs = jobs_elsewhere(common, report)?;
-    jobs.retain(|job| job.record.keeps_ledger || job.record.end.is_none());
+    jobs.retain(|job| job.record.outlives_queues());
 
     for Job { name, record, .. } in &jobs {
         report.note(&format!(
@@ -286,7 +288,7 @@ fn figures_without_queue(
     report: &Report,
 ) -> Result<Option<Figures>, Fault> {
     let record = &job.record;
-    if record.end.is_some() && !record.keeps_ledger {
+    if !record.outlives_queues() {
         // Remove only this machine's jobs. For another machine that shares the home directory, `localhost` is a
         // different broker, which may still have the queue.
         if let Some(lock) = job.try_lock()?.filter(|_| record.host == report.host()) {

@@ -308,6 +308,11 @@ impl Record {
         Duration::from_millis(now_ms().saturating_sub(self.started_ms))
     }
 
+    /// Whether the job is still of use when its queues are gone.
+    pub fn outlives_queues(&self) -> bool {
+        self.end.is_none() || self.keeps_ledger || self.queues.is_pruned
+    }
+
     pub fn has_succeeded(&self) -> bool {
         self.end == Some(End::Succeeded)
     }

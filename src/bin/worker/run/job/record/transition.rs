@@ -60,6 +60,8 @@ pub enum Transition {
     Concluded(Outcome),
     /// The job's queues have been deleted, and the recorded outcomes of its inputs are kept.
     Pruned,
+    /// The job's queues have been deleted to make room in the broker. The job may be unfinished.
+    QueuesDeleted,
 }
 
 /// The fields of a job's record that change when `--resume` replaces the job's command.
@@ -145,6 +147,7 @@ impl Record {
                 }
             }
             Transition::Concluded(outcome) => self.conclude(outcome),
+            Transition::QueuesDeleted => self.queues.is_pruned = true,
             Transition::Pruned => {
                 self.queues.is_pruned = true;
                 self.keeps_ledger = true;
