@@ -1,6 +1,8 @@
 use super::{User, outputs};
-use crate::env::{self, Admin};
+use crate::env::{self, Admin, Ended, Proxy};
 use crate::private_broker::require_rabbitmq;
+use crossbeam_channel::bounded;
+use std::sync::Once;
 use std::time::Duration;
 
 #[test]
@@ -21,6 +23,49 @@ fn a_line_with_nothing_left_needs_no_broker() {
     let job = &user.jobs()[0];
     assert_eq!((&job["state"], &job["dead"]), (&"done".into(), &0.into()));
     user.worker("jobs --delete-older-than 0 --yes").expect(0);
+}
+
+/// Starts a job whose connection is cut when the broker has created the job's queue, but has not replied yet.
+fn cut_while_declaring(user: &mut User, name: &str, options: &str) -> Ended {
+    const DECLARE_OK: &[u8] = b"\0\x32\0\x0b";
+    let reply = [
+        DECLARE_OK,
+        &[name.len().try_into().unwrap()],
+        name.as_bytes(),
+    ]
+    .concat();
+    let (step, steps) = bounded(0);
+    let once = Once::new();
+    let relay = env::relay(&user.url, move |method| {
+        if method.starts_with(&reply) {
+            once.call_once(|| {
+                step.send(()).unwrap();
+                step.send(()).unwrap();
+            });
+        }
+        method
+    });
+    let proxy = Proxy::start(&relay);
+    user.url.clone_from(&proxy.url);
+
+    let run = user.start(&format!("--resume -q {name} {options}"), "a");
+    env::wait_for("the declaration", || steps.try_recv().ok());
+    proxy.cut();
+    steps.recv().unwrap();
+    run.ended()
+}
+
+#[test]
+fn a_queue_whose_declaration_was_cut_keeps_its_record() {
+    let mut user = User::new();
+    let retried = cut_while_declaring(&mut user, &env::unique("retried"), "");
+    assert_eq!(retried.expect(0).stdout, outputs("a"));
+
+    let mut user = User::new();
+    let name = env::unique("abandoned");
+    cut_while_declaring(&mut user, &name, "--retry-for 0").expect(69);
+    let resumed = user.again(&format!("-q {name}"), "a");
+    assert_eq!(resumed.expect(0).stdout, outputs("a"));
 }
 
 #[test]

@@ -24,11 +24,12 @@ use crate::run::output::joblog;
 use std::ffi::OsStr;
 use std::path::Path;
 use work_queue::amqp::Connection;
+use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, concurrently, counted, working_directory};
 use work_queue::cli::Common;
 use work_queue::history::now_ms;
 use work_queue::output::{Report, Verbosity};
-use work_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly, lock};
+use work_queue::queues::{Auxiliary, QueueName, inspect_briefly, lock};
 use work_queue::task::new_batch;
 
 /// The maximum number of characters of the program's name that a job's name includes.
@@ -127,13 +128,7 @@ impl NewJob<'_> {
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
 
         let earlier = broker.store.jobs();
-        let (job, lock) = with_connection(&connector, report, |connection| {
-            let created = self.create_job(request, &broker, connection)?;
-            if !self.record.keeps_ledger {
-                note_unfinished(&earlier, &self.record, &broker, connection, report);
-            }
-            Ok(created)
-        })?;
+        let (job, lock) = self.create_job(request, &broker, &connector, &earlier, report)?;
         if let Some(line_lock) = self.line_lock {
             line_lock.release();
         }
@@ -163,24 +158,56 @@ impl NewJob<'_> {
         Ok(broker)
     }
 
-    /// Creates the job under the name that the user has chosen, or else under a random name.
+    /// Creates the job's record, and then its queue, so that no queue is ever without a record.
     fn create_job(
         &self,
         request: &RunRequest,
         broker: &Broker,
+        connector: &Connector,
+        earlier: &[Job],
+        report: &Report,
+    ) -> Result<(Job, Lock), Fault> {
+        let mut recorded = None;
+        with_connection(connector, report, |connection| {
+            let (job, lock) = match recorded.take() {
+                Some(job_and_lock) => job_and_lock,
+                None => self.record_job(broker, connection)?,
+            };
+
+            if let Err(fault) = request.work_queue(&job.name).open(connection) {
+                // Without a reply from the broker, the queue may exist. The record then stays, for the next attempt or for
+                // `--resume`.
+                if fault.is_transient() || fault.kind == Kind::Interrupted {
+                    recorded = Some((job, lock));
+                } else {
+                    job.remove(lock);
+                }
+                return Err(fault);
+            }
+
+            if !self.record.keeps_ledger {
+                note_unfinished(earlier, &self.record, broker, connection, report);
+            }
+            Ok((job, lock))
+        })
+    }
+
+    /// Records the job under the name that the user has chosen, or else under a random name.
+    fn record_job(
+        &self,
+        broker: &Broker,
         connection: &mut Connection,
     ) -> Result<(Job, Lock), Fault> {
         if let Some(name) = self.name {
-            let created = create(&request.work_queue(name), &self.record, broker, connection)?;
-            return created.ok_or_else(|| is_taken(name, broker));
+            let recorded = claim_name(name, &self.record, broker, connection)?;
+            return recorded.ok_or_else(|| is_taken(name, broker));
         }
 
         let program = self.plan.work.program();
         let names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
         for name in names.filter(|name| !is_job(name)) {
-            let queue = request.work_queue(&name);
-            if let Some(created) = create(&queue, &self.record, broker, connection)? {
-                return Ok(created);
+            if let Some(recorded) = claim_name(&name, &self.record, broker, connection)? {
+                return Ok(recorded);
             }
         }
         Err(Fault::new(Kind::Queue, "no unused name was found"))
@@ -222,14 +249,13 @@ fn note_unfinished(
     }
 }
 
-/// Creates the record and the queue, unless the name is in use.
-fn create(
-    queue: &WorkQueue,
+/// Stores `record` as the job `name`, unless the name is in use.
+fn claim_name(
+    name: &QueueName,
     record: &Record,
     broker: &Broker,
     connection: &mut Connection,
 ) -> Result<Option<(Job, Lock)>, Fault> {
-    let name = &queue.name;
     // Take a lock on the broker, so that two processes cannot both find the job's name unused. Closing the connection
     // releases the lock.
     let _lock = lock(connection, &Auxiliary::StreamLock.name(name))?;
@@ -255,15 +281,7 @@ fn create(
         }
     }
 
-    // The record is created first, so that no queue is ever without a record.
-    let Some((job, lock)) = broker.store.create(name, record.clone())? else {
-        return Ok(None);
-    };
-    if let Err(fault) = queue.open(connection) {
-        job.remove(lock);
-        return Err(fault);
-    }
-    Ok(Some((job, lock)))
+    broker.store.create(name, record.clone())
 }
 
 /// Returns a random job name that begins with the name of `program`, such as `gzip-3f2a`.
