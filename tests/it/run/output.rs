@@ -221,3 +221,14 @@ fn output_that_went_elsewhere_is_reported() {
     let resumed = user.worker("run --resume").expect(0).says("2 done");
     resumed.says("another worker has printed the stdout of 1 successful input");
 }
+
+#[test]
+fn the_summary_shows_the_names_of_columns() {
+    let user = User::new();
+    user.write("people.csv", "First Name,zip_code\nAnn,75\nBo,12\n");
+
+    let ended = user.bash("worker run --retries 0 --csv people.csv 'echo {zip}'").expect(1);
+    let cause = ended.stderr.lines().find(|line| line.starts_with("2 inputs: "));
+    let names = "fields present: First Name, zip_code";
+    assert!(cause.is_some_and(|line| line.ends_with(names)), "{ended}");
+}

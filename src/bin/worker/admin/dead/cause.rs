@@ -84,12 +84,13 @@ impl Cause {
 
     /// Returns one entry for each task-specific part of the error message, which `pattern` replaces with `{}`. The
     /// entry is that part's text if the text could also be an ordinary word of the message, such as a folder named
-    /// `in`. Otherwise the entry is `None`.
+    /// `in`, or if it names a field of the task. Otherwise the entry is `None`.
     pub(super) fn words(&self) -> Vec<Option<Box<str>>> {
         let mut words = Vec::new();
         self.replace_variables(|text| {
             let is_word = text.chars().all(char::is_alphabetic) && text != self.body.trim();
-            words.push(if is_word { Some(text.into()) } else { None });
+            let may_be_shared = is_word || is_field_name(text, &self.body);
+words.push(if may_be_shared { Some(text.into()) } else { None });
             ""
         });
         words
@@ -192,6 +193,13 @@ fn fragments<'a>(body: &'a str, id: &'a str) -> Vec<&'a str> {
     fragments.sort_unstable();
     fragments.dedup();
     fragments
+}
+
+/// Whether `text` is a key in `body`, if that is JSON. The body is not parsed, because it may be cut short.
+fn is_field_name(text: &str, body: &str) -> bool {
+let quoted = format!("\"{text}\"");
+let mut after_text = body.split(&quoted).skip(1);
+after_text.any(|rest| rest.trim_start().starts_with(':'))
 }
 
 fn stem(path: &str) -> &str {
