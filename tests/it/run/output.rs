@@ -227,8 +227,27 @@ fn the_summary_shows_the_names_of_columns() {
     let user = User::new();
     user.write("people.csv", "First Name,zip_code\nAnn,75\nBo,12\n");
 
-    let ended = user.bash("worker run --retries 0 --csv people.csv 'echo {zip}'").expect(1);
-    let cause = ended.stderr.lines().find(|line| line.starts_with("2 inputs: "));
+    let ended = user
+        .bash("worker run --retries 0 --csv people.csv 'echo {zip}'")
+        .expect(1);
+    let cause = ended
+        .stderr
+        .lines()
+        .find(|line| line.starts_with("2 inputs: "));
     let names = "fields present: First Name, zip_code";
     assert!(cause.is_some_and(|line| line.ends_with(names)), "{ended}");
+}
+
+#[test]
+fn the_summary_says_that_stdout_holds_partial_output() {
+    let remark = "stdout holds partial output of 1 failed input\n";
+    // `a` ends last, so that `-k` holds the other outputs back.
+    let line = "case {} in a) until [ -e b ]; do sleep 0.02; done; echo whole ;; b) echo half; touch b; exit 3 ;; c) exit 3 ;; esac";
+
+    for options in ["", "-k", "--line-buffer"] {
+        let user = User::new();
+        let mut command = user.command(&format!("run -j 2 --retries 0 {options}"));
+        command.args([line, ":::", "a", "b", "c"]);
+        env::spawn(command).ended().expect(1).says(remark);
+    }
 }

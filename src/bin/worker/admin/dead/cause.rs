@@ -90,7 +90,11 @@ impl Cause {
         self.replace_variables(|text| {
             let is_word = text.chars().all(char::is_alphabetic) && text != self.body.trim();
             let may_be_shared = is_word || is_field_name(text, &self.body);
-words.push(if may_be_shared { Some(text.into()) } else { None });
+            words.push(if may_be_shared {
+                Some(text.into())
+            } else {
+                None
+            });
             ""
         });
         words
@@ -197,9 +201,9 @@ fn fragments<'a>(body: &'a str, id: &'a str) -> Vec<&'a str> {
 
 /// Whether `text` is a key in `body`, if that is JSON. The body is not parsed, because it may be cut short.
 fn is_field_name(text: &str, body: &str) -> bool {
-let quoted = format!("\"{text}\"");
-let mut after_text = body.split(&quoted).skip(1);
-after_text.any(|rest| rest.trim_start().starts_with(':'))
+    let quoted = format!("\"{text}\"");
+    let mut after_text = body.split(&quoted).skip(1);
+    after_text.any(|rest| rest.trim_start().starts_with(':'))
 }
 
 fn stem(path: &str) -> &str {

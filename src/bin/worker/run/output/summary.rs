@@ -34,6 +34,8 @@ pub struct Observed {
     pub done_before: u64,
     pub tally: Tally,
     pub restarted: Option<Restarted>,
+    /// The number of failed inputs of which this run has printed some stdout.
+    pub partial_outputs: u64,
 }
 
 /// The note for a run with `--output` in which `--resume` has skipped inputs without checking that their files exist.
@@ -291,6 +293,10 @@ impl Summary<'_> {
 
         if let count @ 1.. = self.by_others {
             lines.push(format!("other workers did {}", counted(count, "input")));
+        }
+        if let count @ 1.. = self.observed.partial_outputs {
+            let inputs = counted(count, "failed input");
+            lines.push(format!("stdout holds partial output of {inputs}"));
         }
         if let count @ 1.. = self.totals.held {
             let inputs = counted(count, "input");

@@ -45,6 +45,8 @@ struct State {
     unprinted: HashMap<Option<u64>, Output>,
     /// The positions of the inputs that have failed in this run, and whose stderr is stored and not printed yet.
     held_errors: BTreeSet<u64>,
+    /// The positions of the unfinished inputs of which some stdout has been printed.
+    partly_printed: BTreeSet<u64>,
     failures: Failures,
     observed: Observed,
     /// Tracks the inputs that are started again after an interruption. `None` if the job has `--output` or a persistent
@@ -116,6 +118,7 @@ impl LedgerSink {
             joblog,
             unprinted: HashMap::new(),
             held_errors: BTreeSet::new(),
+            partly_printed: BTreeSet::new(),
             failures: Failures::default(),
             observed,
             restarts,

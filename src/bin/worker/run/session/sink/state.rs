@@ -92,10 +92,25 @@ impl State {
         output: &Output,
     ) -> Entry {
         let is_printed = step == Step::Print && self.print(output);
+        self.count_partial_output(
+            position,
+            outcome.ending,
+            is_printed && !output.stdout.is_empty(),
+        );
+
         if is_printed {
             Entry::settled(position, outcome.ending)
         } else {
             Entry::Held(position, Some(outcome.ending))
+        }
+    }
+
+    /// Counts a failed input of which some stdout has been printed, just now or while it ran. A terminal is exempt,
+    /// because nobody processes its contents as results.
+    fn count_partial_output(&mut self, position: u64, ending: Ending, has_just_printed: bool) {
+        let has_printed = self.partly_printed.remove(&position) || has_just_printed;
+        if has_printed && ending == Ending::Dead && !self.report.is_terminal() {
+            self.observed.partial_outputs += 1;
         }
     }
 
@@ -202,7 +217,11 @@ impl State {
     pub(super) fn on_lines(&mut self, input: Option<u64>, lines: &Output) {
         match self.ledger.step(self.ledger.position(input)) {
             Step::Discard => {}
-            Step::Print if self.print(lines) => {}
+            Step::Print if self.print(lines) => {
+                if !lines.stdout.is_empty() {
+                    self.partly_printed.extend(input);
+                }
+            }
             // Appending fails only if the temporary file cannot be read, and then the lines could not be printed
             // either.
             Step::Print | Step::Hold => {
@@ -278,6 +297,7 @@ impl State {
                 break;
             }
 
+            self.count_partial_output(position, ending, size.total > size.stderr);
             self.held_errors.remove(&position);
             let entry = Entry::settled(position, ending);
             self.journal.append(&entry, &Output::default())?;
