@@ -156,6 +156,9 @@ pub struct Attempt<'a> {
     /// The attempt's log file, if the worker has `--log-dir`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub log: Option<String>,
+    /// Whether the attempt has succeeded, and is known to have written nothing to stdout.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub silent: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

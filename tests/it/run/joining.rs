@@ -239,3 +239,25 @@ fn a_joined_worker_says_that_the_list_was_cut_short() {
     assert!(message.contains("worker run --resume"), "{message}");
     joined.stopped();
 }
+
+#[test]
+fn only_stdout_that_a_joined_worker_has_printed_is_warned_of() {
+    let line = "echo {} >> ran; case {} in slow) until [ -e go ]; do sleep 0.02; done ;; loud) echo out ;; *) echo err >&2 ;; esac";
+
+    for (input, warns) in [("mute", false), ("loud", true)] {
+        let user = User::new();
+        let mut command = user.command("run -j 1 --prefetch 1");
+        command.args([line, ":::", "slow", "a", input]);
+        let run = env::spawn(command);
+        user.wait_until_ran("slow");
+
+        let joined = env::spawn(user.command("--job last"));
+        user.wait_until_ran(&format!("a {input} slow"));
+        user.write("go", "");
+        joined.ended().expect(0);
+
+        let run = run.ended().expect(0).says("other workers did 2 inputs");
+        assert_eq!(run.stderr.contains("printed the stdout"), warns, "{run}");
+        assert_eq!(run.stderr.contains("of 1 successful input"), warns, "{run}");
+    }
+}

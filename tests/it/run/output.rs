@@ -216,7 +216,7 @@ fn a_full_ledger_stops_the_job_on_a_terminal_too() {
 fn output_that_went_elsewhere_is_reported() {
     let user = User::new();
     user.start("--max-tasks 1", "a b").ended().expect(75);
-    let other = format!("--history --max-tasks 1 -q {} -- true", user.latest_name());
+    let other = format!("--history --max-tasks 1 -q {} -- echo", user.latest_name());
     user.worker(&other).expect(0);
     let resumed = user.worker("run --resume").expect(0).says("2 done");
     resumed.says("another worker has printed the stdout of 1 successful input");

@@ -5,6 +5,7 @@ use super::core::{
     Ack, DeliveredTask, Disposition, Event, ExitStatus, Outcome as RunOutcome, TaskEvent,
 };
 use super::inbox::Outbox;
+use super::run_output::RunOutput;
 use crate::sink::Batches;
 use crate::stderr::{last_bytes, shorten, visible_lines};
 use std::sync::Arc;
@@ -34,6 +35,7 @@ struct End {
     status: ExitStatus,
     stderr: Option<String>,
     log: Option<String>,
+    is_silent: bool,
 }
 
 impl Run {
@@ -41,13 +43,15 @@ impl Run {
         Arc::ptr_eq(&self.job.task, &job.task)
     }
 
-    fn finish(&mut self, outcome: &RunOutcome) {
+    fn finish(&mut self, output: &RunOutput) {
+        let outcome = &output.outcome;
         self.end = Some(End {
             at_ms: now_ms(),
             elapsed: self.started.elapsed(),
             status: outcome.status.clone(),
             stderr: stderr_end(outcome),
             log: outcome.log.clone(),
+            is_silent: !output.output.may_have_stdout,
         });
     }
 }
@@ -95,9 +99,9 @@ impl Recorder {
     }
 
     /// Stores how the command in `slot` has ended, until the task's `Done` or `Failed` event writes the history record.
-    pub fn command_ended(&mut self, slot: usize, outcome: &RunOutcome) {
+    pub fn command_ended(&mut self, slot: usize, output: &RunOutput) {
         if let Some(Some(run)) = self.slots.get_mut(slot) {
-            run.finish(outcome);
+            run.finish(output);
         }
     }
 
@@ -262,6 +266,7 @@ impl Recorder {
             error,
             stderr: end.stderr,
             log: end.log,
+            silent: end.is_silent && outcome == Outcome::Done,
             ..Attempt::of(&run.job.task)
         });
     }

@@ -152,7 +152,7 @@ impl EventLoop<'_> {
         self.report_pending_events();
 
         if let Some(recorder) = &mut self.recorder {
-            recorder.command_ended(slot, &output.outcome);
+            recorder.command_ended(slot, &output);
         }
         if output.outcome.status != ExitStatus::Exit(0) {
             self.statistics

@@ -47,6 +47,8 @@ pub struct CommandOutput {
     pub(super) size: usize,
     /// Whether the last line of the command's stdout lacks a newline.
     pub is_line_open: bool,
+    /// Whether the command has written to stdout, or could do so without the worker seeing it.
+    pub may_have_stdout: bool,
     /// The first error that occurred while the command's stdout was being passed on to the worker's output.
     pub(super) failure: Option<io::Error>,
 }

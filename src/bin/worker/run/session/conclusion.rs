@@ -135,10 +135,8 @@ impl Conclusion<'_> {
     /// left: those workers' output is not available here, and a remaining task could still produce it in this run.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
         let others = Others::read(&self.job.record, config, report)?;
-
-        let before = self.sink.totals().inputs.done;
-        self.sink.enter(&others);
-        others.warn_about_output(self.sink.totals().inputs.done - before, report);
+        let successes = self.sink.enter(&others);
+        others.warn_about_output(successes, report);
         Ok(())
     }
 

@@ -293,9 +293,8 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     let (mut ledger, mut journal) = job.open_ledger()?;
     ledger.set_length(inputs);
 
-    let before = ledger.totals().inputs.done;
-    others.enter(&mut ledger, &mut |_| {});
-    others.warn_about_output(ledger.totals().inputs.done - before, report);
+    let successes = others.enter(&mut ledger, &mut |_| {});
+    others.warn_about_output(successes, report);
 
     ledger.apply(&Entry::NewList(inputs));
     journal

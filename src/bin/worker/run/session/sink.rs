@@ -8,7 +8,7 @@ pub use state::SIGNAL_DELAY;
 use super::halting::{Halted, Halting};
 use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
-use crate::run::job::progress::other_workers::Others;
+use crate::run::job::progress::other_workers::{Others, Successes};
 use crate::run::job::progress::restarts::Restarts;
 use crate::run::job::store::Job;
 use crate::run::line::call::CallOptions;
@@ -268,16 +268,18 @@ impl LedgerSink {
         state.update(State::print_due);
     }
 
-    pub fn enter(&self, others: &Others) {
+    pub fn enter(&self, others: &Others) -> Successes {
+        let mut successes = Successes::default();
         self.state().update(|state| {
             let mut stored = Ok(());
-            others.enter(&mut state.ledger, &mut |entry| {
+            successes = others.enter(&mut state.ledger, &mut |entry| {
                 if stored.is_ok() {
                     stored = state.journal.append(entry, &Output::default());
                 }
             });
             stored
         });
+        successes
     }
 
     /// Prints any remaining stderr, and syncs the stored outcomes to disk. Returns the first error of this run, if any.

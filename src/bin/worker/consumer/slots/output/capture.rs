@@ -151,6 +151,7 @@ impl<'a> Capture<'a> {
             outcome, output, ..
         } = &mut self.run;
         output.size = output.size.saturating_add(bytes.len());
+        output.may_have_stdout |= !bytes.is_empty();
         output.is_line_open = bytes.last().is_some_and(|byte| *byte != b'\n');
         if self.wants_result {
             let room = RESULT_MAX - outcome.result.len();
@@ -241,6 +242,7 @@ impl<'a> Capture<'a> {
             output.is_line_open = false;
         }
 
+        output.may_have_stdout |= self.inherits_stdout;
         outcome.has_lost_terminal = self.inherits_stdout && self.plan.has_lost_terminal();
         outcome.status = status;
         outcome.log = self.log.and_then(AttemptLog::finish);

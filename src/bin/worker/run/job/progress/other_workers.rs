@@ -17,9 +17,19 @@ use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 #[derive(Default)]
 pub struct Others {
     inputs: Table<Option<Ending>>,
+    /// For each input, whether a worker that has done it may have printed stdout for it.
+    printed: Table<bool>,
     added: HashMap<u128, Ending>,
     /// The hosts whose workers have passed an input to the command on stdin, although the job passes it as an argument.
     stdin_hosts: BTreeSet<String>,
+}
+
+/// The number of successful inputs that [`Others::enter`] has added to a ledger.
+#[derive(Clone, Copy, Default)]
+pub struct Successes {
+    all: u64,
+    /// Those for which another worker may have printed stdout.
+    printed: u64,
 }
 
 impl Others {
@@ -61,6 +71,10 @@ impl Others {
                 if header.stdin && has_arguments && ending == Ending::Done {
                     others.stdin_hosts.insert(header.host.clone());
                 }
+                if ending == Ending::Done && !attempt.silent {
+                    others.printed.set(position, true);
+                }
+
                 let old = others.inputs.get(position);
                 others.inputs.set(position, Some(better(old)));
             } else if !record.keeps_ledger || is_added_since(attempt, record) {
@@ -76,10 +90,10 @@ impl Others {
         }
     }
 
-    /// Warns that other workers have done `count` inputs, whose output this run therefore cannot print. Also warns if
-    /// such a worker passed inputs on stdin instead of as arguments, which makes its results doubtful.
-    pub fn warn_about_output(&self, count: u64, report: &Report) {
-        if count > 0 && !self.stdin_hosts.is_empty() {
+    /// Warns if other workers have printed the stdout of `successes`, which this run therefore cannot print. Also warns
+    /// if such a worker passed inputs on stdin instead of as arguments, which makes its results doubtful.
+    pub fn warn_about_output(&self, successes: Successes, report: &Report) {
+        if successes.all > 0 && !self.stdin_hosts.is_empty() {
             let hosts = Vec::from_iter(self.stdin_hosts.clone()).join(", ");
             report.warn_always(&format!(
                 "this job passes each input as an argument, but a worker on {hosts} has passed inputs on stdin; those \
@@ -87,27 +101,30 @@ impl Others {
             ));
         }
 
-        if count > 0 {
+        if successes.printed > 0 {
             report.warn_always(&format!(
                 "another worker has printed the stdout of {}, so this run does not print it",
-                counted(count, "successful input")
+                counted(successes.printed, "successful input")
             ));
         }
     }
 
     /// Adds the other workers' outcomes that `ledger` lacks to it, and passes each new entry to `store`.
-    pub fn enter(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) {
+    pub fn enter(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) -> Successes {
         let mut add = |ledger: &mut Ledger, position, ending| {
             let entry = Entry::settled(position, ending);
             store(&entry);
             ledger.apply(&entry);
         };
 
+        let mut successes = Successes::default();
         for (position, ending) in self.inputs.iter_from(0) {
             let is_new =
                 ledger.position(Some(position)) == position && !ledger.is_finished(position);
             if let Some(ending) = ending.filter(|_| is_new) {
                 add(ledger, position, ending);
+                successes.all += u64::from(ending == Ending::Done);
+                successes.printed += u64::from(self.printed.get(position));
             }
         }
 
@@ -125,6 +142,7 @@ impl Others {
                 add(ledger, ledger.position(None), ending);
             }
         }
+        successes
     }
 }
 
