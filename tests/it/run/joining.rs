@@ -190,6 +190,25 @@ fn a_joined_worker_leaves_the_files_to_a_corrected_command() {
 }
 
 #[test]
+fn a_joined_worker_stays_if_the_newer_job_has_other_inputs() {
+    let user = User::new();
+    let first = start_with_output(&user, "--output {}.txt", "a b c");
+    user.wait_until_ran("a");
+    let joined = env::spawn(user.command("--job last --grace 1m"));
+    user.wait_until_ran("a b");
+    first.stopped().expect(75);
+
+    // The worker looks for newer jobs five times a second. It must have looked before its inputs can end.
+    user.bash("worker run --output {}.txt 'sleep 0.5; echo new {} > {out}' ::: x")
+        .expect(0);
+    user.write("go", "");
+
+    let joined = joined.ended().expect(0);
+    assert!(!joined.stderr.contains("same files"), "{joined}");
+    assert_eq!(user.bash("cat *.txt").stdout, "old\nold\nold\nnew x\n");
+}
+
+#[test]
 fn a_joined_worker_keeps_the_workdir() {
     let user = User::new();
     let mut command = user.command("run -S 1/: --prefetch 1 --workdir");

@@ -2,9 +2,11 @@
 //! resumed meanwhile.
 
 use crate::consumer::JobEnd;
+use crate::run::job::ledger::DigestFile;
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
 use crate::sink::Halt;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, WhenInterrupted, sleep_until, spawn};
 use work_queue::output::{Report, Verbosity};
@@ -41,12 +43,13 @@ pub fn start(
 
     spawn("record", move || {
         let mut resume_line = Some(resume_line);
+        let mut lists = ListComparer::default();
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
             let Ok(Some(current)) = job.reload() else {
                 continue;
             };
 
-            if let Some((halt, reason)) = reason_to_leave(&job, &current, may_halt) {
+            if let Some((halt, reason)) = reason_to_leave(&job, &current, may_halt, &mut lists) {
                 announce_departure(&job, &reason, &report);
                 return leave(halt);
             }
@@ -75,7 +78,12 @@ fn is_cut_short(job: &Job) -> bool {
 
 /// Returns how and why this worker must leave the job, if it must. `joined` is the job as it was when the worker
 /// joined, and `current` is the job as it is now.
-fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt, String)> {
+fn reason_to_leave(
+    joined: &Job,
+    current: &Job,
+    may_halt: bool,
+    lists: &mut ListComparer,
+) -> Option<(Halt, String)> {
     let record = &current.record;
     if !is_same_work(record, &joined.record) {
         return Some((Halt::Terminate, OTHER_COMMAND.to_owned()));
@@ -94,18 +102,19 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
                 .to_owned(),
         ));
     }
-    reason_to_yield(current)
+    reason_to_yield(current, lists)
 }
 
-/// Looks for a newer job with the same `--output`, as when the user has started the command line again, perhaps with a
-/// corrected command. This worker must then leave, or both jobs would make each file.
-fn reason_to_yield(current: &Job) -> Option<(Halt, String)> {
+/// Looks for a newer job with the same `--output` and some of the same inputs, as when the user has started the command
+/// line again, perhaps with a corrected command. This worker must then leave, or both jobs would make those files.
+fn reason_to_yield(current: &Job, lists: &mut ListComparer) -> Option<(Halt, String)> {
     let record = &current.record;
     let is_successor = |other: &Job| {
         other.record.started_ms > record.started_ms
             && other.record.output() == record.output()
             && other.record.commands_place().latest() == record.commands_place().latest()
             && (other.is_running() || !is_same_work(&other.record, record))
+            && lists.may_overlap(current, other)
     };
     let successor = current.store().jobs().into_iter().find(is_successor)?;
 
@@ -120,6 +129,38 @@ fn reason_to_yield(current: &Job) -> Option<(Halt, String)> {
     } else {
         Some((Halt::Terminate, reason))
     }
+}
+
+/// Finds out whether another job shares an input with the joined job, without reading long lists at every poll.
+#[derive(Default)]
+struct ListComparer {
+    /// The jobs that shared no input, by batch ID, with the lengths that the two lists had then.
+    disjoint: HashMap<String, [u64; 2]>,
+}
+
+impl ListComparer {
+    /// Returns `false` only if the jobs are known to have no common input so far.
+    fn may_overlap(&mut self, own: &Job, other: &Job) -> bool {
+        if !own.has_digests() || !other.has_digests() {
+            return true;
+        }
+
+        let lengths = [own, other].map(|job| DigestFile::count(job.path()).unwrap_or(0));
+        if self.disjoint.get(&other.record.batch) == Some(&lengths) {
+            return false;
+        }
+
+        let may_overlap = share_an_input(own, other).unwrap_or(true);
+        if !may_overlap {
+            self.disjoint.insert(other.record.batch.clone(), lengths);
+        }
+        may_overlap
+    }
+}
+
+fn share_an_input(one: &Job, other: &Job) -> Result<bool, Fault> {
+    let inputs: HashSet<_> = one.read_digests(|digests| digests.collect())?;
+    other.read_digests(|mut digests| Iterator::any(&mut digests, |digest| inputs.contains(&digest)))
 }
 
 /// Waits until the `worker run` of `job` exits or may have sent more tasks. An empty queue does not prove that the job
