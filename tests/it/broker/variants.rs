@@ -2,6 +2,7 @@
 
 use crate::env::fake::short;
 use crate::env::{self, Admin, Ended, Kind, Running, relay, shared};
+use crate::run::User;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -190,6 +191,25 @@ fn the_history_is_read_once_its_replica_has_started() {
     history.message("waiting for the broker to start");
     has_replica.store(true, Ordering::SeqCst);
     history.ended().expect(0);
+}
+
+#[test]
+fn a_run_says_that_it_cannot_read_the_history() {
+    let mut user = User::new();
+    user.url = added_node(".history", Arc::new(AtomicBool::new(false)));
+    user.start("--max-tasks 1", "a b c").ended().expect(75);
+    let other = format!("--history --max-tasks 1 -q {} -- echo", user.latest_name());
+    user.worker(&other).expect(0);
+
+    let jobs = user.worker("jobs --retry-for 1s").expect(0);
+    jobs.says("waiting for the broker to start the stream that holds the history")
+        .says("cannot read the job's history")
+        .says("rabbitmq-streams add_replica");
+
+    let mut resumed = env::spawn(user.command("run --resume --max-tasks 9"));
+    resumed.message("cannot read the job's history, so the job's end may be noticed 20s late");
+    resumed.kill();
+    user.url.clone_from(&shared().url);
 }
 
 #[test]

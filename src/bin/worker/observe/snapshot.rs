@@ -2,9 +2,11 @@
 
 use super::count::Count;
 use super::delay_queues::DelayQueues;
+use super::history::SENDER_TIMEOUT;
 use super::hold::describe_hold;
 use super::observation::Observation;
 use crate::requests::{LostNode, Survey, WorkerState, WorkerStatus};
+use crate::terms;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use work_queue::amqp::Declared;
 use work_queue::base::{Fault, Kind, counted};
@@ -53,6 +55,10 @@ impl Senders {
     /// Returns a sentence for the user about the senders that may still be sending, or `None` if there are none.
     pub fn describe(&self) -> Option<String> {
         Some(match self {
+            Self::Unknown(fault) if terms::is_job() => format!(
+                "cannot read the job's history, so the job's end may be noticed {}s late: {fault}",
+                SENDER_TIMEOUT.as_secs()
+            ),
             Self::Unknown(fault) => {
                 format!("cannot see whether new_task is still sending: {fault}")
             }

@@ -7,7 +7,7 @@ use crate::run::job::record::Record;
 use crate::sink::Ending;
 use crate::table::Table;
 use std::collections::{BTreeSet, HashMap};
-use work_queue::base::{Fault, Kind, counted};
+use work_queue::base::{Fault, Kind, counted, refusal};
 use work_queue::history::{Attempt, Outcome};
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
@@ -35,7 +35,7 @@ pub struct Successes {
 impl Others {
     /// Reads the task outcomes from the job's history, a stream on the broker in which workers log their attempts. If
     /// the job has had several input lists, only the inputs of the latest list count. If the stream is missing, lost or
-    /// not accessible, the result is empty.
+    /// not accessible, the result is empty. Says why it waits, and warns if an existing stream cannot be read.
     pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
         let mut others = Self::default();
 
@@ -45,7 +45,7 @@ impl Others {
             return Ok(others);
         }
 
-        let mut silent = report.for_thread(Verbosity::Quiet);
+        let mut notes = report.for_thread(Verbosity::Normal);
         let batches = record.batches();
         let command = record.work().command_args();
         let has_arguments =
@@ -53,7 +53,7 @@ impl Others {
         let has_replaced = record.keeps_ledger && record.queues.later_lists > 0;
         let lists = has_replaced.then(|| batches.clone());
 
-        let read = admin::attempts(config, lists, &mut silent, |header, attempt| {
+        let read = admin::attempts(config, lists, &mut notes, |header, attempt| {
             let ending = match attempt.outcome {
                 Outcome::Done => Ending::Done,
                 Outcome::Dropped | Outcome::Cancelled => Ending::Discarded,
@@ -84,8 +84,20 @@ impl Others {
         });
 
         match read {
-            Err(fault) if config.is_history_lost(&fault) => Ok(Self::default()),
+            Err(fault) if config.is_history_lost(&fault) => {
+                report.warn(&unreadable(&fault));
+                Ok(Self::default())
+            }
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => Err(fault),
+            Err(fault) if fault.reply().is_some_and(refusal::lacks_replica) => {
+                report.warn_always(&unreadable(&fault));
+                Ok(others)
+            }
+            // A restricted account gets this refusal at every call, which is not worth a mail from cron.
+            Err(fault) if fault.kind == Kind::Refused => {
+                report.warn(&unreadable(&fault));
+                Ok(others)
+            }
             _ => Ok(others),
         }
     }
@@ -144,6 +156,12 @@ impl Others {
         }
         successes
     }
+}
+
+fn unreadable(fault: &Fault) -> String {
+    format!(
+        "cannot read the job's history, so inputs that other workers have done are not counted: {fault}"
+    )
 }
 
 /// Whether `attempt` is for a task that was added to the job's queue after the job got its latest input list. This is
