@@ -120,7 +120,7 @@ class CallsInDirectories(Run):
             self.call_and_check(is_signalled=self.random.random() < 0.25)
             if self.is_wrong:
                 return self.figures
-            # A file that changes within the same tick of the kernel's clock has the time of the call's end.
+            # A file that changes within the same tick of the kernel's clock keeps its modification time.
             time.sleep(0.02)
             for change in self.random.choices(changes, [4, 2, 1, 3, 1], k=self.random.randint(0, 2)):
                 change()

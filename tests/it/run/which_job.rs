@@ -42,7 +42,7 @@ fn a_workdir_has_one_job_however_it_is_spelt() {
 fn a_changed_link_continues_the_job_and_the_real_directories_keep_their_own() {
     let user = User::new();
     let within = |directory: &str| format!("cd {directory}; call cat ::: a b");
-    user.silently("for day in mon tue wed; do mkdir $day; echo $day | tee $day/a > $day/b; done; ln -s mon latest");
+    user.silently("for day in mon tue wed; do mkdir $day; echo $day | tee $day/a > $day/b; pause; done; ln -s mon latest");
     assert_eq!(user.silently(&within("latest")), "mon mon");
     user.silently("ln -sfn tue latest");
     assert_eq!(user.silently(&within("mon")), "");
@@ -113,7 +113,7 @@ fn a_group_that_is_run_by_hand_does_not_hide_a_list_that_has_grown() {
 #[test]
 fn a_short_list_does_not_use_up_the_warning_about_other_files() {
     let user = User::new();
-    user.silently("mkdir one two; touch {one,two}/{a,b,c,d,x}; ln -s one link; cd link; call echo ::: a b c d");
+    user.silently("mkdir one two; touch one/{a,b,c,d,x}; pause; touch two/{a,b,c,d,x}; ln -s one link; cd link; call echo ::: a b c d");
     assert_eq!(
         user.silently("cd link; pause; touch b; pause; call echo ::: a"),
         ""
@@ -288,7 +288,7 @@ fn a_skipped_file_that_has_changed_is_named_once() {
     for (change, text) in [
         (
             "echo more >> in/a",
-            "skipping 1 input whose file is new or has changed since the previous call: `in/a`;",
+            "skipping 1 input whose file is new or has changed: `in/a`;",
         ),
         ("mv spare in/b", ": `in/b`;"),
         ("touch -d yesterday in/b in/c", "2 inputs"),
@@ -300,6 +300,81 @@ fn a_skipped_file_that_has_changed_is_named_once() {
     // The warning's advice leaves nothing to warn about.
     let redo = "pause; touch in/a; worker run --quiet 'echo edited >> {}; echo {}' ::: in/a";
     assert_eq!(user.silently(&format!("{redo}; {call}")), "in/a");
+}
+
+#[test]
+fn a_file_with_its_old_size_and_time_has_not_changed() {
+    let user = User::new();
+    let call = "call echo ::: in/*";
+    user.silently(&format!("mkdir -p in/folder; touch in/a; {call}"));
+
+    for change in [
+        "chmod -R go-r in",
+        "ln in/a backup; rm backup",
+        "mv in old; cp -Rp old in; touch -r old/a in/a",
+        "touch in/folder/new",
+    ] {
+        assert_eq!(user.silently(&format!("pause; {change}; {call}")), "");
+    }
+}
+
+#[test]
+fn a_new_file_that_takes_a_finished_name_during_the_call_is_reported() {
+    let user = User::new();
+    // The output in `log` shows that the first input's success is recorded.
+    let call = "call -j 1 'if [ {} = a ]; then echo imported; else until [ -s log ]; do sleep 0.02; done; touch a; fi; \
+                rm {}'";
+    user.silently(&format!("touch a b; {call} ::: a b >> log"));
+
+    user.warned(&format!("{call} ::: a"), ": `a`;");
+    user.silently(&format!("{call} ::: a"));
+}
+
+#[test]
+fn a_file_to_which_every_input_writes_is_not_reported() {
+    let calls = "for list in 'a b' 'c a b' 'a b c d' 'a b c d'; do call 'echo {1} >> {2}' ::: $list ::: all; done";
+    assert_eq!(
+        User::new().silently(&format!("{calls}; sort all")),
+        "a b c d"
+    );
+}
+
+#[test]
+fn a_job_without_whole_fingerprints_gets_them_when_it_skips_its_inputs() {
+    for damage in ["rm $file", "printf torn > $file"] {
+        let user = User::new();
+        let call = "call echo ::: a";
+        user.silently(&format!(
+            "touch a; {call}; file=$(echo ../state/work-queue/jobs/*/*/fingerprints); {damage}"
+        ));
+
+        assert_eq!(user.silently(call), "");
+        user.warned(&format!("echo more > a; {call}"), ": `a`;");
+    }
+}
+
+#[test]
+fn the_line_in_the_warning_redoes_the_changed_files() {
+    for (line, names) in [
+        ("'cp {} out/{}'", "a b c d"),
+        ("--output out/{} cp {} {out}", "a"),
+    ] {
+        let user = User::new();
+        let call = format!("call {line} ::: a b c d");
+        user.silently(&format!("mkdir out; touch a b c d; {call}"));
+
+        let warned = user.cron(&format!("pause; echo new | tee {names}; {call}"));
+        let (_, redo) = warned
+            .stderr
+            .split_once("without --resume and -q: ")
+            .unwrap();
+        user.bash(redo).expect(0);
+
+        assert_eq!(
+            user.silently(&format!("{call}; cat out/*")),
+            user.silently(&format!("cat {names}"))
+        );
+    }
 }
 
 #[test]

@@ -54,6 +54,9 @@ impl Sending {
         broker: &Broker,
         report: &Report,
     ) -> Result<Self, Fault> {
+        review.begin(job);
+        sink.report_successes_to(review.clone());
+
         let may_stall = list.may_stall();
         let (stop, requests) = unbounded();
         let stop_at_signal = stop.clone();

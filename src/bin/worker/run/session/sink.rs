@@ -6,6 +6,7 @@ mod state;
 pub use state::SIGNAL_DELAY;
 
 use super::halting::{Halted, Halting};
+use super::review::Review;
 use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
 use crate::run::job::progress::other_workers::{Others, Successes};
@@ -23,7 +24,7 @@ use crate::sink::{
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use work_queue::base::{Fault, WhenInterrupted, interrupt_handle, lock};
 use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
@@ -34,6 +35,8 @@ use work_queue::output::{Report, Verbosity};
 pub struct LedgerSink {
     settings: JobSettings,
     state: Arc<Mutex<State>>,
+    /// The review of this run's input list, if it has a list.
+    review: Arc<OnceLock<Review>>,
 }
 
 struct State {
@@ -139,6 +142,7 @@ impl LedgerSink {
         Ok(Self {
             settings,
             state: Arc::new(Mutex::new(state)),
+            review: Arc::default(),
         })
     }
 
@@ -152,6 +156,10 @@ impl LedgerSink {
     /// Prints the stored task outputs that need not wait for an earlier input.
     pub fn print_held(&self) {
         self.state().update(State::print_due);
+    }
+
+    pub fn report_successes_to(&self, review: Review) {
+        let _ = self.review.set(review);
     }
 
     pub fn warn_about_overwriting(&self) {
@@ -320,6 +328,13 @@ impl OutcomeSink for LedgerSink {
     }
 
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
+        // The review comes first, or a crash could leave a success with the fingerprints of an earlier success.
+        if let (Some(review), Some(position)) = (self.review.get(), outcome.position) {
+            if outcome.ending.is_success() {
+                review.on_success(position);
+            }
+        }
+
         let mut state = self.state();
         state.update(|state| state.record(outcome, output));
         if state.is_closed {

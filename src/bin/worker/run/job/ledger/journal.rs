@@ -12,7 +12,6 @@ use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 use tempfile::NamedTempFile;
 
 const FILE: &str = "ledger";
@@ -106,11 +105,6 @@ impl Journal {
             }
         }
         Ok(journal)
-    }
-
-    /// Returns when the ledger in `directory` was last written, by the clock of its file system.
-    pub fn modified(directory: &Path) -> io::Result<SystemTime> {
-        directory.join(FILE).metadata()?.modified()
     }
 
     /// Deletes the outcomes and the input hashes that an earlier job has stored in `directory`.

@@ -25,9 +25,8 @@ pub enum Match {
     /// The job has the input, which has not succeeded.
     Unfinished,
     Done,
-    /// The input is new to this job, but another job with the same command line has done it. The value is the index of
-    /// that other job.
-    Inherited(u32),
+    /// The input is new to this job, but another job with the same command line has done it.
+    Inherited,
 }
 
 /// The state of an input that the job already had before it was resumed with a new input list.
@@ -52,8 +51,7 @@ pub struct Removed {
 #[derive(Default)]
 pub struct Matcher {
     known: Known,
-    /// The inputs that have succeeded in other jobs with the same command line. In these entries, the field `position`
-    /// is reused to hold the index of that other job.
+    /// The inputs that have succeeded in other jobs with the same command line. They have no position.
     inherited: Values,
     /// The state of each earlier input, indexed by position.
     standings: Vec<Standing>,
@@ -104,12 +102,11 @@ impl Matcher {
         }
     }
 
-    /// Makes the inputs that have succeeded in other jobs count as done. Each element of `successes` is the hash of an
-    /// input and the index of the job that has done it.
-    pub fn inherit(&mut self, successes: Vec<(Digest, u32)>) {
-        let value = |(digest, job)| Value {
+    /// Makes the inputs that have succeeded in other jobs count as done.
+    pub fn inherit(&mut self, successes: Vec<Digest>) {
+        let value = |digest| Value {
             digest,
-            position: job,
+            position: 0,
             has_succeeded: true,
             taken: 0,
         };
@@ -192,15 +189,12 @@ impl Matcher {
         self.inputs += 1;
         record.number = self.inputs;
 
-        let job = self
-            .inherited
-            .take(&digest)
-            .and_then(|job| job.try_into().ok());
-        observe(&record, job.map_or(Match::New, Match::Inherited));
-        if job.is_none() {
+        if self.inherited.take(&digest).is_none() {
+            observe(&record, Match::New);
             return Some(record);
         }
 
+        observe(&record, Match::Inherited);
         self.removed.count += 1;
         self.removed.inherited.push(record.number);
         None

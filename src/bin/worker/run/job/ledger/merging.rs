@@ -7,7 +7,6 @@
 use super::matching::{Digest, LOST};
 use super::{Entry, Ledger};
 use crate::sink::Ending;
-use std::collections::HashMap;
 
 /// Merges the outcomes of jobs with the same command line. The jobs are added from the latest to the oldest, and are
 /// numbered from 0 in that order.
@@ -37,11 +36,8 @@ struct Input {
 pub struct Verdicts {
     /// The entries that correct the resumed job's outcomes, for inputs where a newer job has a different result.
     pub entries: Vec<Entry>,
-    /// Maps the position of each input that a newer job has done to the index of that newer job.
-    pub done_by: HashMap<u64, u32>,
-    /// The digests of inputs that another job has done and that the resumed job does not have, each with that job's
-    /// index.
-    pub inherited: Vec<(Digest, u32)>,
+    /// The digests of inputs that another job has done and that the resumed job does not have.
+    pub inherited: Vec<Digest>,
 }
 
 impl Merger {
@@ -81,7 +77,7 @@ impl Merger {
             .iter()
             .filter(|input| input.is_done && !input.is_own);
         Verdicts {
-            inherited: inherited.map(|input| (input.digest, input.job)).collect(),
+            inherited: inherited.map(|input| input.digest).collect(),
             ..self.verdicts
         }
     }
@@ -129,10 +125,6 @@ impl Input {
 impl Verdicts {
     fn overrule(&mut self, own: &Input, newer: &Input) {
         let position = u64::from(own.position);
-        if newer.is_done {
-            self.done_by.insert(position, newer.job);
-        }
-
         match (own.is_done, newer.is_done) {
             (false, true) => self.entries.push(Entry::settled(position, Ending::Done)),
             (true, false) => self.entries.push(Entry::Failed(position..position + 1)),
@@ -181,7 +173,7 @@ mod tests {
         let inherited = verdicts
             .inherited
             .iter()
-            .map(|(digest, _)| char::from(digest[0]));
+            .map(|digest| char::from(digest[0]));
         (
             (1..).zip(job.chars()).map(letter).collect(),
             inherited.collect(),

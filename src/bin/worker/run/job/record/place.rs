@@ -29,12 +29,12 @@ pub struct Place {
 
 /// Distinguishes a directory from a new directory of the same name.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
-pub struct Identity {
-    pub device: u64,
-    pub inode: u64,
+struct Identity {
+    device: u64,
+    inode: u64,
     /// The directory's creation time since 1970, if the file system records it. It is needed besides the inode, because
     /// a new directory often gets the inode of a deleted directory.
-    pub created: Option<Duration>,
+    created: Option<Duration>,
 }
 
 /// How the current working directory relates to the working directory of a recorded job.
@@ -51,7 +51,7 @@ pub enum Relation {
 }
 
 impl Identity {
-    pub fn of(directory: &Path) -> Option<Self> {
+    fn of(directory: &Path) -> Option<Self> {
         let metadata = directory.metadata().ok()?;
         let created = metadata.created().ok();
         Some(Self {

@@ -17,7 +17,7 @@ use crate::run::line::dry_run::print_commands;
 use crate::run::output::joblog;
 use crate::run::session::feed::Content;
 use crate::run::session::later_list::LaterList;
-use crate::run::session::review::{Changes, Repeats, Review};
+use crate::run::session::review::{Changes, Fingerprints, Repeats, Review};
 use std::path::PathBuf;
 use work_queue::base::{ExitCode, Fault, interrupt_handle, private_broker};
 use work_queue::output::{Report, Verbosity};
@@ -65,8 +65,7 @@ impl Call<'_> {
 
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);
-        let mut changes = Changes::new(&self.line);
-        changes.compare_with(&jobs, continued, matcher.inputs(), verdicts.done_by);
+        let changes = Changes::since(Fingerprints::load(&jobs), &self.line, &job, self.broker);
         let review = Review::new(repeats, changes, report);
 
         let mut feed = gathered

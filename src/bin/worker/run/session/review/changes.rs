@@ -1,28 +1,32 @@
-//! Warns about inputs that `--resume` skips although their files have changed since the previous run.
+//! Warns about inputs that `--resume` skips although their files have changed since the inputs succeeded.
 
-use super::directories::Directories;
-use super::previous::{Previous, Seen, write_private};
+use super::fingerprints::{Fingerprint, Fingerprints, NameHash};
+use crate::run::job::broker::Broker;
+use crate::run::job::destination::current_redirection;
 use crate::run::job::ledger::matching::Match;
 use crate::run::job::record::Record;
 use crate::run::job::record::source::Source;
+use crate::run::job::record::word::{Word, display};
 use crate::run::job::store::Job;
+use crate::run::line::name::Name;
 use crate::template::Syntax;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ffi::OsStr;
-use std::fs::Metadata;
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::mem;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use work_queue::base::{counted, quoted};
+use work_queue::base::counted;
 use work_queue::new_task::ListRecord;
 use work_queue::output::Report;
 use work_queue::task::line;
 
-/// How many of the inputs that `--resume` skips are each checked for a changed file. Beyond this number only a sample
-/// is checked, because a system call for each of a million inputs would take longer than the rest of the run. The gap
-/// between sampled inputs doubles after every [`CHECKS_PER_STEP`] checks.
+/// For how many of a list's inputs the files are always examined. Beyond this number only a sample is, because a system
+/// call for each of a million inputs would take longer than the rest of the run. The gap between sampled inputs doubles
+/// after every [`CHECKS_PER_STEP`] inputs of the sample.
 const FULLY_CHECKED: u64 = 20_000;
 const CHECKS_PER_STEP: u64 = 1_000;
 
@@ -36,228 +40,323 @@ const MAX_NAMED: usize = 3;
 /// because each of its columns or lines may be a file name.
 const MAX_NAMES_PER_INPUT: usize = 8;
 
+/// The maximum length in bytes of one component of a path.
+const MAX_COMPONENT: usize = 255;
+
 pub struct Changes {
+    files: InputFiles,
+    fingerprints: Fingerprints,
+    skipped: Sample,
+    started: Sample,
+    /// The files of each sampled input that is to run and has not succeeded yet, by position.
+    unfinished: HashMap<u64, Vec<PathBuf>>,
+    /// For each known file that an input of this run names, whether it had changed before that input could start.
+    changed_before_run: HashMap<NameHash, bool>,
+    /// The skipped inputs with changed files that no warning has named yet.
+    changed: Vec<ChangedInput>,
+    remedy: Remedy,
+}
+
+/// Finds and examines the files that an input may name.
+struct InputFiles {
     /// The commands' working directory, or `None` if it is a relative `--workdir` on the remote hosts.
     base: Option<PathBuf>,
     /// Whether each input is a group of lines (`-n`).
     has_groups: bool,
+    has_hosts: bool,
     syntax: Syntax,
-    directories: Directories,
-    /// What the previous run of each job with this command line has seen, the latest job first.
-    previous_calls: Vec<Option<Previous>>,
-    /// The index in `previous_calls` of the job that is being resumed.
-    continued: usize,
-    /// Maps the position of each input that a newer job has done to that job's index in `previous_calls`.
-    done_by: HashMap<u64, u32>,
-    inputs: u64,
-    sample: Sample,
-    /// For each input that the resumed job had before, whether the new input list has it too.
-    is_listed: Vec<bool>,
-    /// The changed files that have not been reported in a warning yet, at most one for each input that `--resume`
-    /// skips.
-    changed: Vec<PathBuf>,
-    /// The file that receives all names in `changed` if there are too many for the warning.
-    listing: Option<PathBuf>,
 }
 
-/// Chooses which of the skipped inputs are checked for changed files.
+struct ChangedInput {
+    files: Vec<PathBuf>,
+    /// Whether the input is nothing but the file's name, on one line.
+    is_name: bool,
+}
+
+/// What the warning needs to tell the user how to redo an input.
+#[derive(Default)]
+struct Remedy {
+    /// A command line that starts a new job with this call's command, up to its list.
+    new_job: String,
+    has_output: bool,
+    /// The file that receives the names of the changed files if there are too many for the warning.
+    listing: PathBuf,
+}
+
+/// Chooses the inputs whose files are examined.
 #[derive(Default)]
 struct Sample {
-    skipped: u64,
-    checked: u64,
-    /// The number of skipped inputs at which the next check is due.
-    next: u64,
+    seen: u64,
+    taken: u64,
 }
 
 impl Changes {
-    /// Creates the check that warns if `--resume` skips an input whose file has changed. `line` describes the current
-    /// command line. The check finds nothing until [`Self::compare_with`] has loaded the data of earlier runs.
+    /// Creates the check for a new job, which only takes fingerprints. `line` describes the current command line.
     pub fn new(line: &Record) -> Self {
-        let (workdir, command) = (line.workdir(), line.work().command_args());
-        let base = workdir.map_or(Some(".".into()), |it| it.is_absolute().then_some(it));
         Self {
-            directories: Directories::new(base.clone().unwrap_or_default()),
-            base,
-            syntax: command.map_or(Syntax::Standard, |it| it.input_syntax()),
-            has_groups: line.source.as_ref().and_then(Source::group).is_some(),
-            previous_calls: Vec::new(),
-            continued: 0,
-            done_by: HashMap::new(),
-            inputs: 0,
-            sample: Sample::default(),
-            is_listed: Vec::new(),
+            files: InputFiles::new(line),
+            fingerprints: Fingerprints::default(),
+            skipped: Sample::default(),
+            started: Sample::default(),
+            unfinished: HashMap::new(),
+            changed_before_run: HashMap::new(),
             changed: Vec::new(),
-            listing: None,
+            remedy: Remedy::default(),
         }
     }
 
-    /// Loads the end time and the input directories of the previous run of each of the `jobs`, to compare files
-    /// against. `jobs[continued]` is the job being resumed, which has had `inputs` inputs. `done_by` maps an input's
-    /// position to the index of a newer job that has done it. Call this before the resumed job writes any outcome,
-    /// because the modification time of its file of outcomes serves as the end of its previous run.
-    pub fn compare_with(
-        &mut self,
-        jobs: &[&Job],
-        continued: usize,
-        inputs: u64,
-        done_by: HashMap<u64, u32>,
-    ) {
-        self.previous_calls = jobs.iter().copied().map(Previous::of).collect();
-        self.continued = continued;
-        self.done_by = done_by;
-        self.is_listed = vec![false; inputs.try_into().unwrap_or(0)];
-        self.listing = jobs.get(continued).map(|job| job.file(LISTING));
+    /// Creates the check for a call that continues `job`, and compares files with `fingerprints`.
+    pub fn since(fingerprints: Fingerprints, line: &Record, job: &Job, broker: &Broker) -> Self {
+        Self {
+            fingerprints,
+            remedy: Remedy::new(line, job, broker),
+            ..Self::new(line)
+        }
     }
 
     pub fn observe(&mut self, record: &ListRecord, found: Match) {
-        self.inputs += 1;
-        if self.inputs <= FULLY_CHECKED && self.base.is_some() {
-            for file in self.files(&record.body) {
-                self.directories.add(&file);
-            }
+        match found {
+            Match::Done | Match::Inherited => self.check_skipped(record),
+            Match::New | Match::Unfinished => self.await_success(record),
         }
-        let index = usize::try_from(record.number.wrapping_sub(1)).unwrap_or(usize::MAX);
-        if let Some(is_listed) = self.is_listed.get_mut(index) {
-            *is_listed = true;
-        }
-        let is_skipped = matches!(found, Match::Done | Match::Inherited(_));
-        if !is_skipped || !self.sample.takes_next() {
+    }
+
+    fn check_skipped(&mut self, record: &ListRecord) {
+        if !self.skipped.takes(record.number) {
             return;
         }
-        let (job, position) = match (found, self.done_by.get(&record.number).copied()) {
-            (Match::Inherited(job), _) | (_, Some(job)) => (job as usize, None),
-            _ => (self.continued, Some(record.number)),
+
+        let mut files = Vec::new();
+        for file in self.files.named_by(&record.body) {
+            let name = NameHash::of(&file);
+            let Some(earlier) = self.fingerprints.get(name) else {
+                // The input has succeeded in an earlier release, or in a run that had no list.
+                self.fingerprints.set(name, self.files.fingerprint(&file));
+                continue;
+            };
+
+            let has_changed = match self.changed_before_run.get(&name) {
+                Some(has_changed) => *has_changed,
+                None => self.files.fingerprint(&file).differs_from(earlier),
+            };
+            if has_changed {
+                files.push(file);
+            }
+        }
+
+        if let Some(file) = files.first() {
+            let is_name =
+                file.as_os_str().as_bytes() == record.body && !record.body.contains(&b'\n');
+            self.changed.push(ChangedInput { files, is_name });
+        }
+    }
+
+    fn await_success(&mut self, record: &ListRecord) {
+        if !self.started.takes(record.number) {
+            return;
+        }
+
+        // A skipped input further down the list may name the same file, which this input's command may edit by then.
+        let files = self.files.named_by(&record.body);
+        for file in &files {
+            let name = NameHash::of(file);
+            if let Some(earlier) = self.fingerprints.get(name) {
+                let compare = || self.files.fingerprint(file).differs_from(earlier);
+                self.changed_before_run.entry(name).or_insert_with(compare);
+            }
+        }
+
+        self.unfinished.insert(record.number, files);
+    }
+
+    /// Stores the fingerprints of the files of the input at `position`, as its command has left them.
+    pub fn on_success(&mut self, position: u64) {
+        let Some(files) = self.unfinished.remove(&position) else {
+            return;
         };
-        let mut files = self.files(&record.body).into_iter();
-        let changed = files.find(|file| self.has_changed(file, job, position));
-        self.changed.extend(changed);
+
+        let entry = |file: &PathBuf| (NameHash::of(file), self.files.fingerprint(file));
+        self.fingerprints.append(files.iter().map(entry));
     }
 
+    /// Reports the changed files that were found since the last call, and renews their fingerprints.
     pub fn warn(&mut self, report: &Report) {
-        let changed = std::mem::take(&mut self.changed);
-        let Sample {
-            skipped, checked, ..
-        } = self.sample;
-        if !changed.is_empty() {
-            report.warn_always(&format!(
-                "skipping {}{} whose file is new or has changed since the previous call: {}; \
-                 to redo such an input, run the command on it in a new job, without --resume",
-                if checked < skipped { "at least " } else { "" },
-                counted(changed.len() as u64, "input"),
-                self.describe(&changed),
-            ));
-        } else if checked < skipped {
-            report.detail(&format!(
-                "only {checked} of the {skipped} skipped inputs were checked for changed files"
-            ));
+        let changed = mem::take(&mut self.changed);
+        let Sample { seen, taken } = self.skipped;
+        if changed.is_empty() {
+            if taken < seen {
+                report.detail(&format!(
+                    "only {taken} of the {seen} skipped inputs were checked for changed files"
+                ));
+            }
+            return;
+        }
+
+        report.warn_always(&format!(
+            "skipping {}{} whose file is new or has changed: {}",
+            if taken < seen { "at least " } else { "" },
+            counted(changed.len() as u64, "input"),
+            self.remedy.describe(&changed),
+        ));
+
+        for file in changed.iter().flat_map(|input| &input.files) {
+            let fingerprint = self.files.fingerprint(file).reported();
+            self.fingerprints.set(NameHash::of(file), fingerprint);
         }
     }
 
-    /// Formats the first `files` for the warning. If there are more, writes all their names to the listing file.
-    fn describe(&self, files: &[PathBuf]) -> String {
-        let names: Vec<_> = files.iter().map(|it| it.as_os_str().as_bytes()).collect();
-        let shown = names
-            .iter()
-            .take(MAX_NAMED)
-            .map(|name| format!("`{}`", line(name)));
-        let shown = shown.collect::<Vec<_>>().join(", ");
-        if names.len() <= MAX_NAMED {
-            return shown;
-        }
-        let content = [names.join(&b'\n'), vec![b'\n']].concat();
-        match self
-            .listing
-            .as_ref()
-            .filter(|path| write_private(path, &content))
-        {
-            Some(path) => format!(
-                "{shown} and the others in {}",
-                quoted(path.as_os_str().as_bytes())
-            ),
-            None => format!("{shown} and others"),
-        }
+    pub fn save(&mut self, job: &Job) {
+        self.fingerprints.save(job);
     }
+}
 
-    /// Stores which directories and inputs this run has seen, so that the next run of `job` can detect changed files.
-    pub fn remember(&self, job: &Job) {
-        let previous = self
-            .previous_calls
-            .get(self.continued)
-            .and_then(Option::as_ref);
-        let earlier = previous.map(|it| it.seen.clone()).unwrap_or_default();
-        let (directories, has_moved) = self.directories.after(&earlier);
-        let seen = Seen::after_call(directories, previous, &self.is_listed, has_moved);
-        if seen != earlier {
-            seen.save(job);
+impl InputFiles {
+    fn new(line: &Record) -> Self {
+        let base = match line.workdir() {
+            None => Some(".".into()),
+            workdir => workdir.filter(|workdir| workdir.is_absolute()),
+        };
+
+        let work = line.work();
+        let command = work.command_args();
+        Self {
+            base,
+            has_groups: line.source.as_ref().and_then(Source::group).is_some(),
+            has_hosts: work.has_hosts(),
+            syntax: command.map_or(Syntax::Standard, |command| command.input_syntax()),
         }
     }
 
     /// Returns the files that an input or one of its columns may name.
-    fn files(&self, body: &[u8]) -> Vec<PathBuf> {
-        let (terminator, files) = (
-            body.last().filter(|_| self.has_groups),
-            RefCell::new(Vec::new()),
-        );
-        let add = |name: &[u8]| {
+    fn named_by(&self, body: &[u8]) -> Vec<PathBuf> {
+        if self.base.is_none() {
+            return Vec::new();
+        }
+
+        let files = RefCell::new(Vec::new());
+        let add_until_full = |name: &[u8]| {
             let mut files = files.borrow_mut();
-            files.push(PathBuf::from(OsStr::from_bytes(name)));
+            if name
+                .split(|byte| *byte == b'/')
+                .all(|part| part.len() <= MAX_COMPONENT)
+            {
+                files.push(PathBuf::from(OsStr::from_bytes(name)));
+            }
             files.len() >= MAX_NAMES_PER_INPUT
         };
-        let mut lines = body.split(|byte| Some(byte) == terminator);
-        lines.any(|line| self.syntax.any_path(line, add));
+
+        let terminator = if self.has_groups { body.last() } else { None };
+        for line in body.split(|byte| Some(byte) == terminator) {
+            if self.syntax.any_path(line, add_until_full) {
+                break;
+            }
+        }
         files.into_inner()
     }
 
-    fn has_changed(&mut self, file: &Path, job: usize, position: Option<u64>) -> bool {
-        let (Some(base), Some(Some(previous))) = (&self.base, self.previous_calls.get(job)) else {
-            return false;
+    fn fingerprint(&self, file: &Path) -> Fingerprint {
+        let path = self.base.as_deref().unwrap_or(Path::new("")).join(file);
+        let metadata = match path.metadata() {
+            // A command on another host may just have edited the file. NFS refreshes its cache when a file is opened.
+            Ok(cached) if self.has_hosts && cached.is_file() => {
+                File::open(&path).map_or(Ok(cached), |file| file.metadata())
+            }
+            metadata => metadata,
         };
-        let path = base.join(file);
-        let Ok(own) = path.symlink_metadata() else {
-            return false;
+        Fingerprint::of(metadata)
+    }
+}
+
+impl Remedy {
+    fn new(line: &Record, job: &Job, broker: &Broker) -> Self {
+        // The list of the new job has one name per line, however this call's list is separated.
+        let mut options = line.typed_options();
+        options.retain(|word| !Name::Null.matches(&word.to_option()));
+        options.push(Word::Text("--".to_owned()));
+
+        Self {
+            new_job: format!(
+                "{} {} {}",
+                broker.hint("run"),
+                display(&options),
+                display(&line.command)
+            ),
+            has_output: line.output().is_some(),
+            listing: job.file(LISTING),
+        }
+    }
+
+    /// Names a file of each `changed` input, and says how to redo those inputs.
+    fn describe(&self, changed: &[ChangedInput]) -> String {
+        let files = changed.iter().filter_map(|input| input.files.first());
+        let files: Vec<&Path> = files.map(PathBuf::as_path).collect();
+        let (names, list) = self.name_files(&files);
+
+        let advice = if self.has_output {
+            "--output remakes the file of such an input only without --resume and -q"
+        } else {
+            "to redo such an input, run the command on it in a new job, without --resume and -q"
         };
-        let target = own.is_symlink().then(|| path.metadata().ok()).flatten();
-        let mut times = [Some(own), target]
-            .into_iter()
-            .flatten()
-            .filter_map(|it| change_time(&it));
-        times.any(|time| time > previous.listed_at(position))
-            || self.directories.has_changed(file, &previous.seen)
+        match list {
+            Some(list) if changed.iter().all(|input| input.is_name) => {
+                format!(
+                    "{names}; {advice}: {} {list}{}",
+                    self.new_job,
+                    current_redirection()
+                )
+            }
+            _ => format!("{names}; {advice}"),
+        }
+    }
+
+    /// Returns `files` as a text for the warning, and as a list for a command line. If there are too many, both refer
+    /// to the listing, and there is no list if the listing cannot be written.
+    fn name_files(&self, files: &[&Path]) -> (String, Option<String>) {
+        let first = files.iter().take(MAX_NAMED);
+        let names: Vec<_> = first
+            .map(|file| format!("`{}`", line(file.as_os_str().as_bytes())))
+            .collect();
+        let names = names.join(", ");
+
+        if files.len() <= MAX_NAMED {
+            let words: Vec<Word> = files.iter().copied().map(Word::from).collect();
+            return (names, Some(format!("::: {}", display(&words))));
+        }
+        if self.write_listing(files).is_err() {
+            return (format!("{names} and others"), None);
+        }
+
+        let listing = display(&[self.listing.as_path().into()]);
+        (
+            format!("{names} and the others in {listing}"),
+            Some(format!(":::: {listing}")),
+        )
+    }
+
+    fn write_listing(&self, files: &[&Path]) -> io::Result<()> {
+        let mut content = Vec::new();
+        for file in files {
+            content.extend_from_slice(file.as_os_str().as_bytes());
+            content.push(b'\n');
+        }
+
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        options.open(&self.listing)?.write_all(&content)
     }
 }
 
 impl Sample {
-    fn takes_next(&mut self) -> bool {
-        self.skipped += 1;
-        if self.skipped < self.next {
-            return false;
-        }
-        self.checked += 1;
-        let doublings = (self.checked + 1)
-            .saturating_sub(FULLY_CHECKED)
-            .div_ceil(CHECKS_PER_STEP);
-        self.next = self.skipped + (1 << doublings.min(32));
-        true
-    }
-}
+    /// Whether the input at `position` in the job belongs to the sample. Going by the position lets each call choose
+    /// nearly the same inputs, even if the list has shifted.
+    fn takes(&mut self, position: u64) -> bool {
+        let beyond = (self.taken + 1).saturating_sub(FULLY_CHECKED);
+        let is_taken = u64::from(position.trailing_zeros()) >= beyond.div_ceil(CHECKS_PER_STEP);
 
-/// Returns when a file was last created, moved or modified. This uses the ctime, because a copy can preserve the
-/// modification time. For a directory, returns the creation time, because its ctime changes whenever an entry does.
-fn change_time(metadata: &Metadata) -> Option<SystemTime> {
-    if metadata.is_dir() {
-        return metadata.created().ok();
+        self.seen += 1;
+        self.taken += u64::from(is_taken);
+        is_taken
     }
-    let seconds = metadata.ctime().try_into().ok()?;
-    let changed = UNIX_EPOCH.checked_add(Duration::new(
-        seconds,
-        metadata.ctime_nsec().try_into().ok()?,
-    ));
-    // Creating a hard link, as some backups do, changes the ctime. So a file with several links counts as changed only
-    // if its modification or creation time is recent too.
-    if metadata.nlink() > 1 {
-        return changed.min(metadata.modified().ok().max(metadata.created().ok()));
-    }
-    changed.filter(|_| metadata.is_file() || metadata.is_symlink())
 }
 
 #[cfg(test)]
@@ -267,7 +366,9 @@ mod tests {
     #[test]
     fn a_long_list_is_checked_to_its_end_at_a_bounded_cost() {
         let mut sample = Sample::default();
-        let checked: Vec<_> = (1..=10_000_000).filter(|_| sample.takes_next()).collect();
+        let checked: Vec<_> = (1..=10_000_000)
+            .filter(|position| sample.takes(*position))
+            .collect();
         assert!(checked.iter().copied().take(20_000).eq(1..=20_000));
         assert!(checked.len() < 35_000 && checked.last() > Some(&9_990_000));
     }

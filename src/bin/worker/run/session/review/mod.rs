@@ -2,16 +2,16 @@
 //!
 //! - `repeats` notices an input that is about to run although a similar job has done it, in any of its
 //!   `spellings`.
-//! - `changes` notices a skipped input whose file is new, by comparing the file and its `directories` with what
-//!   the `previous` calls have seen.
+//! - `changes` notices a skipped input whose file is new or has changed, by the `fingerprints` that it has taken after
+//!   each success.
 
 mod changes;
-mod directories;
-mod previous;
+mod fingerprints;
 mod repeats;
 mod spellings;
 
 pub use changes::Changes;
+pub use fingerprints::Fingerprints;
 pub use repeats::{Explanation, Repeats};
 pub use spellings::Spellings;
 
@@ -23,7 +23,7 @@ use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
 /// The checks that warn if an input runs again although it was done, or is skipped although its file has changed.
-/// Clones share their state, and the thread that reads the input list has a clone.
+/// Clones share their state, and both the thread that reads the input list and the ledger's sink have a clone.
 #[derive(Clone)]
 pub struct Review(Arc<Mutex<State>>);
 
@@ -54,6 +54,15 @@ impl Review {
         }
     }
 
+    /// Prepares `job` for the fingerprints of this run. Call this before any input runs.
+    pub fn begin(&self, job: &Job) {
+        self.state().changes.save(job);
+    }
+
+    pub fn on_success(&self, position: u64) {
+        self.state().changes.on_success(position);
+    }
+
     /// Warns about inputs that `--resume` has skipped although their files have changed. Each call reports only the
     /// inputs that were found since the previous call.
     pub fn warn_about_changes(&self) {
@@ -65,7 +74,7 @@ impl Review {
     /// when the input list has ended or has been abandoned.
     pub fn finish(&self, job: &Job) {
         self.warn_about_changes();
-        self.state().changes.remember(job);
+        self.state().changes.save(job);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -1,0 +1,164 @@
+//! The fingerprints that a job keeps of the files that its successful inputs name. `docs/formats.md` describes their
+//! file. Only warnings depend on it, so errors are ignored and the file is never synced.
+//!
+//! A fingerprint belongs to a file name, not to an input. If the commands of several inputs write to one file that they
+//! all name, the last success therefore renews the fingerprint for all of them.
+
+use crate::run::job::ledger::matching::digest_of;
+use crate::run::job::store::Job;
+use std::collections::HashMap;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+const FILE: &str = "fingerprints";
+
+/// The size in bytes of an entry in the file: a [`NameHash`] and a [`Fingerprint`].
+const ENTRY_SIZE: usize = 16;
+
+/// The hash of a file's name, as an input spells it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct NameHash(u64);
+
+/// A digest of a file's size and modification time. Unlike the inode and its times, these survive `chmod`, `cp -a` and
+/// the first write in a container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fingerprint(u64);
+
+#[derive(Default)]
+pub struct Fingerprints {
+    known: HashMap<NameHash, Fingerprint>,
+    /// Whether the job's file has all of `known`, and nothing else.
+    is_saved: bool,
+    /// The job's file, once `save` has opened it.
+    file: Option<File>,
+}
+
+impl NameHash {
+    pub fn of(name: &Path) -> Self {
+        Self(short_hash(name.as_os_str().as_bytes()))
+    }
+}
+
+impl Fingerprint {
+    const ABSENT: Self = Self(0);
+
+    /// Anything but a regular file. The time of a directory changes with each file that is written into it.
+    const NO_REGULAR_FILE: Self = Self(2);
+
+    /// The bit that marks a fingerprint which was taken for a warning, and not after a success.
+    const REPORTED: u64 = 1;
+
+    pub fn of(metadata: io::Result<Metadata>) -> Self {
+        let Ok(metadata) = metadata else {
+            return Self::ABSENT;
+        };
+        if !metadata.is_file() {
+            return Self::NO_REGULAR_FILE;
+        }
+
+        let fields = [
+            metadata.len().to_le_bytes(),
+            metadata.mtime().to_le_bytes(),
+            metadata.mtime_nsec().to_le_bytes(),
+        ];
+        Self(short_hash(fields.as_flattened()) & !Self::REPORTED)
+    }
+
+    pub fn reported(self) -> Self {
+        Self(self.0 | Self::REPORTED)
+    }
+
+    /// Whether the file is new or has changed since it had the `earlier` fingerprint. A file that is gone has not.
+    pub fn differs_from(self, earlier: Self) -> bool {
+        self != Self::ABSENT && self.reported() != earlier.reported()
+    }
+}
+
+impl Fingerprints {
+    /// Reads the fingerprints of `jobs`, which must be sorted latest first. The latest job that knows a file decides.
+    pub fn load(jobs: &[&Job]) -> Self {
+        let mut fingerprints = Self {
+            is_saved: jobs.len() == 1,
+            ..Self::default()
+        };
+        for job in jobs.iter().rev() {
+            let bytes = fs::read(job.file(FILE)).unwrap_or_default();
+            fingerprints.known.extend(decode(&bytes));
+        }
+        fingerprints
+    }
+
+    pub fn get(&self, name: NameHash) -> Option<Fingerprint> {
+        self.known.get(&name).copied()
+    }
+
+    /// Sets the fingerprint of a file. The next `save` stores it.
+    pub fn set(&mut self, name: NameHash, fingerprint: Fingerprint) {
+        self.known.insert(name, fingerprint);
+        self.is_saved = false;
+    }
+
+    /// Sets the fingerprints of some files, and stores them at once.
+    pub fn append(&mut self, entries: impl Iterator<Item = (NameHash, Fingerprint)>) {
+        let mut bytes = Vec::new();
+        for (name, fingerprint) in entries {
+            if self.known.insert(name, fingerprint) != Some(fingerprint) {
+                bytes.extend(encode(name, fingerprint));
+            }
+        }
+
+        // After a partial write, further entries would be out of step.
+        if let Some(mut file) = self.file.take() {
+            self.file = file.write_all(&bytes).ok().map(|()| file);
+        }
+    }
+
+    /// Brings the file of `job` up to date, and keeps it open for `append`. The caller must hold the job's lock.
+    pub fn save(&mut self, job: &Job) {
+        self.file = self.write(&job.file(FILE)).ok();
+        self.is_saved = self.file.is_some();
+    }
+
+    fn write(&self, path: &Path) -> io::Result<File> {
+        let mut options = File::options();
+        let mut file = options.append(true).create(true).mode(0o600).open(path)?;
+        if self.is_saved && file.metadata()?.len() % ENTRY_SIZE as u64 == 0 {
+            return Ok(file);
+        }
+
+        let entries = self.known.iter();
+        let bytes: Vec<u8> = entries
+            .flat_map(|(name, fingerprint)| encode(*name, *fingerprint))
+            .collect();
+        file.set_len(0)?;
+        file.write_all(&bytes)?;
+        Ok(file)
+    }
+}
+
+fn encode(name: NameHash, fingerprint: Fingerprint) -> impl Iterator<Item = u8> {
+    [name.0, fingerprint.0]
+        .into_iter()
+        .flat_map(u64::to_le_bytes)
+}
+
+fn decode(bytes: &[u8]) -> impl Iterator<Item = (NameHash, Fingerprint)> {
+    bytes.chunks_exact(ENTRY_SIZE).map(|entry| {
+        let (name, fingerprint) = entry.split_at(ENTRY_SIZE / 2);
+        (
+            NameHash(first_number(name)),
+            Fingerprint(first_number(fingerprint)),
+        )
+    })
+}
+
+fn short_hash(bytes: &[u8]) -> u64 {
+    first_number(&digest_of(bytes))
+}
+
+fn first_number(bytes: &[u8]) -> u64 {
+    u64::from_le_bytes(bytes.first_chunk().copied().unwrap_or_default())
+}
