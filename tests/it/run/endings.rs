@@ -296,8 +296,8 @@ fn a_name_that_was_taken_for_the_program_gets_the_line_with_q() {
     existing.expect(0).says("--resume -q true ./import {}");
     for meant in [
         "true ./import {} ::: b",
-        "-- true ./import x ::: a",
-        "nice ./import ::: a",
+        "-- true ./import x ::: c",
+        "nice ./import ::: d",
     ] {
         let quiet = user.worker(&format!("run --quiet --resume {meant}"));
         assert_eq!(quiet.expect(0).stderr, "", "{meant}");

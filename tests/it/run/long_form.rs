@@ -233,16 +233,16 @@ fn a_file_that_the_next_call_would_empty_is_pointed_out() {
     emptied.says("out has been emptied, so the output of 2 finished inputs is gone");
     for line in [
         "echo ::: d >> out",
-        "echo 1 ::: a >> new",
+        "echo 1 ::: x >> new",
         "true ::: a > none",
         "true ::: a b > none",
     ] {
         assert_eq!(run(line).stderr, "", "{line}");
     }
-    run("echo 2 ::: a > log 2>&1");
+    run("echo 2 ::: y > log 2>&1");
     assert_eq!(
         (&*user.read("out"), &*user.read("log")),
-        ("c\nd\n", "2 a\n")
+        ("c\nd\n", "2 y\n")
     );
 }
 

@@ -251,6 +251,24 @@ fn a_call_says_what_it_repeats_and_how_to_avoid_that() {
 }
 
 #[test]
+fn a_line_with_one_more_argument_says_once_that_it_repeats() {
+    let user = User::new();
+    user.silently("call echo {} monday ::: a");
+    let name = user.latest_name();
+
+    let edited = "call echo {} monday again ::: a";
+    assert_eq!(
+        user.warned(edited, &format!("add -q {name}")),
+        "a monday again"
+    );
+    assert_eq!(user.silently(&format!("{edited} b")), "b monday again");
+
+    assert_eq!(user.silently("call echo {} tuesday ::: a"), "a tuesday");
+    let named = format!("call -q {} echo {{}} ::: a", env::unique("named"));
+    assert_eq!(user.silently(&named), "a");
+}
+
+#[test]
 fn the_same_inputs_in_a_new_temporary_directory_are_no_repeat() {
     let script =
         "for n in 1 2; do mkdir tmp$n; (cd tmp$n; call echo ::: a); rmdir tmp$n; pause; done";

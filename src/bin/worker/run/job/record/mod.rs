@@ -18,7 +18,7 @@ use environment::Needs;
 use place::{Place, Relation};
 use serde::{Deserialize, Serialize};
 use source::Source;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use word::Word;
@@ -266,6 +266,18 @@ impl Record {
         }
     }
 
+    /// Whether `line` only adds words to this job's command, or only removes words. A command in which a word differs,
+    /// such as a date or a destination, is likely meant as other work.
+    pub fn is_edited_by(&self, line: &Self) -> bool {
+        if self.output() != line.output() || self.workdir() != line.workdir() {
+            return false;
+        }
+
+        let own = as_one_word(&self.command);
+        let other = as_one_word(&line.command);
+        has_more_words(&own, &other) || has_more_words(&other, &own)
+    }
+
     /// Returns the options that say how the command gets an input.
     pub fn format(&self) -> Vec<Word> {
         let work = self.work();
@@ -321,6 +333,20 @@ impl Record {
 fn as_one_word(command: &[Word]) -> OsString {
     let words: Vec<_> = command.iter().map(Word::to_os_string).collect();
     words.join(" ".as_ref())
+}
+
+/// Whether `long` has all the words of `short` in their order, and further words.
+fn has_more_words(long: &OsStr, short: &OsStr) -> bool {
+    let long = long.to_string_lossy();
+    let short = short.to_string_lossy();
+    if long.split_whitespace().count() <= short.split_whitespace().count() {
+        return false;
+    }
+
+    let mut rest = long.split_whitespace();
+    short
+        .split_whitespace()
+        .all(|word| rest.any(|other| other == word))
 }
 
 /// Whether a worker has started this process, directly or not. A worker sets `WORKER_SLOT` for every command.

@@ -48,6 +48,8 @@ pub struct JobFacts {
     /// Whether the job belongs to the current working directory.
     pub is_here: bool,
     pub has_same_command: bool,
+    /// Whether `--resume COMMAND` has run the job, and this command line only adds or removes words of its command.
+    pub is_edited: bool,
     pub memory: Memory,
     pub has_ended: bool,
     pub is_running: bool,
@@ -98,6 +100,8 @@ pub enum Similarity {
     OtherReading,
     SameDirectory,
     Moved,
+    /// The job's command has a few words more or less.
+    Edited,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,9 +167,17 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
 
     let is_open = |job: &JobFacts| !job.has_ended && !job.is_running;
     let obsolete = obsolete.map(|index| (index, Similarity::EarlierRelease));
+    // Only a new job is compared with an edited command, so two steps of one script do not warn every night.
+    let edited = facts.find(|job| job.is_here && job.is_edited);
+    let edited = edited.map(|index| (index, Similarity::Edited));
+
     Ok(Action::Start {
         unfinished: facts.find(|job| job.is_here && is_open(job) && job.memory == Memory::Digests),
-        similar: obsolete.into_iter().chain(of_other_lines(facts)).collect(),
+        similar: obsolete
+            .into_iter()
+            .chain(of_other_lines(facts))
+            .chain(edited)
+            .collect(),
     })
 }
 

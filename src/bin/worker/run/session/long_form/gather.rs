@@ -190,6 +190,7 @@ fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Pa
         holds_output: false,
         is_here: record.belongs_to(&call.line.directory()),
         has_same_command: record.command == call.line.command,
+        is_edited: record.keeps_ledger && record.is_edited_by(&call.line),
         memory: match record.source {
             None => Memory::EarlierRelease,
             Some(_) if job.has_digests() => Memory::Digests,

@@ -95,6 +95,10 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
         Similarity::SameDirectory => Some(format!(
             "job {name} has reached this directory through a link or with --workdir; {advice} {add_name}"
         )),
+        Similarity::Edited => Some(format!(
+            "job {name} has nearly the same command ({}); {advice} {add_name}",
+            display(&job.record.command)
+        )),
         Similarity::Moved => Some(format!(
             "job {name} has run the same command in {}; if that directory has moved here, interrupt this run and {add_name}",
             job.record.commands_place().latest().display()
@@ -106,7 +110,7 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
         Similarity::Moved => "inputs are compared as text, and the directory seems to have moved; \
             to skip finished inputs, interrupt this run and remove them from the list"
             .to_owned(),
-        Similarity::OtherReading | Similarity::SameDirectory => {
+        Similarity::OtherReading | Similarity::SameDirectory | Similarity::Edited => {
             format!("{respell}, and {add_name}")
         }
         _ => respell,

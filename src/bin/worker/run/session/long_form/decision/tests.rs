@@ -39,6 +39,7 @@ fn job((description, started_ms): (&str, u64)) -> JobFacts {
             "groups" => job.group = Some(2),
             "joblog" => job.owns_joblog = true,
             "other-command" => (job.kinship, job.has_same_command) = (None, false),
+            "edited" => job.is_edited = true,
             "not-named" => job.kinship = None,
             "-0" => job.kinship = Some(Kinship::OtherReading),
             "elsewhere" => (job.kinship, job.is_here) = (None, false),
@@ -62,6 +63,9 @@ fn a_new_job_knows_what_it_may_repeat() {
         ("", "other-command", Some(0), &[]),
         ("", "other-command running", None, &[]),
         ("named", "not-named", None, &[]),
+        ("", "other-command edited ended", None, &[(0, Edited)]),
+        ("", "elsewhere edited ended", None, &[]),
+        ("named", "other-command edited ended", None, &[]),
     ] {
         let similar = similar.to_vec();
         let expected = Action::Start {
@@ -136,6 +140,7 @@ fn a_continued_job_knows_what_it_may_repeat() {
         ("ended", &[Spelling][..]),
         ("30; 30", &[Spelling, StartedOver]),
         ("cut-short 1; ended 20", &[Spelling, StartedOver]),
+        ("ended; other-command edited ended", &[Spelling]),
         ("held 5; held 2", &[Spelling, HeldOutput]),
         (
             "ended; -0; moved; elsewhere",
