@@ -269,6 +269,43 @@ fn a_line_with_one_more_argument_says_once_that_it_repeats() {
 }
 
 #[test]
+fn another_value_of_a_variable_is_reported_once_and_not_stored() {
+    let user = User::new();
+    let call = |values: &str| format!("export {values}; call 'echo {{}} $PLACE $API_TOKEN' ::: a");
+    assert_eq!(
+        user.silently(&call("PLACE=eastern API_TOKEN=1")),
+        "a eastern 1"
+    );
+    user.silently(&call("PLACE=eastern API_TOKEN=2"));
+
+    user.warned(
+        &call("PLACE=western API_TOKEN=3"),
+        "another value of $PLACE;",
+    );
+    user.silently(&call("PLACE=eastern API_TOKEN=4"));
+    user.silently(&call("PLACE=western API_TOKEN=5"));
+    user.bash("grep -r western ../state").expect(1);
+
+    let name = env::unique("named");
+    user.silently(&format!(
+        "export PLACE; for PLACE in 1 2; do call -q {name} 'echo {{}} $PLACE' ::: a; done"
+    ));
+}
+
+#[test]
+fn a_trial_without_resume_is_told_once_that_older_results_count() {
+    let user = User::new();
+    let night = "worker run --quiet echo ::: a; call echo ::: a b c";
+    assert_eq!(user.silently(night), "a b c");
+    assert_eq!(user.warned(night, "to start over"), "a");
+    assert_eq!(user.silently(night), "a");
+
+    // A whole run without `--resume` leaves no older result to use.
+    let whole = "call echo x ::: d e; worker run --quiet echo x ::: d e; call echo x ::: d e";
+    user.silently(whole);
+}
+
+#[test]
 fn the_same_inputs_in_a_new_temporary_directory_are_no_repeat() {
     let script =
         "for n in 1 2; do mkdir tmp$n; (cd tmp$n; call echo ::: a); rmdir tmp$n; pause; done";

@@ -115,6 +115,11 @@ impl Feed {
         self.inputs_before
     }
 
+    /// Returns how many finished inputs [`Self::read_ahead`] has left out.
+    pub fn skipped(&self) -> u64 {
+        self.matcher.removed_count()
+    }
+
     pub fn is_typed(&self) -> bool {
         self.list.is_typed()
     }

@@ -223,6 +223,11 @@ impl Matcher {
         mem::take(&mut self.new)
     }
 
+    /// Returns how many records were removed since the last call of `take_removed`.
+    pub fn removed_count(&self) -> u64 {
+        self.removed.count
+    }
+
     /// Returns a summary of the records that were removed since the last call.
     pub fn take_removed(&mut self) -> Removed {
         mem::take(&mut self.removed)

@@ -38,6 +38,8 @@ pub struct Verdicts {
     pub entries: Vec<Entry>,
     /// The digests of inputs that another job has done and that the resumed job does not have.
     pub inherited: Vec<Digest>,
+    /// Whether the latest job has done an input that an older job had done already.
+    pub has_latest_repeated: bool,
 }
 
 impl Merger {
@@ -51,13 +53,16 @@ impl Merger {
     ) {
         let mut added = Vec::new();
         for input in self.occurrences(digests, ledger, is_continued) {
-            match self.inputs.binary_search_by_key(&input.key(), Input::key) {
-                Ok(index) if is_continued => {
-                    self.inputs[index].is_own = true;
-                    self.verdicts.overrule(&input, &self.inputs[index]);
-                }
-                Ok(_) => {}
-                Err(_) => added.push(input),
+            let Ok(index) = self.inputs.binary_search_by_key(&input.key(), Input::key) else {
+                added.push(input);
+                continue;
+            };
+
+            let newer = &mut self.inputs[index];
+            self.verdicts.has_latest_repeated |= newer.job == 0 && newer.is_done && input.is_done;
+            if is_continued {
+                newer.is_own = true;
+                self.verdicts.overrule(&input, newer);
             }
         }
 

@@ -1,21 +1,31 @@
-//! The variables and functions that a job's command takes from the environment. Only their names are recorded.
+//! The variables and functions that a job's command takes from the environment. Their values are not recorded.
 
 use crate::consumer::exported_function;
+use crate::run::job::ledger::matching::digest_of;
 use crate::run::line::command::functions_in;
 use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use crate::template::is_shell;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use work_queue::base::{Fault, Kind};
 use work_queue::queues::QueueName;
+
+/// The parts of a variable's name that suggest a secret. Nothing is derived from the value of such a variable.
+const SECRET_NAMES: [&str; 7] = ["AUTH", "CRED", "KEY", "PASS", "PWD", "SECRET", "TOKEN"];
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Needs {
     variables: BTreeSet<String>,
     functions: BTreeSet<String>,
+    /// A checksum of each variable's value. Sixteen bits show a change, but fit far too many values to reveal one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    checksums: BTreeMap<String, u16>,
+    /// The variables whose change a warning has reported. A date, for example, changes with every call.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub reported: BTreeSet<String>,
 }
 
 impl Needs {
@@ -49,10 +59,30 @@ impl Needs {
             env::var_os(name).is_some() && is_passed(name) && !is_own
         });
 
+        let checksums = variables
+            .iter()
+            .filter_map(|name| Some((name.clone(), checksum(name)?)));
         Self {
+            checksums: checksums.collect(),
             variables,
             functions: functions.into_keys().collect(),
+            reported: BTreeSet::new(),
         }
+    }
+
+    /// Returns the variables that had another value in the `earlier` call, and that no warning has reported.
+    pub fn changed_since(&self, earlier: &Self) -> Vec<String> {
+        let mut changed = Vec::new();
+        for (name, checksum) in &self.checksums {
+            let differs = earlier
+                .checksums
+                .get(name)
+                .is_some_and(|old| old != checksum);
+            if differs && !earlier.reported.contains(name) {
+                changed.push(name.clone());
+            }
+        }
+        changed
     }
 
     /// Fails if the environment lacks a variable or function that the command of `job` needs.
@@ -82,6 +112,17 @@ impl Needs {
             "the variable {name}, which is not set now; export it, or set it to nothing with `{name}=`"
         ))
     }
+}
+
+/// Returns a checksum of the value of the variable `name`, unless the name suggests a secret.
+fn checksum(name: &str) -> Option<u16> {
+    let upper_case = name.to_ascii_uppercase();
+    if SECRET_NAMES.iter().any(|part| upper_case.contains(part)) {
+        return None;
+    }
+
+    let [low, high, ..] = digest_of(env::var_os(name)?.as_encoded_bytes());
+    Some(u16::from_le_bytes([low, high]))
 }
 
 /// Returns the variable names after `$` and `${` in `text`, except where the text handles an unset variable, as in

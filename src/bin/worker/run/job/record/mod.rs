@@ -84,6 +84,9 @@ pub struct Record {
     /// so, a suggested `--resume` command must not name this job with `-q`, because a named job ignores other jobs.
     #[serde(default)]
     pub consults_others: bool,
+    /// Whether a warning has said that this command line skips the inputs of jobs from before a run without `--resume`.
+    #[serde(default)]
+    pub has_reported_older_jobs: bool,
     /// A time in milliseconds since 1970. When this job is resumed, the successes of jobs with the same command line
     /// that started before this time are ignored. Read it through [`Self::hides_before`].
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -56,6 +56,7 @@ impl Call<'_> {
             repeats.warn_before_any_work(messages::damaged_ledger(&job, count));
         }
 
+        let list = gathered.take_list(&self, report)?;
         let jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
         let continued = consulted.iter().position(|job| *job == index).unwrap_or(0);
         let verdicts = merge(&jobs, continued, &ledger)?;
@@ -68,9 +69,7 @@ impl Call<'_> {
         let changes = Changes::since(Fingerprints::load(&jobs), &self.line, &job, self.broker);
         let review = Review::new(repeats, changes, report);
 
-        let mut feed = gathered
-            .take_list(&self, report)?
-            .into_feed(matcher, review);
+        let mut feed = list.into_feed(matcher, review);
         let Some(lock) = lock else {
             return print_commands(&self.plan, feed.into_work(&ledger, report));
         };
@@ -92,6 +91,9 @@ impl Call<'_> {
         }
 
         self.check_line(&job, step, report)?;
+        self.check_variables(&job, feed.skipped(), report);
+        self.check_older_jobs(&jobs, verdicts.has_latest_repeated, feed.skipped(), report);
+
         let later = LaterList {
             job,
             lock,

@@ -156,6 +156,26 @@ pub fn earlier_doubt(job: &Job) -> String {
     format!("job {}: {DOUBTFUL}", job.name)
 }
 
+/// Returns the warning that `job` has done the skipped inputs with other values of these `variables`.
+pub fn other_values(job: &Job, variables: &[String]) -> String {
+    format!(
+        "skipping inputs that job {} has done with another value of ${}; if the inputs must run for each value, give \
+         each value its own job with -q NAME; later calls do not repeat this warning",
+        job.name,
+        variables.join(" and $")
+    )
+}
+
+/// Returns the warning that the results of older jobs count, although `latest` was started without `--resume`.
+pub fn older_jobs(latest: &Job) -> String {
+    format!(
+        "skipping inputs that succeeded before job {}, which ran this command without --resume; to start over, run \
+         the whole list without --resume, or give both calls a new job name with -q NAME; later calls do not repeat \
+         this warning",
+        latest.name
+    )
+}
+
 /// Returns the note that a new job starts, for a user who may have meant to correct the command of `job`.
 pub fn may_correct(job: &Job) -> String {
     format!(

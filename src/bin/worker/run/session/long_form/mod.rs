@@ -2,7 +2,8 @@
 //!
 //! `gather` collects the facts about the stored jobs, and `decision` chooses the action without I/O. This module starts
 //! a new job, and `continuation` continues an existing job. `messages` has the text for each decision, and `line`
-//! completes a command line that names its job. `first_word` detects a job name that was read as the command.
+//! completes a command line that names its job. `first_word` detects a job name that was read as the command, and
+//! `skips` warns about skipped inputs that the line may have been meant to run.
 
 mod continuation;
 mod decision;
@@ -10,6 +11,7 @@ mod first_word;
 mod gather;
 mod line;
 mod messages;
+mod skips;
 
 use super::feed::Content;
 use super::review::{Changes, Repeats, Review, Spellings};

@@ -95,6 +95,12 @@ impl Fingerprints {
         self.known.get(&name).copied()
     }
 
+    /// Whether any file has changed between the `earlier` fingerprints and these, or was reported as changed there.
+    pub fn has_changes_since(&self, earlier: &Self) -> bool {
+        let mut known = self.known.iter();
+        known.any(|(name, fingerprint)| earlier.get(*name).is_some_and(|old| old != *fingerprint))
+    }
+
     /// Sets the fingerprint of a file. The next `save` stores it.
     pub fn set(&mut self, name: NameHash, fingerprint: Fingerprint) {
         self.known.insert(name, fingerprint);
