@@ -215,7 +215,10 @@ fn a_running_job_of_the_line_is_not_overtaken() {
     let run = user.start("--resume", "slow a");
     user.wait_until_ran("a slow");
     user.start("", "a").ended().expect(0);
-    user.again("", "slow a").expect(75).says("is running");
+    user.again("", "slow a")
+        .expect(75)
+        .says("is running")
+        .says("add -q NAME");
     user.write("go", "");
     run.ended().expect(0);
     assert_eq!(user.ran(), "a a slow");

@@ -166,30 +166,35 @@ impl Broker {
 
     /// Builds the error for an attempt to run `job` while another process is already running it.
     pub fn is_running(&self, job: &Job) -> Fault {
+        self.is_running_with_tip(job, "")
+    }
+
+    /// Like [`Self::is_running`], with a `tip` after the statement that the job is running.
+    pub fn is_running_with_tip(&self, job: &Job, tip: &str) -> Fault {
         let name = &job.name;
         let lock = job.lock_file();
 
         let machine = match lock.other_machine() {
             Some(machine) if lock.is_flocked() => {
                 let text = format!(
-                    "job {name} is running on {machine}; if that machine has crashed and left its lock on NFS, remove \
-                     the lock:"
+                    "job {name} is running on {machine}{tip}; if that machine has crashed and left its lock on NFS, \
+                     remove the lock:"
                 );
                 let remove = format!("rm {}", quoted(lock.0.as_os_str().as_encoded_bytes()));
                 return Fault::new(Kind::NotAccepted, text).with_commands(vec![remove]);
             }
             Some(machine) => machine,
             None if job.store() != self.store => job.record.host.clone(),
-            None => return self.is_running_here(job),
+            None => return self.is_running_here(job, tip),
         };
 
         Fault::new(
             Kind::NotAccepted,
-            format!("job {name} is running on {machine}"),
+            format!("job {name} is running on {machine}{tip}"),
         )
     }
 
-    fn is_running_here(&self, job: &Job) -> Fault {
+    fn is_running_here(&self, job: &Job, tip: &str) -> Fault {
         let name = &job.name;
         let mut commands = vec![self.job_hint("status --watch", name)];
         let mut purpose = "to watch it";
@@ -204,7 +209,7 @@ impl Broker {
 
         Fault::new(
             Kind::NotAccepted,
-            format!("job {name} is running; {purpose}:"),
+            format!("job {name} is running{tip}; {purpose}:"),
         )
         .with_commands(commands)
     }

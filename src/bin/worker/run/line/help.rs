@@ -12,7 +12,7 @@ const TEMPLATE: &str = "{about-with-newline}\n{before-help}{usage-heading} {usag
 
 const EXAMPLES: &str = "  worker run gzip -kf ::: *.log
   find . -name '*.wav' | worker run -j 4 'flac -c {} > {.}.flac'
-  worker run --resume ./import {} ::: *.csv >> log   # start or continue a job";
+  worker run --resume -q csv ./import {} ::: *.csv >> log   # start or continue";
 
 const PLACEHOLDERS: &str =
     "  {} the input    {.} without extension    {/} file name    {//} directory

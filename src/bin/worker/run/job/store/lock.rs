@@ -150,7 +150,10 @@ impl LineLock {
         create_directory(&directory)?;
         let path = directory.join(file_name(&key));
 
-        let text = "another `worker run` is just starting this job";
+        let text = format!(
+            "another `worker run` is just starting this job{}",
+            separate_job_tip(name)
+        );
         let lock = LockFile(path.clone())
             .lock_line()
             .map_err(|error| cannot_use(&path, &error))?;
@@ -164,5 +167,14 @@ impl LineLock {
     pub fn release(self) {
         drop(self.lock);
         let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Returns the tip for a call that finds its job taken, unless the call has a `name` for the job. The tasks of an array
+/// job have one command line, and so share a job by mistake.
+pub fn separate_job_tip(name: Option<&QueueName>) -> &'static str {
+    match name {
+        Some(_) => "",
+        None => " (for a separate job with the same command, as in an array job, add -q NAME)",
     }
 }

@@ -37,7 +37,7 @@ impl Call<'_> {
             None
         } else {
             let taken = gathered.take_lock(index, report)?;
-            Some(taken.ok_or_else(|| self.broker.is_running(&gathered.jobs[index]))?)
+            Some(taken.ok_or_else(|| messages::is_running(&gathered.jobs[index], &self))?)
         };
         self.line.consults_others = consulted.len() > 1;
         if !self.line.consults_others {

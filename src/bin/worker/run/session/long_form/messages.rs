@@ -8,6 +8,7 @@ use crate::run::job::ledger::Totals;
 use crate::run::job::progress::figures::DOUBTFUL;
 use crate::run::job::record::word::{Word, display};
 use crate::run::job::store::Job;
+use crate::run::job::store::lock::separate_job_tip;
 use crate::run::session::feed::too_long;
 use crate::run::session::review::Explanation;
 use std::path::Path;
@@ -16,7 +17,7 @@ use work_queue::base::{Fault, Kind, counted};
 /// Builds the error for `refusal`, whose index refers to `jobs`.
 pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
     let text = match refusal {
-        Refusal::Running(index) => return call.broker.is_running(&jobs[index]),
+        Refusal::Running(index) => return is_running(&jobs[index], call),
         Refusal::NoDigests(index) => return no_digests(&jobs[index], call.broker),
         Refusal::OtherGroups(index) => {
             let Job { name, record, .. } = &jobs[index];
@@ -39,6 +40,11 @@ pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
         }
     };
     Fault::new(Kind::Config, text)
+}
+
+pub fn is_running(job: &Job, call: &Call) -> Fault {
+    call.broker
+        .is_running_with_tip(job, separate_job_tip(call.name))
 }
 
 fn no_digests(job: &Job, broker: &Broker) -> Fault {
