@@ -266,13 +266,6 @@ class JoinedRun(RunWithFiles):
         has_worked = any(re.search(r"this worker: [1-9]", line) for line in self.lines("joined"))
         self.figures.update(joined_runs=int(has_worked))
 
-    def check_failure(self, errors):
-        # A worker that is stopped while the broker is down cannot record its last outcomes. The run must then not
-        # report a success, and only the line with the list finds the files.
-        if GONE not in errors:
-            super().check_failure(errors)
-        self.figures.update(runs_without_records=int(GONE in errors))
-
 
 def run_until_ended(soak, numbers):
     while not soak.ended.is_set():

@@ -19,6 +19,10 @@ use work_queue::task::{MAX_BATCH, Task};
 /// worker.
 pub const MAX_RANGES: usize = 1000;
 
+/// How many later lists of its job a worker recognizes without having been told of them. The IDs of other batches are
+/// random, and so practically never this close.
+const MAX_UNKNOWN_LISTS: u64 = 1000;
+
 /// A function that wakes the worker's thread when `worker run` has sent it a message, a [`Notice`]. The function must
 /// not block.
 pub type Waker = Box<dyn Fn() + Send>;
@@ -74,7 +78,7 @@ pub struct JobSettings {
     /// Whether the worker must report the start of each task as [`Progress::Started`].
     pub wants_starts: bool,
     /// Whether the worker has joined the job with `worker --job`. `worker run` then learns its outcomes from the job's
-    /// history, and not directly.
+    /// state directory and history, and not directly.
     pub is_joined: bool,
 }
 
@@ -109,6 +113,19 @@ impl Batches {
 
     pub fn latest_number(&self) -> u64 {
         batch_number(&self.latest).unwrap_or_default()
+    }
+
+    /// Returns the position of the input of `task`, even if the task belongs to an earlier list, or to a later list that
+    /// this value does not know of. An input has the same position in all lists of its job.
+    pub fn position_in_any_list(&self, task: &Task) -> Option<u64> {
+        let batch = task.batch()?;
+        let lead = batch_number(batch)?.wrapping_sub(self.latest_number()) & MAX_BATCH;
+
+        if lead <= MAX_UNKNOWN_LISTS || self.is_replaced(batch) {
+            task.position_in(batch)
+        } else {
+            None
+        }
     }
 
     /// Whether the input list with the ID `batch` has been replaced by a later list of the job.

@@ -280,3 +280,17 @@ fn only_stdout_that_a_joined_worker_has_printed_is_warned_of() {
         assert_eq!(run.stderr.contains("of 1 successful input"), warns, "{run}");
     }
 }
+
+#[test]
+fn the_last_inputs_of_a_killed_worker_count() {
+    let user = User::new();
+    let (run, name) = busy_job(&user, "", "a b slow2");
+    let mut joined = env::spawn(user.command(&format!("--job {name}")));
+
+    // With a prefetch of one, `slow2` arrives only after `b` has been acknowledged.
+    user.wait_until_ran("a b slow slow2");
+    joined.kill();
+
+    user.write("go", "");
+    run.ended().expect(0).says("4 done");
+}

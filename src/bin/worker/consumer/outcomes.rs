@@ -174,7 +174,7 @@ impl<'a> Outcomes<'a> {
                 _ => (false, None),
             };
             let outcome = TaskOutcome {
-                position,
+                position: self.position_of_outcome(job, ending),
                 ending,
                 is_up_to_date,
                 remark,
@@ -226,6 +226,15 @@ impl<'a> Outcomes<'a> {
 
     fn position(&self, job: &DeliveredTask) -> Option<u64> {
         job.task.position_in(self.sink.settings().batches.latest())
+    }
+
+    /// A success counts whichever list its task came from. Any other outcome concerns only that list.
+    fn position_of_outcome(&self, job: &DeliveredTask, ending: Ending) -> Option<u64> {
+        if ending.is_success() {
+            self.sink.settings().batches.position_in_any_list(&job.task)
+        } else {
+            self.position(job)
+        }
     }
 
     pub fn hold(&mut self, tokens: Vec<AckToken>) {

@@ -1,8 +1,8 @@
 //! `worker --job NAME`: works on a running job, beside the workers of its run.
 //!
-//! This extra worker takes its command from the job's record. It stores no outcomes, because the job's `worker run`
-//! reads them from the history stream on the broker, so `sink` only prints. The worker can outlive that `worker run`,
-//! so `watch` polls the record for changes.
+//! This extra worker takes its command from the job's record. It does not write the ledger: `sink` prints each
+//! output, and records the successes in a file that the job's `worker run` reads. The worker can outlive that run, so
+//! `watch` polls the record for changes.
 
 mod sink;
 mod watch;
@@ -98,6 +98,7 @@ fn work_on(
 ) -> anyhow::Result<ExitCode> {
     let options = own_options(job, broker, given)?;
     options.worker.check_program()?;
+    let results = RefCell::new(Results::new(job)?);
     announce_arrival(job, report);
 
     let interrupt = on_signal(SignalEscalation::BESIDE_WORKER, || {})?;
@@ -105,7 +106,6 @@ fn work_on(
     let config = admin_config(&connector, &job.name)?;
     let progress = ProgressDisplay::start(config, options.worker.has_hosts(), report);
 
-    let results = RefCell::default();
     let end = work_in_rounds(job.clone(), &options, broker, &results, &interrupt, report);
     drop(progress);
 

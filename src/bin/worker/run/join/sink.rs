@@ -1,6 +1,8 @@
-//! Handles the task outcomes of a worker that has joined a job with `--job`. It prints each output, and stores nothing.
+//! Handles the task outcomes of a worker that has joined a job with `--job`. It prints each output, and records
+//! each success for the job's run.
 
 use super::watch;
+use crate::run::job::progress::added_workers::{AddedWorkers, Membership, Success};
 use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::output::stdout;
@@ -29,16 +31,27 @@ pub struct PrintingSink<'a> {
 }
 
 /// What has come of all rounds of this worker.
-#[derive(Default)]
 pub struct Results {
+    membership: Membership,
     tally: Tally,
-    /// The error of the first failed write to stdout.
+    /// The error of the first failed write to stdout or to the job's state directory.
     fault: Option<Fault>,
 }
 
 impl Results {
-    /// Prints this worker's totals, and returns whether any input has failed on it. Fails if stdout could not be
-    /// written.
+    /// Enrolls this process as an added worker of `job`.
+    pub fn new(job: &Job) -> Result<Self, Fault> {
+        let is_remote = job.lock_file().other_machine().is_some();
+        let membership = AddedWorkers::of(job).enroll(is_remote);
+
+        Ok(Self {
+            membership: membership.map_err(|error| job.cannot_write(&error))?,
+            tally: Tally::default(),
+            fault: None,
+        })
+    }
+
+    /// Prints this worker's totals, and returns whether any input has failed on it. Fails if a write has failed.
     pub fn finish(self, report: &Report) -> Result<bool, Fault> {
         if !report.is_quiet() && !report.is_json() {
             report.line_on_stderr(&self.totals());
@@ -104,6 +117,24 @@ impl<'a> PrintingSink<'a> {
         stdout::print_stderr(&self.report, &output.stderr);
         fault.is_none()
     }
+
+    /// Records `outcome` for the job's run if it is a success, and returns whether its task may be acknowledged. The
+    /// run finds failed inputs among the dead letters.
+    fn store(&self, outcome: &TaskOutcome) -> bool {
+        let position = match outcome.position {
+            Some(position) if outcome.ending.is_success() => position,
+            _ => return true,
+        };
+
+        let results = &mut *self.results.borrow_mut();
+        let Err(error) = results.membership.record(&Success { position }) else {
+            return true;
+        };
+
+        results.fault.get_or_insert(self.job.cannot_write(&error));
+        let _ = self.notices.0.send(Notice::Closed);
+        false
+    }
 }
 
 impl OutcomeSink for PrintingSink<'_> {
@@ -132,7 +163,7 @@ impl OutcomeSink for PrintingSink<'_> {
     }
 
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
-        if !self.print(output) {
+        if !self.print(output) || !self.store(outcome) {
             return Receipt::Pending;
         }
         self.results.borrow_mut().tally.count(outcome);

@@ -134,7 +134,7 @@ impl Conclusion<'_> {
     /// Records the outcomes of workers that this `worker run` did not start. Call this only when the broker has no task
     /// left: those workers' output is not available here, and a remaining task could still produce it in this run.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
-        let others = Others::read(&self.job.record, config, report)?;
+        let others = Others::read(&self.job, config, report)?;
         let successes = self.sink.enter(&others);
         others.warn_about_output(successes, report);
         Ok(())
@@ -152,7 +152,7 @@ impl Conclusion<'_> {
 
         if Figures::lacks_outcomes(record, totals, leftovers) {
             let mut ledger = self.job.read_ledger()?;
-            let others = Others::read(record, config, report).unwrap_or_default();
+            let others = Others::read(&self.job, config, report).unwrap_or_default();
             others.enter(&mut ledger, &mut |_| {});
             totals = Totals {
                 held: totals.held,

@@ -12,6 +12,7 @@ use crate::observe::Leftovers;
 use crate::requests::{self, Client};
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::ledger::Entry;
+use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::progress::other_workers::{Others, is_in_history};
 use crate::run::job::record::Record;
 use crate::run::job::record::transition::Transition;
@@ -71,6 +72,8 @@ impl LaterList {
         let leftovers = leftovers.unwrap_or_default();
         self.replace_line(has_workers, &signals)?;
         begin_list(&self.job, self.feed.inputs_before(), &others, report)?;
+        AddedWorkers::of(&self.job).forget_successes();
+
         let has_leftovers = !leftovers.is_empty();
         self.job.advance(Transition::BatchBegun { has_leftovers })?;
         if leftovers.dead > 0 {
@@ -112,8 +115,8 @@ impl LaterList {
             stop_earlier_tasks(record, config, report)?;
         }
         match leftovers {
-            Some(_) => Others::read(record, config, report),
-            None => Ok(Others::default()),
+            Some(_) => Others::read(&self.job, config, report),
+            None => Ok(Others::default().with_added_workers(&self.job)),
         }
     }
 

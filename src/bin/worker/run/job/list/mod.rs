@@ -267,7 +267,7 @@ fn figures(
     let mut ledger = job.read_ledger()?;
     if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
         let config = admin_config(connector, &job.name)?;
-        let others = Others::read(&job.record, &config, report).unwrap_or_default();
+        let others = Others::read(job, &config, report).unwrap_or_default();
         others.enter(&mut ledger, &mut |_| {});
     }
 

@@ -1,9 +1,11 @@
-//! Reads the outcomes of workers that `worker run` did not start from the job's history stream, and adds them to the
-//! job's ledger (its stored outcomes).
+//! Reads the outcomes of workers that `worker run` did not start from the job's history stream and from the files of
+//! `added_workers`, and adds them to the job's ledger (its stored outcomes).
 
+use super::added_workers::AddedWorkers;
 use crate::admin;
 use crate::run::job::ledger::{Entry, Ledger};
 use crate::run::job::record::Record;
+use crate::run::job::store::Job;
 use crate::sink::Ending;
 use crate::table::Table;
 use std::collections::{BTreeSet, HashMap};
@@ -12,8 +14,7 @@ use work_queue::history::{Attempt, Outcome};
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 
-/// The task outcomes that other workers have written to the job's history stream. If a task has several outcomes, a
-/// success wins.
+/// The task outcomes that other workers have recorded. If a task has several outcomes, a success wins.
 #[derive(Default)]
 pub struct Others {
     inputs: Table<Option<Ending>>,
@@ -33,10 +34,28 @@ pub struct Successes {
 }
 
 impl Others {
+    pub fn read(job: &Job, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
+        let others = Self::read_history(&job.record, config, report)?;
+        Ok(others.with_added_workers(job))
+    }
+
+    /// Adds the successes that added workers have recorded in the state directory of `job`. The history lacks the last
+    /// successes of a worker that was killed.
+    pub fn with_added_workers(mut self, job: &Job) -> Self {
+        for success in AddedWorkers::of(job).successes() {
+            self.inputs.set(success.position, Some(Ending::Done));
+        }
+        self
+    }
+
     /// Reads the task outcomes from the job's history, a stream on the broker in which workers log their attempts. If
     /// the job has had several input lists, only the inputs of the latest list count. If the stream is missing, lost or
     /// not accessible, the result is empty. Says why it waits, and warns if an existing stream cannot be read.
-    pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
+    fn read_history(
+        record: &Record,
+        config: &admin::Config,
+        report: &Report,
+    ) -> Result<Self, Fault> {
         let mut others = Self::default();
 
         // A task ID encodes its input's position only up to `MAX_POSITION_OF_ID`. In a longer list, the encoded

@@ -1,0 +1,117 @@
+//! The files through which a job's run and its added workers (`worker --job`) inform each other. They are in a
+//! subdirectory of the job's state directory, because only the run may write the ledger and the record.
+
+use crate::run::job::store::Job;
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::PathBuf;
+use uuid::Uuid;
+use work_queue::base::try_lock;
+
+/// The file on which each added worker holds a shared lock.
+const LOCK_FILE: &str = "lock";
+
+/// The extension of the files with a [`Success`] per line. Each added worker has its own, because NFS cannot append
+/// atomically.
+const SUCCESSES: &str = "done";
+
+#[derive(Clone)]
+pub struct AddedWorkers {
+    directory: PathBuf,
+}
+
+/// An input that has succeeded on an added worker. Later releases must still read this.
+#[derive(Deserialize, Serialize)]
+pub struct Success {
+    pub position: u64,
+}
+
+/// Shows that this process is an added worker, until it is dropped.
+pub struct Membership {
+    _lock: File,
+    successes: File,
+    /// Whether the job's run is on another machine, and so outlives a crash of this machine.
+    is_remote: bool,
+}
+
+impl AddedWorkers {
+    pub fn of(job: &Job) -> Self {
+        // The batch ID distinguishes jobs that have the same name.
+        let directory = job.file(&format!("added-{}", job.record.batch));
+        Self { directory }
+    }
+
+    pub fn enroll(&self, is_remote: bool) -> io::Result<Membership> {
+        let lock = self.open(LOCK_FILE)?;
+        flock(&lock, FlockOperation::LockShared)?;
+
+        Ok(Membership {
+            _lock: lock,
+            successes: self.open(&format!("{}.{SUCCESSES}", Uuid::now_v7()))?,
+            is_remote,
+        })
+    }
+
+    /// Returns what the added workers have recorded, without the lines that a crash has left incomplete.
+    pub fn successes(&self) -> impl Iterator<Item = Success> + use<> {
+        let files = self
+            .success_files()
+            .filter_map(|path| File::open(path).ok());
+        let lines = files.flat_map(|file| BufReader::new(file).lines().map_while(Result::ok));
+        lines.filter_map(|line| serde_json::from_str(&line).ok())
+    }
+
+    /// Deletes the recorded successes, unless an added worker may still write to them. Call this once they are in the
+    /// ledger.
+    pub fn forget_successes(&self) {
+        let Ok(lock) = self.existing_lock() else {
+            return;
+        };
+
+        if try_lock(&lock).unwrap_or(false) {
+            for path in self.success_files() {
+                let _ = fs::remove_file(path);
+            }
+        }
+    }
+
+    fn success_files(&self) -> impl Iterator<Item = PathBuf> + use<> {
+        let entries = fs::read_dir(&self.directory).into_iter().flatten();
+        let paths = entries.flatten().map(|entry| entry.path());
+        paths.filter(|path| path.extension() == Some(SUCCESSES.as_ref()))
+    }
+
+    fn existing_lock(&self) -> io::Result<File> {
+        File::options()
+            .append(true)
+            .open(self.directory.join(LOCK_FILE))
+    }
+
+    /// Opens the file `name` for appending, and creates it if necessary. Fails if the job has been deleted.
+    fn open(&self, name: &str) -> io::Result<File> {
+        match DirBuilder::new().mode(0o700).create(&self.directory) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
+
+        let mut options = File::options();
+        options.read(true).append(true).create(true).mode(0o600);
+        options.open(self.directory.join(name))
+    }
+}
+
+impl Membership {
+    /// Records `success`, so that its task may be acknowledged.
+    pub fn record(&mut self, success: &Success) -> io::Result<()> {
+        let line = serde_json::to_string(success)? + "\n";
+        self.successes.write_all(line.as_bytes())?;
+
+        if self.is_remote {
+            self.successes.sync_data()?;
+        }
+        Ok(())
+    }
+}
