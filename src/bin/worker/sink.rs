@@ -281,6 +281,9 @@ pub enum Notice {
     Recorded(u64),
     /// Every input has an outcome, so the worker exits as soon as it is idle.
     Complete,
+    /// Another call has found the job finished, so it is pointless to wait for hosts that are lost. A worker that is
+    /// connected finds the end of the job by itself.
+    FinishedElsewhere,
     /// The job is halted, so the worker must start no further task.
     Halt(Halt),
     /// No further outcome can be recorded.

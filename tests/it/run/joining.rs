@@ -294,3 +294,22 @@ fn the_last_inputs_of_a_killed_worker_count() {
     user.write("go", "");
     run.ended().expect(0).says("4 done");
 }
+
+#[test]
+fn a_run_without_workers_stays_while_an_added_worker_does_its_job() {
+    let user = User::new();
+    let mut command = user.command("run -j 1 --prefetch 1 --max-tasks 1");
+    let line = "echo {} >> ran; until [ -e go.{} ]; do sleep 0.02; done";
+    command.args([line, ":::", "a", "b"]);
+    let mut run = env::spawn(command);
+    user.wait_until_ran("a");
+    let joined = env::spawn(user.command("--job last"));
+    user.wait_until_ran("a b");
+
+    user.write("go.a", "");
+    run.message("waiting for the workers that were added");
+
+    user.write("go.b", "");
+    run.ended().expect(0).says("2 done");
+    joined.ended().expect(0);
+}

@@ -107,3 +107,24 @@ fn the_recipe_without_a_shared_disk_runs_on_a_host_that_lacks_the_directory() {
     let ended = env::spawn(shell).ended().expect(0);
     assert_eq!(ended.stdout, "part 1.gz\npart 2.gz\npart 3.gz\npart 4.gz\n");
 }
+
+#[test]
+fn a_finished_job_ends_the_calls_whose_hosts_are_lost() {
+    let Some(hosts) = Hosts::new(&["a", "b"]) else {
+        return;
+    };
+    let run = start_job(&hosts, "-S a -j 1 --heartbeat 2s");
+    hosts.wait_for_file("a");
+    let stranded = env::spawn(worker(&hosts, "--job last -S b --heartbeat 2s"));
+    hosts.wait_for_file("b");
+
+    for host in ["a", "b"] {
+        hosts.refuse_logins(host);
+        hosts.signal(host, "KILL", "worker");
+    }
+    hosts.write("work/go", "");
+    env::spawn(worker(&hosts, "--job last")).ended().expect(0);
+
+    run.ended().expect(0).says("4 done").says("hosts lost: a");
+    stranded.ended().expect(0).says("hosts lost: b");
+}

@@ -88,6 +88,7 @@ impl<'a> Outcomes<'a> {
             }
             Notice::FailedEarlier(positions) => Input::FailedEarlier(positions),
             Notice::Complete => Input::Complete,
+            Notice::FinishedElsewhere => return,
             Notice::Halt(halt) => Input::Halt(halt),
             Notice::Closed => {
                 self.is_closed = true;

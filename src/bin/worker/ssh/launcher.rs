@@ -278,6 +278,7 @@ impl Launcher<'_> {
             match notice {
                 sink::Notice::Closed => return ControlFlow::Break(()),
                 sink::Notice::Halt(_) => self.supervisor.on_halt(),
+                sink::Notice::FinishedElsewhere => self.supervisor.on_finished_elsewhere(),
                 _ => {}
             }
             for connection in self.connections.iter().flatten() {

@@ -84,7 +84,9 @@ impl<'a> Outcomes<'a> {
         }
 
         for notice in self.notices.try_iter() {
-            if !self.standing.contains(&notice) {
+            if notice == Notice::FinishedElsewhere {
+                notices.push(notice);
+            } else if !self.standing.contains(&notice) {
                 self.standing.push(notice.clone());
                 notices.push(notice);
             }

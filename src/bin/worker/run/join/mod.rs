@@ -12,6 +12,7 @@ pub(super) use watch::{DEPARTURE_TIME, is_same_work};
 use super::job::broker::{Broker, admin_config};
 use super::job::directory::restart_in_directory;
 use super::job::lookup::{announce, find_job, no_job, reach_job};
+use super::job::progress::added_workers::AddedWorkers;
 use super::job::record::word::display;
 use super::job::store::Job;
 use super::line::call::CallOptions;
@@ -145,6 +146,7 @@ fn work_in_rounds(
             end => return Ok(end),
         }
 
+        AddedWorkers::of(&job).announce_verdict();
         match watch::await_run(&job, interrupt, report) {
             Sequel::MoreWork(current) => job = *current,
             Sequel::End(end) => return Ok(end),

@@ -148,14 +148,14 @@ impl OutcomeSink for PrintingSink<'_> {
 
     fn subscribe(&self, wake: Waker) -> Receiver<Notice> {
         let (sender, notices) = self.notices.clone();
-        let leave = move |halt| {
-            let _ = sender.send(Notice::Halt(halt));
+        let notify = move |notice| {
+            let _ = sender.send(notice);
             wake();
         };
 
         let until = self.lifetime.1.clone();
         let line = self.resume_line.clone();
-        let watching = watch::start(&self.job, self.may_halt, line, until, &self.report, leave);
+        let watching = watch::start(&self.job, self.may_halt, line, until, &self.report, notify);
         if let Err(fault) = watching {
             self.report.warn_always(&fault.to_string());
         }

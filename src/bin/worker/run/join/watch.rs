@@ -3,9 +3,10 @@
 
 use crate::consumer::JobEnd;
 use crate::run::job::ledger::DigestFile;
+use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
-use crate::sink::Halt;
+use crate::sink::{Halt, Notice};
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, WhenInterrupted, sleep_until, spawn};
@@ -28,15 +29,15 @@ pub enum Sequel {
     End(JobEnd),
 }
 
-/// Starts a thread that watches the record of `job`, and calls `leave` once if this worker must stop working on the
-/// job. The thread ends when `until` is interrupted.
+/// Starts a thread that watches the record of `job`, and calls `notify` with the changes that concern this worker. The
+/// thread ends when `until` is interrupted.
 pub fn start(
     job: &Job,
     may_halt: bool,
     resume_line: String,
     until: WhenInterrupted,
     report: &Report,
-    leave: impl FnOnce(Halt) + Send + 'static,
+    notify: impl Fn(Notice) + Send + 'static,
 ) -> Result<(), Fault> {
     let job = job.clone();
     let report = report.for_thread(Verbosity::Normal);
@@ -44,14 +45,24 @@ pub fn start(
     spawn("record", move || {
         let mut resume_line = Some(resume_line);
         let mut lists = ListComparer::default();
+        let mut verdict = AddedWorkers::of(&job).verdict();
+
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
-            let Ok(Some(current)) = job.reload() else {
-                continue;
+            let current = match job.reload() {
+                Ok(Some(current)) => current,
+                Ok(None) => {
+                    notify(Notice::FinishedElsewhere);
+                    continue;
+                }
+                Err(_) => continue,
             };
 
             if let Some((halt, reason)) = reason_to_leave(&job, &current, may_halt, &mut lists) {
                 announce_departure(&job, &reason, &report);
-                return leave(halt);
+                return notify(Notice::Halt(halt));
+            }
+            if is_finished(&current, &mut verdict) {
+                notify(Notice::FinishedElsewhere);
             }
 
             if let Some(line) = resume_line.take_if(|_| is_cut_short(&current)) {
@@ -63,6 +74,14 @@ pub fn start(
             }
         }
     })
+}
+
+/// Whether the run of `job` has reached the end of the job. If the run has stopped early, the verdict of an added worker
+/// counts, unless it is the one `seen` before.
+fn is_finished(job: &Job, seen: &mut Option<String>) -> bool {
+    let has_verdict = AddedWorkers::of(job).has_new_verdict(seen);
+    let has_concluded = job.record.sent.is_some() && job.record.stop_reason.is_none();
+    (has_concluded || has_verdict) && !job.is_running()
 }
 
 /// Whether the `worker run` of `job` has stopped before it had sent its whole input list.

@@ -3,7 +3,7 @@
 //! - `start` prepares the session of a new job, and `resume` prepares a session for the short form of `--resume`.
 //! - `long_form` finds the job of a whole line, and `later_list` gives it the list.
 //! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
-//! - In a session, the worker runs while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
+//! - In a session, the `workers` run while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
 //!   `halting` decides when `--halt` applies. The `conclusion` gathers the facts from which the `ending` chooses the
 //!   exit code.
 
@@ -20,11 +20,13 @@ mod sending;
 mod signals;
 mod sink;
 pub(super) mod start;
+mod workers;
 
 use super::job::broker::{Broker, admin_config, with_connection};
 use super::job::cleanup::crowding;
 use super::job::destination::stdout_path;
 use super::job::ledger::DigestFile;
+use super::job::progress::added_workers::AddedWorkers;
 use super::job::record::transition::Transition;
 use super::job::record::word::Word;
 use super::job::store::{Job, Lock};
@@ -32,7 +34,7 @@ use super::line::call::CallOptions;
 use super::line::name::Name;
 use super::output::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
-use crate::consumer::{self, JobEnd, WorkerArgs};
+use crate::consumer::{JobEnd, WorkerArgs};
 use crate::observe::Leftovers;
 use conclusion::Conclusion;
 use ending::{Stop, Verdict};
@@ -49,7 +51,7 @@ use work_queue::new_task::joblog::LogMode;
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-/// How often the queue is checked for new tasks while the input list is still being sent and no worker is running.
+/// How often a run looks for new tasks while it has no worker, and for the verdicts of added workers.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How a run has come by its job.
@@ -237,6 +239,7 @@ impl<'a> Session<'a> {
         let connector = self
             .broker
             .connector(RetryFor::Forever, &self.signals.first, None)?;
+        let added = AddedWorkers::of(&self.job);
         let mut verdict = Verdict::default();
         let mut has_workers_verdict = false;
 
@@ -251,8 +254,7 @@ impl<'a> Session<'a> {
                 Err(fault) => return Err(fault.into()),
             }
 
-            report.detail("starting the workers");
-            match consumer::run_job(worker, sink, report)? {
+            match workers::run(worker, sink, &added, &self.signals.first, report)? {
                 JobEnd::Stopped => break,
                 end => verdict.is_doubtful |= end == JobEnd::Doubtful,
             }

@@ -224,6 +224,14 @@ impl LedgerSink {
         }
     }
 
+    /// Tells the workers that an added worker has found the job finished.
+    pub fn on_finished_elsewhere(&self) {
+        if let Some((subscriber, wake)) = &self.state().subscriber {
+            let _ = subscriber.send(Notice::FinishedElsewhere);
+            wake();
+        }
+    }
+
     /// Whether every input has an outcome, and no other task is known.
     pub fn is_complete(&self) -> bool {
         self.state().is_complete()

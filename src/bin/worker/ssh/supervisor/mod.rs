@@ -7,7 +7,8 @@
 //!    stopped.
 //! 2. A failed host is reported once. It is tried again if it has worked before or the cause may be temporary. A
 //!    worker that exits by itself is not restarted.
-//! 3. When one worker finds the job finished (`--until-done`), the others get a moment to exit.
+//! 3. When one worker finds the job finished (`--until-done`), the others get a moment to exit. If no worker
+//!    responds, the verdict of another call on the same job counts.
 //! 4. The job lasts while any worker runs. If no worker runs, the job lasts while a host is on its first try or may
 //!    come back, unless a worker has exited normally or a signal has arrived.
 //! 5. A lost host or a worker's error is unresolved until the host's next worker exits normally, or until another
@@ -241,6 +242,21 @@ impl Supervisor {
                 self.disconnect(index);
             }
         }
+    }
+
+    /// Ends the job with a success after another call has found it finished, unless a worker here can still judge that.
+    pub fn on_finished_elsewhere(&mut self) {
+        let can_judge = |host: &HostState| host.phase == Phase::Running && !host.is_silent;
+        if self.is_finished() || self.was_signalled() || self.hosts.iter().any(can_judge) {
+            return;
+        }
+
+        self.finished_at = Some(self.now);
+        self.result = Some(Exit {
+            code: ExitCode::DONE,
+            error: None,
+        });
+        self.skip_idle_hosts();
     }
 
     pub fn on_tick(&mut self) {

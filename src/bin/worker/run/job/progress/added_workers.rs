@@ -18,6 +18,9 @@ const LOCK_FILE: &str = "lock";
 /// atomically.
 const SUCCESSES: &str = "done";
 
+/// The file that gets a new random content whenever an added worker finds the job finished.
+const VERDICT_FILE: &str = "verdict";
+
 #[derive(Clone)]
 pub struct AddedWorkers {
     directory: PathBuf,
@@ -53,6 +56,32 @@ impl AddedWorkers {
             successes: self.open(&format!("{}.{SUCCESSES}", Uuid::now_v7()))?,
             is_remote,
         })
+    }
+
+    /// Whether the job has an added worker.
+    pub fn are_working(&self) -> bool {
+        let is_free = self.existing_lock().and_then(|lock| try_lock(&lock));
+        matches!(is_free, Ok(false))
+    }
+
+    /// Tells the job's other calls that this worker has found the job finished. An error is ignored, because it matters
+    /// only to a call that has lost its own workers.
+    pub fn announce_verdict(&self) {
+        let path = self.directory.join(VERDICT_FILE);
+        let _ = fs::write(path, Uuid::now_v7().to_string());
+    }
+
+    /// Returns a value that changes whenever an added worker finds the job finished.
+    pub fn verdict(&self) -> Option<String> {
+        fs::read_to_string(self.directory.join(VERDICT_FILE)).ok()
+    }
+
+    /// Whether an added worker has found the job finished since [`Self::verdict`] returned `seen`, which is updated.
+    pub fn has_new_verdict(&self, seen: &mut Option<String>) -> bool {
+        let Some(latest) = self.verdict() else {
+            return false;
+        };
+        seen.replace(latest) != *seen
     }
 
     /// Returns what the added workers have recorded, without the lines that a crash has left incomplete.
