@@ -89,21 +89,25 @@ impl JobSettings {
 }
 
 /// The batch IDs of a job's input lists. Each time that the user replaces the job's inputs, the new list is sent as a
-/// batch whose ID is the previous ID plus one. Only the tasks of the latest batch are valid.
+/// batch whose ID is the previous ID plus one. Only the tasks of the latest batch are valid, and those that
+/// were carried over.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct Batches {
     latest: String,
     earlier: u64,
+    /// The IDs of the tasks that were running when the latest list replaced theirs, and that count as part of it.
+    carried: Vec<String>,
 }
 
 impl Batches {
     /// Creates the batch IDs for a job whose first input list has the ID `first`, and which has had `later` more lists
     /// since.
-    pub fn new(first: &str, later: u64) -> Self {
+    pub fn new(first: &str, later: u64, carried: Vec<String>) -> Self {
         let latest = batch_number(first).unwrap_or_default().wrapping_add(later);
         Self {
             latest: format!("{:012x}", latest & MAX_BATCH),
             earlier: later,
+            carried,
         }
     }
 
@@ -113,6 +117,15 @@ impl Batches {
 
     pub fn latest_number(&self) -> u64 {
         batch_number(&self.latest).unwrap_or_default()
+    }
+
+    /// Returns the position of the input of `task`, if the task belongs to the latest list.
+    pub fn position(&self, task: &Task) -> Option<u64> {
+        if self.is_carried(task) {
+            task.position_in(task.batch()?)
+        } else {
+            task.position_in(&self.latest)
+        }
     }
 
     /// Returns the position of the input of `task`, even if the task belongs to an earlier list, or to a later list that
@@ -136,7 +149,13 @@ impl Batches {
 
     /// Whether `task` belongs to an input list that has been replaced by a later list of the job.
     pub fn is_stale(&self, task: &Task) -> bool {
-        self.earlier > 0 && task.batch().is_some_and(|batch| self.is_replaced(batch))
+        self.earlier > 0
+            && task.batch().is_some_and(|batch| self.is_replaced(batch))
+            && !self.is_carried(task)
+    }
+
+    fn is_carried(&self, task: &Task) -> bool {
+        self.carried.iter().any(|id| id == task.id())
     }
 }
 
@@ -274,6 +293,8 @@ pub enum Receipt {
 pub enum Notice {
     /// The inputs at these positions have finished on other workers.
     Finished(Vec<Range<u64>>),
+    /// The job has got a new list, or has carried tasks over into it.
+    NewList(Batches),
     /// The inputs at these positions have failed in an earlier invocation of `worker run` for this job.
     FailedEarlier(Vec<Range<u64>>),
     /// Confirms task outcomes that `worker run` could not record at once (`Receipt::Pending`). The value is the total

@@ -313,3 +313,17 @@ fn a_run_without_workers_stays_while_an_added_worker_does_its_job() {
     run.ended().expect(0).says("2 done");
     joined.ended().expect(0);
 }
+
+#[test]
+fn the_running_command_of_a_joined_worker_survives_a_resume_with_the_list() {
+    let user = User::new();
+    let (joined, name) = job_without_run(&user);
+    let resumed = user.start(&format!("--resume -q {name} -j 2"), "slow slow2 a");
+    user.wait_until_ran("a slow slow slow2");
+
+    user.write("go", "");
+    let resumed = resumed.ended().expect(0);
+    resumed.says("3 done").says("other workers did 1 input");
+    assert_eq!(joined.ended().expect(0).stdout, outputs("slow2"));
+    assert_eq!(user.ran(), "a slow slow slow2");
+}

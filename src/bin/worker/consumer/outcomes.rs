@@ -7,7 +7,7 @@ use super::core::{DeliveredTask, ExitStatus, Input, TaskEvent};
 use super::inbox::Outbox;
 use super::run_output::RunOutput;
 use crate::sink::{
-    Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
+    Batches, Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
 };
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
@@ -25,6 +25,8 @@ struct Exited {
 pub struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
+    /// The job's lists, which may change while an added worker runs.
+    batches: Batches,
     /// The instructions from the `worker run` that have not been passed to the worker's state machine yet.
     inputs: VecDeque<Input>,
     host: String,
@@ -45,6 +47,7 @@ impl<'a> Outcomes<'a> {
     pub fn new(sink: &'a dyn OutcomeSink, host: &str, is_live: bool, outbox: Outbox) -> Self {
         Self {
             notices: sink.subscribe(Box::new(move || outbox.input(Input::Time))),
+            batches: sink.settings().batches.clone(),
             inputs: VecDeque::new(),
             host: host.to_owned(),
             is_live,
@@ -61,7 +64,7 @@ impl<'a> Outcomes<'a> {
     /// Returns the message that tells the worker's state machine which inputs of the `worker run` are already finished.
     /// It must be handled before the first delivery.
     pub fn first_input(&self) -> Input {
-        Input::FinishedInputs(self.sink.settings().batches.clone(), self.sink.finished())
+        Input::FinishedInputs(self.batches.clone(), self.sink.finished())
     }
 
     pub fn may_halt(&self) -> bool {
@@ -83,8 +86,10 @@ impl<'a> Outcomes<'a> {
                 self.recorded = count;
                 return;
             }
-            Notice::Finished(positions) => {
-                Input::FinishedInputs(self.sink.settings().batches.clone(), positions)
+            Notice::Finished(positions) => Input::FinishedInputs(self.batches.clone(), positions),
+            Notice::NewList(batches) => {
+                self.batches = batches.clone();
+                Input::FinishedInputs(batches, Vec::new())
             }
             Notice::FailedEarlier(positions) => Input::FailedEarlier(positions),
             Notice::Complete => Input::Complete,
@@ -226,13 +231,13 @@ impl<'a> Outcomes<'a> {
     }
 
     fn position(&self, job: &DeliveredTask) -> Option<u64> {
-        job.task.position_in(self.sink.settings().batches.latest())
+        self.batches.position(&job.task)
     }
 
     /// A success counts whichever list its task came from. Any other outcome concerns only that list.
     fn position_of_outcome(&self, job: &DeliveredTask, ending: Ending) -> Option<u64> {
         if ending.is_success() {
-            self.sink.settings().batches.position_in_any_list(&job.task)
+            self.batches.position_in_any_list(&job.task)
         } else {
             self.position(job)
         }

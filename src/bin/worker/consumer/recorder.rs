@@ -94,6 +94,10 @@ impl Recorder {
         })
     }
 
+    pub fn set_batches(&mut self, batches: Batches) {
+        self.batches = Some(batches);
+    }
+
     pub fn writer(&self) -> &Writer {
         &self.writer
     }

@@ -25,6 +25,10 @@ pub struct WorkerStatus {
     /// Whether the worker was started by something other than `worker run`. Always false from
     /// releases without this field.
     pub is_independent: bool,
+    /// Whether the worker was added with `worker --job`, and skips the tasks of a replaced list by itself. Always false
+    /// from releases without this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_added: bool,
     pub slots: u64,
     /// The interval between two task starts that `--rate` imposes, if that option is given.
     pub start_interval: Option<Duration>,

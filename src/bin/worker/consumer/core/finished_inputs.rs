@@ -22,7 +22,12 @@ pub(super) struct FinishedInputs {
 
 impl FinishedInputs {
     pub fn extend(&mut self, batches: Batches, positions: Vec<Range<u64>>) {
+        // A new list sends the inputs again that were dropped or cancelled.
+        if self.batches.as_ref().map(Batches::latest) != Some(batches.latest()) {
+            self.positions = Table::default();
+        }
         self.batches = Some(batches);
+
         for position in positions.into_iter().flatten() {
             self.positions.set(position, true);
         }
@@ -58,7 +63,7 @@ impl FinishedInputs {
     }
 
     fn position(&self, task: &Task) -> Option<u64> {
-        task.position_in(self.batches.as_ref()?.latest())
+        self.batches.as_ref()?.position(task)
     }
 }
 

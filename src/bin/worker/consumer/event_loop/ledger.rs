@@ -13,6 +13,11 @@ impl EventLoop<'_> {
     /// before each action, so that no task starts after an outcome that halts the job.
     pub(super) fn obey_ledger(&mut self) {
         while let Some(input) = self.outcomes.as_mut().and_then(Outcomes::next_input) {
+            if let (Input::FinishedInputs(batches, _), Some(recorder)) =
+                (&input, &mut self.recorder)
+            {
+                recorder.set_batches(batches.clone());
+            }
             self.input(input);
         }
     }

@@ -14,7 +14,7 @@ use work_queue::output::{Report, Verbosity};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a worker that has joined with `--job` may still take tasks after the job was resumed with another command.
+/// How long a worker that has joined with `--job` may still start tasks after the job has got another command or list.
 pub const DEPARTURE_TIME: Duration = Duration::from_secs(1);
 
 /// How long a worker that has joined with `--job` waits for the job's `worker run` to exit once the queue is empty.
@@ -45,6 +45,7 @@ pub fn start(
     spawn("record", move || {
         let mut resume_line = Some(resume_line);
         let mut lists = ListComparer::default();
+        let mut batches = job.record.batches();
         let mut verdict = AddedWorkers::of(&job).verdict();
 
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
@@ -60,6 +61,10 @@ pub fn start(
             if let Some((halt, reason)) = reason_to_leave(&job, &current, may_halt, &mut lists) {
                 announce_departure(&job, &reason, &report);
                 return notify(Notice::Halt(halt));
+            }
+            if current.record.batches() != batches {
+                batches = current.record.batches();
+                notify(Notice::NewList(batches.clone()));
             }
             if is_finished(&current, &mut verdict) {
                 notify(Notice::FinishedElsewhere);

@@ -1,6 +1,7 @@
 //! Gives an existing job a new input list. The job's stored outcomes decide which inputs are left to run, and their
 //! tasks replace whatever the broker still has of the earlier list.
 
+use super::carry_over;
 use super::conclusion::Conclusion;
 use super::ending::{Stop, Verdict};
 use super::feed::Feed;
@@ -65,7 +66,8 @@ impl LaterList {
         })?;
         self.announce(report);
 
-        let others = self.end_earlier_list(has_workers, leftovers, &config, report)?;
+        let carries_over = has_workers && self.stop_earlier_tasks(&config, report)?;
+        let others = self.other_outcomes(leftovers, &config, report)?;
         let earlier_batch = self.job.record.batches().latest().to_owned();
         let origin = self.origin();
 
@@ -76,8 +78,15 @@ impl LaterList {
 
         let has_leftovers = !leftovers.is_empty();
         self.job.advance(Transition::BatchBegun { has_leftovers })?;
+
+        if carries_over {
+            sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
+        }
         if leftovers.dead > 0 {
             clear_dead_letters(earlier_batch, &config, report)?;
+        }
+        if carries_over {
+            carry_over::record(&mut self.job, &config)?;
         }
 
         Session::new(self.job, self.lock, &broker, &signals).run(origin, Some(self.feed), report)
@@ -98,22 +107,35 @@ impl LaterList {
         ));
     }
 
-    /// Stops the work on the job's earlier list, and returns the outcomes that other workers have had with it.
-    fn end_earlier_list(
+    /// Keeps the connected workers from starting tasks of the job's previous list, because the new list sends those
+    /// inputs again. Returns whether running tasks are to be carried over; otherwise they have ended or are cancelled.
+    fn stop_earlier_tasks(&self, config: &admin::Config, report: &Report) -> Result<bool, Fault> {
+        let record = &self.job.record;
+        if record.end.is_some() || (record.work().has_hosts() && await_hosts(config, report)?) {
+            return Ok(false);
+        }
+
+        if is_same_work(record, &self.line) && carry_over::is_possible(&self.job, config) {
+            report.note("the commands that added workers are running go on");
+            return Ok(true);
+        }
+
+        cancel_earlier_tasks(record, config, report)?;
+        Ok(false)
+    }
+
+    /// Returns the outcomes that other workers have had with the job's previous list. `leftovers` is `None` if the
+    /// broker has lost the job's queue, and thus its history.
+    fn other_outcomes(
         &self,
-        has_workers: bool,
         leftovers: Option<Leftovers>,
         config: &admin::Config,
         report: &Report,
     ) -> Result<Others, Fault> {
-        let record = &self.job.record;
-        if record.end.is_some() {
+        if self.job.record.end.is_some() {
             return Ok(Others::default());
         }
 
-        if has_workers {
-            stop_earlier_tasks(record, config, report)?;
-        }
         match leftovers {
             Some(_) => Others::read(&self.job, config, report),
             None => Ok(Others::default().with_added_workers(&self.job)),
@@ -306,18 +328,12 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     Ok(ledger.totals().inputs.unlisted)
 }
 
-/// Keeps workers that are still connected from running tasks of the job's previous input list, because the new list
-/// sends those inputs again. If the job has hosts (`-S`), this first waits for the earlier run's workers to exit. If
-/// any worker remains, the old tasks are cancelled, because that worker cannot see which inputs are done.
-fn stop_earlier_tasks(
+/// Cancels the tasks of the job's previous list, for workers that cannot see which inputs are done.
+fn cancel_earlier_tasks(
     record: &Record,
     config: &admin::Config,
     report: &Report,
 ) -> Result<(), Fault> {
-    if record.work().has_hosts() && await_hosts(config, report)? {
-        return Ok(());
-    }
-
     report.note("other workers are connected; cancelling the tasks of the earlier list");
     let batch = CancelTarget::Batch(record.batches().latest().to_owned());
     let mut silent = report.for_thread(Verbosity::Quiet);

@@ -1,12 +1,14 @@
 //! Works on a job until it is finished or interrupted.
 //!
 //! - `start` prepares the session of a new job, and `resume` prepares a session for the short form of `--resume`.
-//! - `long_form` finds the job of a whole line, and `later_list` gives it the list.
+//! - `long_form` finds the job of a whole line, and `later_list` gives it the list. `carry_over` keeps the running
+//!   commands of added workers meanwhile.
 //! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
 //! - In a session, the `workers` run while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
 //!   `halting` decides when `--halt` applies. The `conclusion` gathers the facts from which the `ending` chooses the
 //!   exit code.
 
+mod carry_over;
 mod conclusion;
 mod ending;
 mod feed;

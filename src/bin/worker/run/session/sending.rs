@@ -1,5 +1,6 @@
 //! The thread that sends a job's list while the worker runs.
 
+use super::carry_over;
 use super::review::Review;
 use super::sink::{LedgerSink, SIGNAL_DELAY};
 use crate::broker::Watch;
@@ -84,6 +85,9 @@ impl Sending {
             };
             let (published, result) = list.send(target, filter, &connector, &mut report, on_end);
             review.finish(&job);
+            if result.is_ok() {
+                carry_over::cancel(sink.unlisted_tasks(), &job, &connector, &report);
+            }
 
             let inputs = result.map(|()| inputs.load(Ordering::SeqCst));
             let _ = sender.send(Sent { published, inputs });

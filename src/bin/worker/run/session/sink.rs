@@ -5,6 +5,7 @@ mod state;
 
 pub use state::SIGNAL_DELAY;
 
+use super::carry_over;
 use super::halting::{Halted, Halting};
 use super::review::Review;
 use crate::run::job::ledger::matching::Removed;
@@ -22,7 +23,7 @@ use crate::sink::{
     TaskOutcome, Waker,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use work_queue::base::{Fault, WhenInterrupted, interrupt_handle, lock};
@@ -58,6 +59,8 @@ struct State {
     halting: Halting,
     /// The counts of the input list that `--resume COMMAND` has given an existing job. `None` in any other run.
     later: Option<Later>,
+    /// The IDs of the carried tasks whose inputs the new list has not named yet, by position.
+    carried: BTreeMap<u64, String>,
     /// Whether this run has begun to write task output to stdout.
     has_printed: bool,
     report: Report,
@@ -135,6 +138,7 @@ impl LedgerSink {
             is_closed: false,
             fault: None,
             later: None,
+            carried: carry_over::by_position(job),
             has_printed: false,
             warns_about_overwriting: false,
             unannounced_retries: None,
@@ -172,7 +176,7 @@ impl LedgerSink {
     }
 
     /// Records that the job's new input list continues with `records`, and removes from `records` the inputs that have
-    /// succeeded. `removed` describes the finished inputs that the caller has already left out.
+    /// succeeded or are still running. `removed` describes the finished inputs that the caller has already left out.
     pub fn admit(&self, records: &mut VecDeque<ListRecord>, removed: &Removed) {
         let state = &mut *self.state();
         let inherited = removed.inherited.iter();
@@ -182,6 +186,7 @@ impl LedgerSink {
         let length = removed.count + records.len() as u64;
         records.retain(|record| !state.ledger.has_succeeded(record.number));
         state.count_listed(length, records.len() as u64, removed);
+        records.retain(|record| state.carried.remove(&record.number).is_none());
 
         state.update(|state| {
             for entry in entries {
@@ -190,6 +195,14 @@ impl LedgerSink {
             }
             state.print_due()
         });
+    }
+
+    /// Returns the IDs of the carried tasks that the job's new list has no use for. Call this after the list's end.
+    pub fn unlisted_tasks(&self) -> Vec<String> {
+        let state = self.state();
+        let unlisted = state.carried.iter();
+        let unfinished = unlisted.filter(|(position, _)| !state.ledger.has_succeeded(**position));
+        unfinished.map(|(_, id)| id.clone()).collect()
     }
 
     /// Waits until the entries that say which inputs the job's new list has (written by [`Self::admit`]) are on disk.

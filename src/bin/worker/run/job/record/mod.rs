@@ -127,6 +127,10 @@ pub struct Queues {
     pub has_stale_tasks: bool,
     /// How many tasks from replaced input lists the broker had when they were last counted.
     pub stale_tasks: u64,
+    /// The IDs of the tasks that added workers were running when the latest list replaced theirs. That list has sent no
+    /// other tasks for their inputs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub carried: Vec<String>,
     /// Whether the job's queues have been deleted, so that only its files on disk remain.
     pub is_pruned: bool,
     /// The job-record directories of the brokers that the job has used before. Those brokers may still have its queues.
@@ -310,7 +314,11 @@ impl Record {
     }
 
     pub fn batches(&self) -> Batches {
-        Batches::new(&self.batch, self.queues.later_lists)
+        Batches::new(
+            &self.batch,
+            self.queues.later_lists,
+            self.queues.carried.clone(),
+        )
     }
 
     pub fn set_work(&mut self, work: Work) {

@@ -36,6 +36,8 @@ pub enum Transition {
     BatchBegun {
         has_leftovers: bool,
     },
+    /// The running tasks with these IDs, which come from an earlier list, count as part of the new list.
+    Carried(Vec<String>),
     /// `--resume COMMAND` gives the job a new input list in which every input has already succeeded. `line` is a job
     /// record built from the new command line, and the job takes over that record's command and options.
     ListFoundDone {
@@ -101,7 +103,9 @@ impl Record {
                 self.queues.later_lists += 1;
                 self.queues.has_stale_tasks = has_leftovers;
                 self.queues.is_pruned = false;
+                self.queues.carried.clear();
             }
+            Transition::Carried(tasks) => self.queues.carried = tasks,
             Transition::ListFoundDone {
                 line,
                 inputs,
