@@ -327,3 +327,24 @@ fn the_running_command_of_a_joined_worker_survives_a_resume_with_the_list() {
     assert_eq!(joined.ended().expect(0).stdout, outputs("slow2"));
     assert_eq!(user.ran(), "a slow slow slow2");
 }
+
+#[test]
+fn a_worker_that_joins_later_gets_the_changed_concurrency() {
+    let user = User::new();
+    let (run, name) = busy_job(&user, "", "slow2 slow3");
+    user.worker(&format!("concurrency 2 --job {name}"))
+        .expect(0);
+    let joined = env::spawn(user.command(&format!("--job {name}")));
+
+    env::wait_until("both workers", || {
+        let status = user.worker(&format!("status --job {name}")).stdout;
+        status
+            .contains("2 workers with 4 slots")
+            .then_some(())
+            .ok_or(status)
+    });
+
+    user.write("go", "");
+    run.ended().expect(0);
+    joined.ended().expect(0);
+}

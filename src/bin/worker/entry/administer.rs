@@ -3,8 +3,8 @@
 use super::args::EntryArgs;
 use super::likely_job::{self, Guess, Presence};
 use crate::admin::management::Address;
-use crate::admin::{self, AdminAction, Config, Refresh};
-use crate::run::{self, Job};
+use crate::admin::{self, AdminAction, Config, Refresh, Steering};
+use crate::run::{self, AddedWorkers, Job};
 use crate::{broker, terms};
 use serde_json::json;
 use work_queue::amqp::connector::RetryFor;
@@ -88,6 +88,13 @@ fn on_job(
     };
     if matches!(action, AdminAction::Status(Refresh::Watch)) {
         next_step(report);
+    }
+
+    if let AdminAction::Steer(Steering::Concurrency { slots, workers }) = &action {
+        if workers.is_empty() {
+            // An error is ignored, because it does not concern the workers that the user can see.
+            let _ = AddedWorkers::of(job).set_slots(*slots);
+        }
     }
 
     let is_status = matches!(action, AdminAction::Status(Refresh::Once));

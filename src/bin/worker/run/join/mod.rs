@@ -164,6 +164,10 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
 
+    if let Some(slots) = AddedWorkers::of(job).slots() {
+        work.override_with(&[Name::Concurrency.with_value(slots.to_string())]);
+    }
+
     let hosts = within(given, &[Scope::Hosts]);
     if hosts.iter().any(|host| host.value() != ":") {
         work.override_with(given);

@@ -201,6 +201,9 @@ impl<'a> Session<'a> {
     fn record_start(&mut self) {
         let stdout = stdout_path().map(|path| path.as_path().into());
         let _ = self.job.advance(Transition::Started { stdout });
+
+        // The workers of this run start with the recorded number of slots.
+        AddedWorkers::of(&self.job).forget_slots();
     }
 
     fn start_sending(

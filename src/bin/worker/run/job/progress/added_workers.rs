@@ -6,6 +6,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Write as _};
+use std::num::NonZeroU16;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
 use uuid::Uuid;
@@ -20,6 +21,9 @@ const SUCCESSES: &str = "done";
 
 /// The file that gets a new random content whenever an added worker finds the job finished.
 const VERDICT_FILE: &str = "verdict";
+
+/// The file with the number of slots that `worker concurrency` has given all workers of the job's current run.
+const SLOTS_FILE: &str = "slots";
 
 #[derive(Clone)]
 pub struct AddedWorkers {
@@ -84,6 +88,19 @@ impl AddedWorkers {
         seen.replace(latest) != *seen
     }
 
+    /// Returns the number of slots for a worker that is added now, if that differs from the job's record.
+    pub fn slots(&self) -> Option<NonZeroU16> {
+        self.lines(SLOTS_FILE).last()?.parse().ok()
+    }
+
+    pub fn set_slots(&self, slots: NonZeroU16) -> io::Result<()> {
+        self.add_line(SLOTS_FILE, &slots.to_string())
+    }
+
+    pub fn forget_slots(&self) {
+        let _ = fs::remove_file(self.directory.join(SLOTS_FILE));
+    }
+
     /// Returns what the added workers have recorded, without the lines that a crash has left incomplete.
     pub fn successes(&self) -> impl Iterator<Item = Success> + use<> {
         let files = self
@@ -111,6 +128,15 @@ impl AddedWorkers {
         let entries = fs::read_dir(&self.directory).into_iter().flatten();
         let paths = entries.flatten().map(|entry| entry.path());
         paths.filter(|path| path.extension() == Some(SUCCESSES.as_ref()))
+    }
+
+    fn lines(&self, name: &str) -> Vec<String> {
+        let text = fs::read_to_string(self.directory.join(name)).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    fn add_line(&self, name: &str, line: &str) -> io::Result<()> {
+        self.open(name)?.write_all(format!("{line}\n").as_bytes())
     }
 
     fn existing_lock(&self) -> io::Result<File> {
