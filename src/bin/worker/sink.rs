@@ -77,6 +77,8 @@ pub struct JobSettings {
     pub wants_attempts: bool,
     /// Whether the worker must report the start of each task as [`Progress::Started`].
     pub wants_starts: bool,
+    /// For which `--output` files the worker must include a [`StoredFile`] in the outcome.
+    pub wanted_files: WantedFiles,
     /// Whether the worker has joined the job with `worker --job`. `worker run` then learns its outcomes from the job's
     /// state directory and history, and not directly.
     pub is_joined: bool,
@@ -163,6 +165,22 @@ fn batch_number(batch: &str) -> Option<u64> {
     u64::from_str_radix(batch, 16).ok()
 }
 
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub enum WantedFiles {
+    None,
+    /// Those that are made on the remote hosts of `-S`.
+    OfHosts,
+    All,
+}
+
+/// An `--output` file that a worker on another machine has made, or has found up to date.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct StoredFile {
+    pub host: String,
+    /// The file's path, which starts at the commands' working directory if it is relative.
+    pub path: Vec<u8>,
+}
+
 /// The prefix that is printed before each line of a task's output (`--tag`).
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum Tag {
@@ -227,6 +245,8 @@ pub struct TaskOutcome {
     pub failure: Option<Box<Failure>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempt: Option<Box<Attempt>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<Box<StoredFile>>,
 }
 
 /// What a run's summary says about the `--output` file of a successful input.
@@ -286,6 +306,9 @@ pub enum Receipt {
     Recorded,
     /// The outcome is not recorded yet. The worker must wait for [`Notice::Recorded`] or [`Notice::Closed`].
     Pending,
+    /// The outcome does not count, because the output files of its host do not arrive on the run's machine. The host must
+    /// requeue its tasks and leave the job.
+    Rejected,
 }
 
 /// A message from `worker run`, which records the outcomes, to one of its workers.

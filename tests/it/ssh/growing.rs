@@ -128,3 +128,90 @@ fn a_finished_job_ends_the_calls_whose_hosts_are_lost() {
     run.ended().expect(0).says("4 done").says("hosts lost: a");
     stranded.ended().expect(0).says("hosts lost: b");
 }
+
+/// The hosts `a`, which shares the directory `out`, and `b`, which does not.
+fn hosts_with_an_unshared_disk() -> Option<Hosts> {
+    let mut hosts = Hosts::new(&["a"])?;
+    fs::create_dir(hosts.path("work/out")).unwrap();
+    let script = "mount -t tmpfs none work/out";
+    hosts.add("b", Setup { script, ..PLAIN });
+    Some(hosts)
+}
+
+/// Starts a job whose commands wait for the file `go.HOST`.
+fn start_gated_job(hosts: &Hosts, options: &str) -> Running {
+    let options = format!(
+        "run -q {} -j 1 --prefetch 1 --output out/{{}} {options}",
+        hosts.queue
+    );
+    let script =
+        r#"touch "$(hostname)"; until [ -e "go.$(hostname)" ]; do sleep 0.05; done; touch "$2""#;
+
+    let mut command = worker(hosts, &options);
+    command.args(["sh", "-c", script, "sh", "{}", "{out}", ":::", "1", "2"]);
+    env::spawn(command)
+}
+
+fn count_outputs(hosts: &Hosts) -> usize {
+    let is_there = |name: &&str| hosts.path("work/out").join(name).exists();
+    ["1", "2"].into_iter().filter(is_there).count()
+}
+
+#[test]
+fn a_host_whose_files_do_not_arrive_is_left_out() {
+    let Some(hosts) = hosts_with_an_unshared_disk() else {
+        return;
+    };
+    let mut run = start_gated_job(&hosts, "-S a,b");
+    hosts.wait_for_file("a");
+    hosts.wait_for_file("b");
+
+    hosts.write("work/go.a", "");
+    env::wait_until("the first outcome", || {
+        let jobs = env::spawn(worker(&hosts, "jobs --log-format json")).ended();
+        let is_done = jobs.events("job")[0]["done"] == 1;
+        is_done.then_some(()).ok_or(jobs.stdout)
+    });
+    hosts.write("work/go.b", "");
+
+    run.message("b has made `out/");
+    run.ended()
+        .expect(0)
+        .says("2 done")
+        .says("hosts left out: b");
+    assert_eq!(count_outputs(&hosts), 2);
+}
+
+#[test]
+fn an_input_whose_file_stays_on_an_added_host_is_not_done() {
+    let Some(hosts) = hosts_with_an_unshared_disk() else {
+        return;
+    };
+    let run = start_gated_job(&hosts, "-S a");
+    hosts.wait_for_file("a");
+    hosts.write("work/go.b", "");
+    let mut joined = env::spawn(worker(&hosts, "--job last -S b"));
+    joined.message("b has made `out/2`");
+
+    hosts.write("work/go.a", "");
+    let ended = run.ended().expect(1);
+    let ended = ended.says("1 done, 1 without an output here");
+    ended.says("1 output only on b").says("b has made `out/2`");
+    joined.ended();
+}
+
+#[test]
+fn files_that_no_host_shares_count_with_a_warning() {
+    let Some(hosts) = hosts_with_an_unshared_disk() else {
+        return;
+    };
+    hosts.write("work/go.b", "");
+
+    let ended = start_gated_job(&hosts, "-S b --quiet").ended().expect(0);
+    assert_eq!(
+        ended.stderr.matches("not on this machine").count(),
+        1,
+        "{ended}"
+    );
+    assert_eq!(count_outputs(&hosts), 0);
+}

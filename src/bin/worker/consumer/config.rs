@@ -4,6 +4,7 @@ use super::core::Settings;
 use super::host::HostLimits;
 use super::monitoring::ListenAddress;
 use crate::ssh::Hosted;
+use crate::template::OutputTemplate;
 use std::time::Duration;
 use work_queue::amqp::connector::Connector;
 use work_queue::queues::WorkQueue;
@@ -27,6 +28,8 @@ pub struct Config {
     /// Whether this worker reports to the `worker run` that keeps the job's ledger (the record of finished inputs).
     /// False for an extra worker that was added to an existing job.
     pub has_ledger: bool,
+    /// The template of `--output`.
+    pub output: Option<OutputTemplate>,
     /// The settings that `worker -S` has passed to this worker when it started the worker over SSH; `None` for any
     /// other worker.
     pub hosted: Option<Hosted>,

@@ -3,11 +3,13 @@
 
 mod describe;
 
+use super::config::Config;
 use super::core::{DeliveredTask, ExitStatus, Input, TaskEvent};
 use super::inbox::Outbox;
 use super::run_output::RunOutput;
 use crate::sink::{
-    Batches, Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
+    Batches, Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile,
+    TaskOutcome, WantedFiles,
 };
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
@@ -29,7 +31,7 @@ pub struct Outcomes<'a> {
     batches: Batches,
     /// The instructions from the `worker run` that have not been passed to the worker's state machine yet.
     inputs: VecDeque<Input>,
-    host: String,
+    config: &'a Config,
     is_live: bool,
     exited: HashMap<usize, Exited>,
     has_seen_added_task: bool,
@@ -44,12 +46,17 @@ pub struct Outcomes<'a> {
 }
 
 impl<'a> Outcomes<'a> {
-    pub fn new(sink: &'a dyn OutcomeSink, host: &str, is_live: bool, outbox: Outbox) -> Self {
+    pub fn new(
+        sink: &'a dyn OutcomeSink,
+        config: &'a Config,
+        is_live: bool,
+        outbox: Outbox,
+    ) -> Self {
         Self {
             notices: sink.subscribe(Box::new(move || outbox.input(Input::Time))),
             batches: sink.settings().batches.clone(),
             inputs: VecDeque::new(),
-            host: host.to_owned(),
+            config,
             is_live,
             sink,
             exited: HashMap::new(),
@@ -167,7 +174,7 @@ impl<'a> Outcomes<'a> {
         let failure = describe::failure(job, event, &stderr).map(Box::new);
         if let Some(ending) = ending {
             let attempt = if self.sink.settings().wants_attempts {
-                Some(describe::attempt(job, event, &self.host).into())
+                Some(describe::attempt(job, event, &self.config.core.host).into())
             } else {
                 None
             };
@@ -186,6 +193,7 @@ impl<'a> Outcomes<'a> {
                 remark,
                 failure,
                 attempt,
+                file: self.stored_file(job, ending).map(Box::new),
             };
             self.record(&outcome, &output);
         } else {
@@ -232,6 +240,22 @@ impl<'a> Outcomes<'a> {
 
     fn position(&self, job: &DeliveredTask) -> Option<u64> {
         self.batches.position(&job.task)
+    }
+
+    /// Describes the `--output` file of a successful task, if the `worker run` must check that it can see that file.
+    fn stored_file(&self, job: &DeliveredTask, ending: Ending) -> Option<StoredFile> {
+        let host = match self.sink.settings().wanted_files {
+            _ if !ending.is_success() => return None,
+            WantedFiles::None => return None,
+            WantedFiles::OfHosts => self.config.alias()?,
+            WantedFiles::All => self.config.alias().unwrap_or(&self.config.core.host),
+        };
+
+        let path = self.config.output.as_ref()?.path(job.task.item()).ok()?;
+        Some(StoredFile {
+            host: host.to_owned(),
+            path: path.into_os_string().into_encoded_bytes(),
+        })
     }
 
     /// A success counts whichever list its task came from. Any other outcome concerns only that list.

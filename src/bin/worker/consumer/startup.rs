@@ -45,6 +45,7 @@ pub fn run(
         report.host(),
         hosted,
     )?;
+    config.output = args.command.output();
     config.is_embedded = sink.is_some();
     config.has_ledger = sink.is_some_and(|sink| !sink.settings().is_joined);
     warn_about_ack_mode(config.core.ack, report);

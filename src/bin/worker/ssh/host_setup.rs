@@ -7,7 +7,7 @@ use super::install::Installer;
 use super::protocol::{Assignment, MAX_SUSPENSION, Predecessor};
 use super::supervisor::SupervisorSettings;
 use crate::login::try_login;
-use crate::sink::JobSettings;
+use crate::sink::{JobSettings, WantedFiles};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -74,9 +74,10 @@ pub struct Hosted {
 impl Hosted {
     /// Whether a remote worker must wait after each task until `worker run` confirms that it has recorded the outcome.
     /// Without an ssh tunnel to the broker, the wait keeps the task from being acknowledged before its outcome is
-    /// recorded. With `--halt`, it keeps the next task from starting before the worker learns of a halt.
+    /// recorded. With `--halt`, it keeps the next task from starting before the worker learns of a halt. With
+    /// `--output`, it lets `worker run` reject an outcome whose file it cannot see.
     pub(super) fn needs_receipts(is_tunnelled: bool, run: &JobSettings) -> bool {
-        !is_tunnelled || run.may_halt()
+        !is_tunnelled || run.may_halt() || run.wanted_files != WantedFiles::None
     }
 }
 

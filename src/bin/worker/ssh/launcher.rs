@@ -18,7 +18,7 @@ use super::supervisor::{
     Change, Event, Exit, Failure, Link, Supervisor, SupervisorAction, SupervisorSettings, TICK,
 };
 use super::tunnel::Tunnel;
-use crate::sink::{self, HostFate, HostFates, OutcomeSink};
+use crate::sink::{self, HostFate, HostFates, OutcomeSink, Receipt};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
@@ -51,6 +51,8 @@ struct Connection {
     recorded: u64,
     /// How many of the recorded outcomes have been confirmed to the worker.
     receipted: u64,
+    /// Whether `worker run` has rejected an outcome from this ssh session. No later outcome counts.
+    is_rejected: bool,
 }
 
 struct Launcher<'a> {
@@ -266,8 +268,37 @@ impl Launcher<'_> {
         // JSON event has reached stdout.
         let messages = connection.transcript.messages.drain(..);
         for (message, output) in messages.filter(|_| self.output.failure().is_none()) {
-            connection.recorded += u64::from(outcomes.pass(&message, &output));
+            if connection.is_rejected {
+                break;
+            }
+            match outcomes.pass(&message, &output) {
+                Some(Receipt::Recorded) => connection.recorded += 1,
+                Some(Receipt::Rejected) => connection.is_rejected = true,
+                Some(Receipt::Pending) | None => {}
+            }
         }
+
+        if connection.is_rejected && self.fates[index] != HostFate::LeftOut {
+            self.leave_out(index);
+        }
+    }
+
+    /// Makes the worker on host `index` exit, without acknowledging the tasks whose outcomes are not recorded.
+    fn leave_out(&mut self, index: usize) {
+        if let Some(connection) = &self.connections[index] {
+            for notice in [
+                sink::Notice::Recorded(connection.recorded),
+                sink::Notice::Closed,
+            ] {
+                connection.session.send(AgentRequest::Notice(notice));
+            }
+        }
+
+        self.fates[index] = HostFate::LeftOut;
+        self.output.report().warn_always(&format!(
+        "{}: left out, because the files of other hosts arrive here and its files do not; its inputs are requeued",
+        self.hosts[index].label()
+    ));
     }
 
     /// Forwards the pending messages of `worker run`, such as a halt or newly finished inputs, to all hosts. Returns
@@ -395,6 +426,7 @@ impl Launcher<'_> {
                     transcript: Transcript::new(&self.job.mark),
                     recorded: 0,
                     receipted: 0,
+                    is_rejected: false,
                 });
             }
             Err(error) => {

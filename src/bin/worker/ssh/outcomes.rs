@@ -43,25 +43,25 @@ impl<'a> Outcomes<'a> {
             .map(AgentRequest::Notice)
     }
 
-    /// Passes a remote worker's `message` and the task's `output` to `worker run`. Returns whether the message was a
-    /// task's final outcome, and has been recorded.
-    pub fn pass(&mut self, message: &Message, output: &Output) -> bool {
+    /// Passes a remote worker's `message` and the task's `output` to `worker run`. Returns the receipt if the message
+    /// was a task's final outcome.
+    pub fn pass(&mut self, message: &Message, output: &Output) -> Option<Receipt> {
         let outcome = match message {
             Message::Outcome(outcome) => outcome,
             Message::Progress(progress) => {
                 self.sink.report(progress, output);
-                return false;
+                return None;
             }
         };
 
-        let is_recorded = self.sink.record(outcome, output) == Receipt::Recorded;
-        if is_recorded && outcome.ending.is_final() {
+        let receipt = self.sink.record(outcome, output);
+        if receipt == Receipt::Recorded && outcome.ending.is_final() {
             if let Some(position) = outcome.position {
                 self.unannounced
                     .insert(position..position.saturating_add(1));
             }
         }
-        is_recorded
+        Some(receipt)
     }
 
     pub fn report_hosts(&self, fates: HostFates) {

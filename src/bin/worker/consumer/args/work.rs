@@ -231,6 +231,7 @@ impl WorkArgs {
             fail: self.failures.fail,
             is_embedded: false,
             has_ledger: false,
+            output: None,
             hosted: hosted.cloned(),
             metrics: self.metrics.clone(),
             records_history: common.records_history(),

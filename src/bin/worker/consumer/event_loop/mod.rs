@@ -101,8 +101,7 @@ impl<'a> EventLoop<'a> {
         if sink.is_some() {
             terms::use_for_job(report);
         }
-        let outcomes =
-            sink.map(|sink| Outcomes::new(sink, &config.core.host, is_live, outbox.clone()));
+        let outcomes = sink.map(|sink| Outcomes::new(sink, config, is_live, outbox.clone()));
         if let Some(outcomes) = &outcomes {
             core.handle(Moment::now(), outcomes.first_input());
         }

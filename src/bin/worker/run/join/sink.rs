@@ -3,12 +3,13 @@
 
 use super::watch;
 use crate::run::job::progress::added_workers::{AddedWorkers, Membership, Success};
+use crate::run::job::progress::arrivals::{Arrival, Arrivals};
 use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::output::stdout;
 use crate::run::output::tally::Tally;
 use crate::sink::{
-    JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+    JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker, WantedFiles,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
@@ -33,6 +34,7 @@ pub struct PrintingSink<'a> {
 /// What has come of all rounds of this worker.
 pub struct Results {
     membership: Membership,
+    arrivals: Arrivals,
     tally: Tally,
     /// The error of the first failed write to stdout or to the job's state directory.
     fault: Option<Fault>,
@@ -46,6 +48,7 @@ impl Results {
 
         Ok(Self {
             membership: membership.map_err(|error| job.cannot_write(&error))?,
+            arrivals: Arrivals::new(job),
             tally: Tally::default(),
             fault: None,
         })
@@ -55,7 +58,8 @@ impl Results {
     pub fn finish(self, report: &Report) -> Result<bool, Fault> {
         if !report.is_quiet() && !report.is_json() {
             report.line_on_stderr(&self.totals());
-            for line in self.tally.hosts.remarks() {
+            let hosts = self.tally.hosts.remarks().into_iter();
+            for line in hosts.chain(self.arrivals.missing.remarks()) {
                 report.line_on_stderr(&line);
             }
         }
@@ -83,10 +87,17 @@ impl<'a> PrintingSink<'a> {
         report: &Report,
     ) -> Result<Self, Fault> {
         let has_terminal = report.is_terminal() && !report.is_json();
+        let wanted_files = match job.record.output() {
+            None => WantedFiles::None,
+            Some(_) if results.borrow().membership.is_remote() => WantedFiles::All,
+            Some(_) => WantedFiles::OfHosts,
+        };
+
         Ok(Self {
             job: job.clone(),
             settings: JobSettings {
                 is_joined: true,
+                wanted_files,
                 halts_on_success: false,
                 halts_on_failure: false,
                 ..options.settings(job.record.batches(), has_terminal)
@@ -118,16 +129,36 @@ impl<'a> PrintingSink<'a> {
         fault.is_none()
     }
 
+    /// Looks for the output file of `outcome`, if a remote host has made it and the job's run is on this machine.
+    fn check_file(&self, outcome: &TaskOutcome) -> Option<Arrival> {
+        let results = &mut *self.results.borrow_mut();
+        if results.membership.is_remote() {
+            return None;
+        }
+
+        let file = outcome.file.as_deref()?;
+        Some(
+            results
+                .arrivals
+                .check(outcome.position?, file, &self.report),
+        )
+    }
+
     /// Records `outcome` for the job's run if it is a success, and returns whether its task may be acknowledged. The
     /// run finds failed inputs among the dead letters.
-    fn store(&self, outcome: &TaskOutcome) -> bool {
+    fn store(&self, outcome: &TaskOutcome, arrival: Option<Arrival>) -> bool {
         let position = match outcome.position {
             Some(position) if outcome.ending.is_success() => position,
             _ => return true,
         };
 
+        let file = match arrival {
+            Some(Arrival::Here) => None,
+            _ => outcome.file.clone(),
+        };
+
         let results = &mut *self.results.borrow_mut();
-        let Err(error) = results.membership.record(&Success { position }) else {
+        let Err(error) = results.membership.record(&Success { position, file }) else {
             return true;
         };
 
@@ -163,7 +194,14 @@ impl OutcomeSink for PrintingSink<'_> {
     }
 
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
-        if !self.print(output) || !self.store(outcome) {
+        let arrival = self.check_file(outcome);
+        if arrival == Some(Arrival::Misplaced) {
+            // The host writes the success to the history anyway, so the run must learn that it depends on the file.
+            self.store(outcome, arrival);
+            return Receipt::Rejected;
+        }
+
+        if !self.print(output) || !self.store(outcome, arrival) {
             return Receipt::Pending;
         }
         self.results.borrow_mut().tally.count(outcome);

@@ -1,6 +1,6 @@
 //! The options that only `worker run` has, such as `--tag` and `--halt`. They are stored in the job's record.
 
-use crate::sink::{Batches, JobSettings, Live, Tag};
+use crate::sink::{Batches, JobSettings, Live, Tag, WantedFiles};
 use clap::Args;
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{Halt, HaltMode};
@@ -72,6 +72,7 @@ impl RunOptions {
             halts_on_failure: self.halt().counts_failures(),
             wants_attempts: false,
             wants_starts: false,
+            wanted_files: WantedFiles::None,
             is_joined: false,
         }
     }

@@ -6,6 +6,7 @@ use crate::admin::{self, columns::compact};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
 use crate::run::job::ledger::{Counts, Totals};
+use crate::run::job::progress::arrivals::MissingFiles;
 use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
 use crate::run::job::progress::restarts::Restarted;
 use crate::run::job::record::End;
@@ -36,6 +37,7 @@ pub struct Observed {
     pub restarted: Option<Restarted>,
     /// The number of failed inputs of which this run has printed some stdout.
     pub partial_outputs: u64,
+    pub missing: MissingFiles,
 }
 
 /// The note for a run with `--output` in which `--resume` has skipped inputs without checking that their files exist.
@@ -252,7 +254,7 @@ impl Summary<'_> {
         } else {
             None
         };
-        if self.job.record.sent.is_none() || self.failures.suspects() > 0 {
+        if self.job.record.sent.is_none() || self.revoked() > 0 {
             return self.broker.whole_line(self.job).or(short);
         }
 
@@ -269,6 +271,11 @@ impl Summary<'_> {
         self.earlier
             .map(|earlier| earlier.before)
             .unwrap_or_default()
+    }
+
+    /// Returns the number of inputs whose success this run has revoked.
+    fn revoked(&self) -> u64 {
+        self.failures.suspects() + self.observed.missing.revoked()
     }
 
     fn done_now(&self, figures: &Figures) -> u64 {
@@ -298,6 +305,7 @@ impl Summary<'_> {
             let inputs = counted(count, "failed input");
             lines.push(format!("stdout holds partial output of {inputs}"));
         }
+        lines.extend(self.observed.missing.remarks());
         if let count @ 1.. = self.totals.held {
             let inputs = counted(count, "input");
             lines.push(format!(
@@ -364,17 +372,18 @@ impl Summary<'_> {
 
     /// Returns the counts of the inputs that have not succeeded.
     fn other_counts(&self, figures: &Figures) -> Vec<String> {
-        // `suspects` are inputs whose success was revoked, and the summary lists them separately. They have no task in
+        // The summary lists the inputs whose success was revoked separately. They have no task in
         // the broker, so `figures` includes them in `discarded`, or else in `left`. Subtract them from those counts.
-        let suspects = self.failures.suspects();
-        let gone = figures.discarded.saturating_sub(suspects);
+        let revoked = self.revoked();
+        let gone = figures.discarded.saturating_sub(revoked);
         let left = figures
             .left
-            .saturating_sub(suspects.saturating_sub(figures.discarded));
+            .saturating_sub(revoked.saturating_sub(figures.discarded));
 
         let others = [
             (figures.dead, "failed"),
-            (suspects, "with a suspect reply"),
+            (self.failures.suspects(), "with a suspect reply"),
+            (self.observed.missing.revoked(), "without an output here"),
             (gone, "cancelled, dropped, or gone without a record"),
             (left, "left"),
             (figures.unlisted, "no longer listed"),

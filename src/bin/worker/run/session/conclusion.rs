@@ -43,6 +43,7 @@ impl Conclusion<'_> {
             self.sink.finish();
         }
 
+        self.sink.revoke_misplaced();
         let own = self.sink.totals();
         let facts = self.gather_facts(origin, stop, report);
         let RunEnding {

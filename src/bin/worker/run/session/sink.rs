@@ -10,6 +10,7 @@ use super::halting::{Halted, Halting};
 use super::review::Review;
 use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
+use crate::run::job::progress::arrivals::{Arrival, Arrivals};
 use crate::run::job::progress::other_workers::{Others, Successes};
 use crate::run::job::progress::restarts::Restarts;
 use crate::run::job::store::Job;
@@ -20,7 +21,7 @@ use crate::run::output::joblog::JobLog;
 use crate::run::output::summary::{Earlier, Observed};
 use crate::sink::{
     Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
-    TaskOutcome, Waker,
+    TaskOutcome, Waker, WantedFiles,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -56,6 +57,7 @@ struct State {
     /// Tracks the inputs that are started again after an interruption. `None` if the job has `--output` or a persistent
     /// command (`--lines`, `--json-lines`), or if the file for tracking cannot be opened.
     restarts: Option<Restarts>,
+    arrivals: Arrivals,
     halting: Halting,
     /// The counts of the input list that `--resume COMMAND` has given an existing job. `None` in any other run.
     later: Option<Later>,
@@ -114,6 +116,10 @@ impl LedgerSink {
         let settings = JobSettings {
             wants_attempts: joblog.is_some(),
             wants_starts: restarts.is_some(),
+            wanted_files: match command.output() {
+                Some(_) => WantedFiles::OfHosts,
+                None => WantedFiles::None,
+            },
             ..options.run.settings(job.record.batches(), has_terminal)
         };
 
@@ -128,6 +134,7 @@ impl LedgerSink {
             failures: Failures::default(),
             observed,
             restarts,
+            arrivals: Arrivals::new(job),
             halting: Halting::new(options.run.halt()),
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),
@@ -282,6 +289,7 @@ impl LedgerSink {
         let state = self.state();
         Observed {
             restarted: state.restarts.as_ref().and_then(Restarts::take),
+            missing: state.arrivals.missing.clone(),
             ..state.observed.clone()
         }
     }
@@ -308,7 +316,17 @@ impl LedgerSink {
             });
             stored
         });
+
+        let state = &mut *self.state();
+        state.arrivals.missing.extend(&others.missing);
+        state.arrivals.missing.warn(&state.report);
+        state.update(State::revoke_misplaced);
         successes
+    }
+
+    /// Revokes the successes whose files are missing, if another call has meanwhile seen the files of another host.
+    pub fn revoke_misplaced(&self) {
+        self.state().update(State::revoke_misplaced);
     }
 
     /// Prints any remaining stderr, and syncs the stored outcomes to disk. Returns the first error of this run, if any.
@@ -357,7 +375,15 @@ impl OutcomeSink for LedgerSink {
         }
 
         let mut state = self.state();
+        let arrival = state.check_file(outcome);
+        if arrival == Some(Arrival::Misplaced) {
+            return Receipt::Rejected;
+        }
+
         state.update(|state| state.record(outcome, output));
+        if arrival == Some(Arrival::Here) {
+            state.update(State::revoke_misplaced);
+        }
         if state.is_closed {
             return Receipt::Pending;
         }
@@ -378,7 +404,7 @@ impl OutcomeSink for LedgerSink {
             }
             Progress::Hosts(fates) => state.observed.tally.hosts.extend(fates),
             Progress::Lines(input) => state.on_lines(*input, output),
-            Progress::Suspect(positions) => state.update(|state| state.revoke(positions)),
+            Progress::Suspect(positions) => state.update(|state| state.revoke_suspects(positions)),
             Progress::Retry(input, failure) => state.on_retry(*input, failure.as_deref(), output),
         }
     }

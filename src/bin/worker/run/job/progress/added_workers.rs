@@ -2,6 +2,7 @@
 //! subdirectory of the job's state directory, because only the run may write the ledger and the record.
 
 use crate::run::job::store::Job;
+use crate::sink::StoredFile;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File};
@@ -25,6 +26,9 @@ const VERDICT_FILE: &str = "verdict";
 /// The file with the number of slots that `worker concurrency` has given all workers of the job's current run.
 const SLOTS_FILE: &str = "slots";
 
+/// The file that lists the remote hosts whose output files have been seen on the run's machine.
+const SHARING_HOSTS_FILE: &str = "sharing-hosts";
+
 #[derive(Clone)]
 pub struct AddedWorkers {
     directory: PathBuf,
@@ -34,6 +38,9 @@ pub struct AddedWorkers {
 #[derive(Deserialize, Serialize)]
 pub struct Success {
     pub position: u64,
+    /// The input's `--output` file, unless it has been seen on the machine of the job's run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<Box<StoredFile>>,
 }
 
 /// Shows that this process is an added worker, until it is dropped.
@@ -101,6 +108,18 @@ impl AddedWorkers {
         let _ = fs::remove_file(self.directory.join(SLOTS_FILE));
     }
 
+    /// Returns the remote hosts, of any call, whose output files have been seen on the run's machine.
+    pub fn sharing_hosts(&self) -> Vec<String> {
+        self.lines(SHARING_HOSTS_FILE)
+    }
+
+    /// An error is ignored: the files of other hosts are then merely reported as missing.
+    pub fn add_sharing_host(&self, host: &str) {
+        if !self.sharing_hosts().iter().any(|known| known == host) {
+            let _ = self.add_line(SHARING_HOSTS_FILE, host);
+        }
+    }
+
     /// Returns what the added workers have recorded, without the lines that a crash has left incomplete.
     pub fn successes(&self) -> impl Iterator<Item = Success> + use<> {
         let files = self
@@ -159,6 +178,10 @@ impl AddedWorkers {
 }
 
 impl Membership {
+    pub fn is_remote(&self) -> bool {
+        self.is_remote
+    }
+
     /// Records `success`, so that its task may be acknowledged.
     pub fn record(&mut self, success: &Success) -> io::Result<()> {
         let line = serde_json::to_string(success)? + "\n";

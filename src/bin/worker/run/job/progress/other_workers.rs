@@ -2,6 +2,7 @@
 //! `added_workers`, and adds them to the job's ledger (its stored outcomes).
 
 use super::added_workers::AddedWorkers;
+use super::arrivals::{Arrivals, MissingFiles};
 use crate::admin;
 use crate::run::job::ledger::{Entry, Ledger};
 use crate::run::job::record::Record;
@@ -23,6 +24,7 @@ pub struct Others {
     added: HashMap<u128, Ending>,
     /// The hosts whose workers have passed an input to the command on stdin, although the job passes it as an argument.
     stdin_hosts: BTreeSet<String>,
+    pub missing: MissingFiles,
 }
 
 /// The number of successful inputs that [`Others::enter`] has added to a ledger.
@@ -42,9 +44,18 @@ impl Others {
     /// Adds the successes that added workers have recorded in the state directory of `job`. The history lacks the last
     /// successes of a worker that was killed.
     pub fn with_added_workers(mut self, job: &Job) -> Self {
+        let mut arrivals = Arrivals::new(job);
         for success in AddedWorkers::of(job).successes() {
             self.inputs.set(success.position, Some(Ending::Done));
+            if let Some(file) = &success.file {
+                arrivals.check_late(success.position, file);
+            }
         }
+
+        for position in arrivals.take_misplaced() {
+            self.inputs.set(position, None);
+        }
+        self.missing = arrivals.missing;
         self
     }
 

@@ -5,6 +5,7 @@ use crate::run::job::destination;
 use crate::run::job::ledger::format::Size;
 use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Room, Step};
+use crate::run::job::progress::arrivals::Arrival;
 use crate::run::output::stdout;
 use crate::run::output::summary::Earlier;
 use crate::sink::{Ending, Failure, Halt, Notice, Output, TaskOutcome};
@@ -195,16 +196,39 @@ impl State {
 
     /// Revokes the successes of the inputs at `positions`, for which a persistent command may have given wrong replies.
     /// They count as failed, so they run again when the job is resumed with its input list.
-    pub(super) fn revoke(&mut self, positions: &[u64]) -> io::Result<()> {
+    pub(super) fn revoke_suspects(&mut self, positions: &[u64]) -> io::Result<()> {
         for position in positions {
             if self.ledger.has_succeeded(*position) {
-                let entry = Entry::settled(*position, Ending::Dead);
-                self.journal.append(&entry, &Output::default())?;
-                self.ledger.apply(&entry);
+                self.revoke(*position)?;
                 self.failures.on_suspect();
             }
         }
         self.print_due()
+    }
+
+    /// Looks for the output file of `outcome`, if a remote host has made it and its input is not finished yet.
+    pub(super) fn check_file(&mut self, outcome: &TaskOutcome) -> Option<Arrival> {
+        let file = outcome.file.as_deref()?;
+        let position = outcome.position?;
+        if self.ledger.is_finished(position) {
+            return None;
+        }
+        Some(self.arrivals.check(position, file, &self.report))
+    }
+
+    /// Revokes the successes of the inputs whose output files have turned out to be on a disk that is not shared.
+    pub(super) fn revoke_misplaced(&mut self) -> io::Result<()> {
+        for position in self.arrivals.take_misplaced() {
+            self.revoke(position)?;
+        }
+        self.print_due()
+    }
+
+    fn revoke(&mut self, position: u64) -> io::Result<()> {
+        let entry = Entry::settled(position, Ending::Dead);
+        self.journal.append(&entry, &Output::default())?;
+        self.ledger.apply(&entry);
+        Ok(())
     }
 
     fn on_verdict(&mut self, position: u64) {

@@ -1,0 +1,197 @@
+//! Checks that the `--output` files of remote hosts arrive on this machine.
+//!
+//! A host that has not mounted a share makes its files on its own disk. If another host's files do arrive, that is a
+//! mistake: the host's files are *misplaced*, and their inputs are not done. If no host's files arrive, the user may mean
+//! to fetch them later, so they are only reported as missing.
+
+use super::added_workers::AddedWorkers;
+use crate::run::job::store::Job;
+use crate::sink::StoredFile;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs::File;
+use std::mem;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use work_queue::base::{counted, escape};
+use work_queue::output::Report;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Arrival {
+    Here,
+    Missing,
+    Misplaced,
+}
+
+/// The output files that this machine cannot see.
+#[derive(Clone, Default)]
+pub struct MissingFiles {
+    by_host: BTreeMap<String, OfHost>,
+    first: Option<StoredFile>,
+    has_warned: bool,
+}
+
+#[derive(Clone, Default)]
+struct OfHost {
+    /// The positions of the inputs that count as done although their files are missing.
+    done: BTreeSet<u64>,
+    /// The number of inputs whose success was revoked.
+    revoked: u64,
+}
+
+pub struct Arrivals {
+    job: Job,
+    /// The directory on this machine that corresponds to the commands' working directory.
+    directory: OnceCell<PathBuf>,
+    sharing_hosts: BTreeSet<String>,
+    left_out: BTreeSet<String>,
+    pub missing: MissingFiles,
+}
+
+impl Arrivals {
+    pub fn new(job: &Job) -> Self {
+        Self {
+            job: job.clone(),
+            directory: OnceCell::new(),
+            sharing_hosts: BTreeSet::new(),
+            left_out: BTreeSet::new(),
+            missing: MissingFiles::default(),
+        }
+    }
+
+    /// Judges the `file` of the input at `position`, whose task is not acknowledged yet. If the file is misplaced, the
+    /// caller must leave its host out, and let the input run elsewhere.
+    pub fn check(&mut self, position: u64, file: &StoredFile, report: &Report) -> Arrival {
+        if self.look_for(file) {
+            return Arrival::Here;
+        }
+        self.missing.warn(report);
+
+        if self.has_sharing_host_besides(&file.host) {
+            self.left_out.insert(file.host.clone());
+            Arrival::Misplaced
+        } else {
+            self.missing.add(position, file);
+            Arrival::Missing
+        }
+    }
+
+    /// Looks for the `file` of the input at `position`, whose task is already acknowledged.
+    pub fn check_late(&mut self, position: u64, file: &StoredFile) {
+        if !self.look_for(file) {
+            self.missing.add(position, file);
+        }
+    }
+
+    /// Returns the positions of the inputs that count as done, but whose files have turned out to be misplaced. The
+    /// caller must revoke their successes.
+    pub fn take_misplaced(&mut self) -> Vec<u64> {
+        let mut by_host = mem::take(&mut self.missing.by_host);
+        let mut positions = Vec::new();
+
+        for (host, files) in &mut by_host {
+            if !files.done.is_empty() && self.has_sharing_host_besides(host) {
+                files.revoked += files.done.len() as u64;
+                positions.extend(mem::take(&mut files.done));
+            }
+        }
+
+        self.missing.by_host = by_host;
+        positions
+    }
+
+    /// Returns whether `file` is on this machine, and remembers what that says about its host.
+    fn look_for(&mut self, file: &StoredFile) -> bool {
+        let directory = self.directory.get_or_init(|| local_directory(&self.job));
+        if !exists(&directory.join(OsStr::from_bytes(&file.path))) {
+            self.missing.first.get_or_insert_with(|| file.clone());
+            return false;
+        }
+
+        if self.sharing_hosts.insert(file.host.clone()) {
+            AddedWorkers::of(&self.job).add_sharing_host(&file.host);
+        }
+        true
+    }
+
+    fn has_sharing_host_besides(&self, host: &str) -> bool {
+        let known = AddedWorkers::of(&self.job).sharing_hosts();
+        known
+            .iter()
+            .any(|other| other != host && !self.left_out.contains(other))
+    }
+}
+
+impl MissingFiles {
+    fn add(&mut self, position: u64, file: &StoredFile) {
+        let files = self.by_host.entry(file.host.clone()).or_default();
+        files.done.insert(position);
+    }
+
+    pub fn extend(&mut self, other: &Self) {
+        self.first = self.first.take().or_else(|| other.first.clone());
+
+        for (host, more) in &other.by_host {
+            let files = self.by_host.entry(host.clone()).or_default();
+            files.done.extend(&more.done);
+            files.revoked += more.revoked;
+        }
+    }
+
+    /// Warns about the first missing file, once.
+    pub fn warn(&mut self, report: &Report) {
+        let Some(file) = &self.first else {
+            return;
+        };
+
+        if !self.has_warned {
+            self.has_warned = true;
+            report.warn_always(&format!(
+                "{} has made `{}`, but that file is not on this machine; if its directory should be shared, mount it \
+                 on that host",
+                escape(file.host.as_bytes()),
+                escape(&file.path)
+            ));
+        }
+    }
+
+    /// Returns the number of inputs that are not done because their files are misplaced.
+    pub fn revoked(&self) -> u64 {
+        self.by_host.values().map(|files| files.revoked).sum()
+    }
+
+    /// Returns a remark for the summary about each host.
+    pub fn remarks(&self) -> impl Iterator<Item = String> {
+        self.by_host.iter().map(|(host, files)| {
+            let outputs = counted(files.done.len() as u64 + files.revoked, "output");
+            format!(
+                "{outputs} only on {}, not on this machine",
+                escape(host.as_bytes())
+            )
+        })
+    }
+}
+
+fn local_directory(job: &Job) -> PathBuf {
+    let worker = job.record.work().worker(&[]).ok();
+    let workdir = worker.and_then(|worker| worker.remote.local_workdir());
+    job.record
+        .list_directory()
+        .join(workdir.unwrap_or_default())
+}
+
+/// Whether there is a file at `path`, even if a network file system has cached that there is none.
+fn exists(path: &Path) -> bool {
+    if path.symlink_metadata().is_ok() {
+        return true;
+    }
+
+    // Opening a directory makes NFS ask the server whether it has changed, and then drop what it knows of its entries.
+    // The missing entry may be one of the directories, so begin at the top.
+    let directories: Vec<_> = path.ancestors().skip(1).collect();
+    for directory in directories.into_iter().rev() {
+        let _ = File::open(directory.join("."));
+    }
+    path.symlink_metadata().is_ok()
+}
