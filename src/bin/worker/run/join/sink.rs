@@ -146,19 +146,23 @@ impl<'a> PrintingSink<'a> {
 
     /// Records `outcome` for the job's run if it is a success, and returns whether its task may be acknowledged. The
     /// run finds failed inputs among the dead letters.
-    fn store(&self, outcome: &TaskOutcome, arrival: Option<Arrival>) -> bool {
+    fn store(&self, outcome: &TaskOutcome, output: &Output, arrival: Option<Arrival>) -> bool {
         let position = match outcome.position {
             Some(position) if outcome.ending.is_success() => position,
             _ => return true,
         };
 
-        let file = match arrival {
-            Some(Arrival::Here) => None,
-            _ => outcome.file.clone(),
+        let success = Success {
+            position,
+            has_stdout: !output.stdout.is_empty(),
+            file: match arrival {
+                Some(Arrival::Here) => None,
+                _ => outcome.file.clone(),
+            },
         };
 
         let results = &mut *self.results.borrow_mut();
-        let Err(error) = results.membership.record(&Success { position, file }) else {
+        let Err(error) = results.membership.record(&success) else {
             return true;
         };
 
@@ -197,11 +201,11 @@ impl OutcomeSink for PrintingSink<'_> {
         let arrival = self.check_file(outcome);
         if arrival == Some(Arrival::Misplaced) {
             // The host writes the success to the history anyway, so the run must learn that it depends on the file.
-            self.store(outcome, arrival);
+            self.store(outcome, output, arrival);
             return Receipt::Rejected;
         }
 
-        if !self.print(output) || !self.store(outcome, arrival) {
+        if !self.print(output) || !self.store(outcome, output, arrival) {
             return Receipt::Pending;
         }
         self.results.borrow_mut().tally.count(outcome);

@@ -38,6 +38,8 @@ pub struct AddedWorkers {
 #[derive(Deserialize, Serialize)]
 pub struct Success {
     pub position: u64,
+    /// Whether the added worker has printed stdout when the input ended.
+    pub has_stdout: bool,
     /// The input's `--output` file, unless it has been seen on the machine of the job's run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<Box<StoredFile>>,

@@ -47,6 +47,9 @@ impl Others {
         let mut arrivals = Arrivals::new(job);
         for success in AddedWorkers::of(job).successes() {
             self.inputs.set(success.position, Some(Ending::Done));
+            if success.has_stdout {
+                self.printed.set(success.position, true);
+            }
             if let Some(file) = &success.file {
                 arrivals.check_late(success.position, file);
             }
