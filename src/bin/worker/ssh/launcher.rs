@@ -268,13 +268,12 @@ impl Launcher<'_> {
         // JSON event has reached stdout.
         let messages = connection.transcript.messages.drain(..);
         for (message, output) in messages.filter(|_| self.output.failure().is_none()) {
-            if connection.is_rejected {
-                break;
-            }
+            // Outcomes that follow a rejected one are passed on too, because the history has them as done. They get no
+            // receipt, because a receipt confirms all earlier outcomes.
             match outcomes.pass(&message, &output) {
-                Some(Receipt::Recorded) => connection.recorded += 1,
+                Some(Receipt::Recorded) if !connection.is_rejected => connection.recorded += 1,
                 Some(Receipt::Rejected) => connection.is_rejected = true,
-                Some(Receipt::Pending) | None => {}
+                Some(Receipt::Recorded | Receipt::Pending) | None => {}
             }
         }
 

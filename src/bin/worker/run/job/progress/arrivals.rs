@@ -13,9 +13,16 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::mem;
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use work_queue::base::{counted, escape};
 use work_queue::output::Report;
+
+/// How far the time of a file may lag behind the clock, in milliseconds.
+const CLOCK_TICK_MS: u64 = 20;
+
+/// The same for a file system that stores only whole seconds.
+const COARSE_CLOCK_TICK_MS: u64 = 2000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Arrival {
@@ -34,8 +41,8 @@ pub struct MissingFiles {
 
 #[derive(Clone, Default)]
 struct OfHost {
-    /// The positions of the inputs that count as done although their files are missing.
-    done: BTreeSet<u64>,
+    /// The paths of the missing files whose inputs count as done, by the positions of those inputs.
+    done: BTreeMap<u64, Vec<u8>>,
     /// The number of inputs whose success was revoked.
     revoked: u64,
 }
@@ -92,27 +99,39 @@ impl Arrivals {
 
         for (host, files) in &mut by_host {
             if !files.done.is_empty() && self.has_sharing_host_besides(host) {
+                // On a slow share, a file may have arrived since the first look.
+                files.done.retain(|_, path| !exists(&self.local_path(path)));
+
                 files.revoked += files.done.len() as u64;
-                positions.extend(mem::take(&mut files.done));
+                positions.extend(mem::take(&mut files.done).into_keys());
             }
         }
 
+        by_host.retain(|_, files| !files.done.is_empty() || files.revoked > 0);
         self.missing.by_host = by_host;
         positions
     }
 
     /// Returns whether `file` is on this machine, and remembers what that says about its host.
     fn look_for(&mut self, file: &StoredFile) -> bool {
-        let directory = self.directory.get_or_init(|| local_directory(&self.job));
-        if !exists(&directory.join(OsStr::from_bytes(&file.path))) {
+        let path = self.local_path(&file.path);
+        if !exists(&path) {
             self.missing.first.get_or_insert_with(|| file.clone());
             return false;
         }
 
-        if self.sharing_hosts.insert(file.host.clone()) {
+        // An older file may be a copy that the user has fetched from a host that shares nothing.
+        let is_known = self.sharing_hosts.contains(&file.host);
+        if !is_known && has_changed_since(&path, self.job.record.started_ms) {
+            self.sharing_hosts.insert(file.host.clone());
             AddedWorkers::of(&self.job).add_sharing_host(&file.host);
         }
         true
+    }
+
+    fn local_path(&self, path: &[u8]) -> PathBuf {
+        let directory = self.directory.get_or_init(|| local_directory(&self.job));
+        directory.join(OsStr::from_bytes(path))
     }
 
     fn has_sharing_host_besides(&self, host: &str) -> bool {
@@ -126,7 +145,7 @@ impl Arrivals {
 impl MissingFiles {
     fn add(&mut self, position: u64, file: &StoredFile) {
         let files = self.by_host.entry(file.host.clone()).or_default();
-        files.done.insert(position);
+        files.done.insert(position, file.path.clone());
     }
 
     pub fn extend(&mut self, other: &Self) {
@@ -134,7 +153,7 @@ impl MissingFiles {
 
         for (host, more) in &other.by_host {
             let files = self.by_host.entry(host.clone()).or_default();
-            files.done.extend(&more.done);
+            files.done.extend(more.done.clone());
             files.revoked += more.revoked;
         }
     }
@@ -179,6 +198,26 @@ fn local_directory(job: &Job) -> PathBuf {
     job.record
         .list_directory()
         .join(workdir.unwrap_or_default())
+}
+
+/// Whether the file at `path` has appeared or changed since `start_ms`, in milliseconds since 1970.
+fn has_changed_since(path: &Path, start_ms: u64) -> bool {
+    let Ok(metadata) = path.symlink_metadata() else {
+        return false;
+    };
+
+    let seconds = u64::try_from(metadata.ctime()).unwrap_or(0);
+    let nanoseconds = u64::try_from(metadata.ctime_nsec()).unwrap_or(0);
+    let changed_ms = seconds
+        .saturating_mul(1000)
+        .saturating_add(nanoseconds / 1_000_000);
+
+    let tolerance_ms = if nanoseconds == 0 {
+        COARSE_CLOCK_TICK_MS
+    } else {
+        CLOCK_TICK_MS
+    };
+    changed_ms >= start_ms.saturating_sub(tolerance_ms)
 }
 
 /// Whether there is a file at `path`, even if a network file system has cached that there is none.
