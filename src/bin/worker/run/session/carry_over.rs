@@ -7,13 +7,15 @@ use crate::admin::{self, AdminAction, CancelSyntax, CancelTarget};
 use crate::requests::{Client, Survey, WorkerRequest};
 use crate::run::job::broker::admin_config;
 use crate::run::job::progress::added_workers::AddedWorkers;
+use crate::run::job::progress::arrivals::MissingFiles;
 use crate::run::job::progress::other_workers::Others;
 use crate::run::job::record::transition::Transition;
 use crate::run::job::store::Job;
+use crate::run::join::DEPARTURE_TIME;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use work_queue::amqp::connector::Connector;
-use work_queue::base::Fault;
+use work_queue::base::{Fault, sleep_until};
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::position_of_id;
 
@@ -33,10 +35,20 @@ pub fn is_possible(job: &Job, config: &admin::Config) -> bool {
 }
 
 /// Carries the running tasks over into the new list of `job`. Call this once the added workers have seen that list.
-pub fn record(job: &mut Job, config: &admin::Config) -> Result<(), Fault> {
-    // Without the replies, the running inputs are merely sent again.
-    let running = survey(config).map(|survey| running_tasks(job, &survey));
-    job.advance(Transition::Carried(running.unwrap_or_default()))?;
+/// Returns the output files of the added workers that this machine cannot see.
+pub fn record(job: &mut Job, config: &admin::Config) -> Result<MissingFiles, Fault> {
+    let mut carried = running_tasks(job, config);
+    job.advance(Transition::Carried(carried.clone()))?;
+
+    // Until a worker has read the record, it discards a task that fails and returns. Such an input must be sent again.
+    if !carried.is_empty() {
+        let interrupt = &config.connector.options.when_interrupted;
+        sleep_until(Instant::now() + DEPARTURE_TIME, interrupt)?;
+
+        let running = running_tasks(job, config);
+        carried.retain(|id| running.contains(id));
+        job.advance(Transition::Carried(carried))?;
+    }
 
     // Commands that have succeeded since the list began are neither running nor in the ledger.
     let (mut ledger, mut journal) = job.open_ledger()?;
@@ -44,10 +56,16 @@ pub fn record(job: &mut Job, config: &admin::Config) -> Result<(), Fault> {
     others.enter(&mut ledger, &mut |_| {});
     journal
         .rewrite(&ledger)
-        .map_err(|error| job.cannot_write(&error))
+        .map_err(|error| job.cannot_write(&error))?;
+    Ok(others.missing)
 }
 
-fn running_tasks(job: &Job, survey: &Survey) -> Vec<String> {
+fn running_tasks(job: &Job, config: &admin::Config) -> Vec<String> {
+    // Without the replies, the running inputs are merely sent again.
+    let Ok(survey) = survey(config) else {
+        return Vec::new();
+    };
+
     let batches = job.record.batches();
     let tasks = survey.workers().flat_map(|worker| &worker.tasks);
     let inputs = tasks.filter(|task| !task.cancelled && batches.is_replaced(batch_of(&task.id)));

@@ -67,13 +67,14 @@ impl LaterList {
         self.announce(report);
 
         let carries_over = has_workers && self.stop_earlier_tasks(&config, report)?;
-        let others = self.other_outcomes(leftovers, &config, report)?;
+        let mut others = self.other_outcomes(leftovers, &config, report)?;
         let earlier_batch = self.job.record.batches().latest().to_owned();
         let origin = self.origin();
 
         let leftovers = leftovers.unwrap_or_default();
         self.replace_line(has_workers, &signals)?;
         begin_list(&self.job, self.feed.inputs_before(), &others, report)?;
+        others.missing.warn(report);
         AddedWorkers::of(&self.job).forget_successes();
 
         let has_leftovers = !leftovers.is_empty();
@@ -86,7 +87,9 @@ impl LaterList {
             clear_dead_letters(earlier_batch, &config, report)?;
         }
         if carries_over {
-            carry_over::record(&mut self.job, &config)?;
+            let missing = carry_over::record(&mut self.job, &config)?;
+            others.missing.extend(&missing);
+            others.missing.warn(report);
         }
 
         Session::new(self.job, self.lock, &broker, &signals).run(origin, Some(self.feed), report)
