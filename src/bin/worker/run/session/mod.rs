@@ -244,7 +244,6 @@ impl<'a> Session<'a> {
         let connector = self
             .broker
             .connector(RetryFor::Forever, &self.signals.first, None)?;
-        let added = AddedWorkers::of(&self.job);
         let mut verdict = Verdict::default();
         let mut has_workers_verdict = false;
 
@@ -259,7 +258,14 @@ impl<'a> Session<'a> {
                 Err(fault) => return Err(fault.into()),
             }
 
-            match workers::run(worker, sink, &added, &self.signals.first, report)? {
+            match workers::run(
+                worker,
+                sink,
+                &self.job,
+                &connector,
+                &self.signals.first,
+                report,
+            )? {
                 JobEnd::Stopped => break,
                 end => verdict.is_doubtful |= end == JobEnd::Doubtful,
             }

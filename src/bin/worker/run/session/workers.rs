@@ -1,29 +1,39 @@
 //! Runs the workers of a run, and relies on added workers (`worker --job`) when its own are lost or have stopped.
 
 use super::sink::LedgerSink;
-use super::{POLL_INTERVAL, kind_of};
+use super::{POLL_INTERVAL, count_with_workers, kind_of};
 use crate::consumer::{self, JobEnd, WorkerArgs};
+use crate::run::job::broker::with_connection;
 use crate::run::job::progress::added_workers::AddedWorkers;
-use std::time::Instant;
+use crate::run::job::store::Job;
+use std::time::{Duration, Instant};
+use work_queue::amqp::connector::Connector;
 use work_queue::base::{
     Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, is_interrupted, sleep_until,
     spawn,
 };
 use work_queue::output::Report;
 
-/// Runs workers until the job is finished, or until neither they nor the `added` workers go on with it.
+/// How long a run waits for added workers that are not connected to the broker, as when their hosts are down.
+const ABSENCE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often a waiting run asks the broker whether the job has workers.
+const COUNT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Runs workers until `job` is finished, or until neither they nor the added workers go on with it.
 pub fn run(
     worker: &WorkerArgs,
     sink: &LedgerSink,
-    added: &AddedWorkers,
+    job: &Job,
+    connector: &Connector,
     signal: &WhenInterrupted,
     report: &mut Report,
 ) -> anyhow::Result<JobEnd> {
-    let verdict = added.verdict();
+    let added = AddedWorkers::of(job);
 
     report.detail("starting the workers");
     let end = if worker.has_hosts() {
-        let _forwarding = forward_verdicts(added.clone(), verdict.clone(), sink.clone())?;
+        let _forwarding = forward_verdicts(added.clone(), added.verdict(), sink.clone())?;
         consumer::run_job(worker, sink, report)
     } else {
         consumer::run_job(worker, sink, report)
@@ -42,7 +52,7 @@ pub fn run(
         report.warn_always(&error.to_string());
     }
     report.note("this run has no worker left; waiting for the workers that were added with --job");
-    if await_verdict(added, verdict, signal) {
+    if await_verdict(job, connector, signal, report) {
         Ok(JobEnd::Finished)
     } else {
         end
@@ -67,8 +77,20 @@ fn forward_verdicts(
     Ok(handle)
 }
 
-/// Waits until an added worker finds the job finished. Returns `false` if they all leave first, or after a signal.
-fn await_verdict(added: &AddedWorkers, mut seen: Option<String>, signal: &WhenInterrupted) -> bool {
+/// Waits until an added worker finds the job finished. Returns `false` if they all leave first or stay disconnected,
+/// or after a signal.
+fn await_verdict(
+    job: &Job,
+    connector: &Connector,
+    signal: &WhenInterrupted,
+    report: &Report,
+) -> bool {
+    // An earlier verdict may be out of date. If it still holds, the added worker repeats it while this run waits.
+    let added = AddedWorkers::of(job);
+    let mut seen = added.verdict();
+    let mut last_count = Instant::now();
+    let mut last_presence = last_count;
+
     loop {
         // Look for workers first, so that the verdict of a worker that has just left is not missed.
         let are_working = added.are_working();
@@ -78,5 +100,22 @@ fn await_verdict(added: &AddedWorkers, mut seen: Option<String>, signal: &WhenIn
         if !are_working || sleep_until(Instant::now() + POLL_INTERVAL, signal).is_err() {
             return false;
         }
+
+        if last_count.elapsed() >= COUNT_INTERVAL {
+            last_count = Instant::now();
+            if has_connected_workers(job, connector, report) {
+                last_presence = last_count;
+            } else if last_presence.elapsed() >= ABSENCE_TIMEOUT {
+                report.note("no added worker is connected to the broker; no longer waiting");
+                return false;
+            }
+        }
     }
+}
+
+fn has_connected_workers(job: &Job, connector: &Connector, report: &Report) -> bool {
+    let counts = with_connection(&connector.without_retries(), report, |connection| {
+        count_with_workers(connection, &job.name)
+    });
+    counts.is_ok_and(|(has_workers, _)| has_workers)
 }
