@@ -1,11 +1,12 @@
 //! One attempt to make an output: the checks before the command starts, and the commit or the cleanup after it.
 
-use super::extras::{ExtraFiles, Extras};
+use super::extras::Extras;
 use super::file_info::{FileInfo, Version};
 use super::inventory::Inventory;
 use super::leftovers::{self, Leftovers, Obstacle};
 use super::mark::Mark;
 use super::rules::{self, Decision, Disposal, Facts, Found, Loss, Refusal, Remains, Skip};
+use super::settings::ExtraFiles;
 use super::staging::{self, Staging};
 use super::stamp::{Role, Stamp};
 use super::target::{Survey, Target};

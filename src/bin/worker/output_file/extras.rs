@@ -9,13 +9,6 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What happens to the files that a command creates beside `{out}`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum ExtraFiles {
-    Keep,
-    Delete,
-}
-
 /// The extra files of a successful attempt.
 pub(super) struct Extras<'a> {
     pub target: &'a Target<'a>,

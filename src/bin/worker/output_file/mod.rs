@@ -16,6 +16,7 @@ mod inventory;
 mod leftovers;
 mod mark;
 mod rules;
+mod settings;
 mod staging;
 mod stamp;
 mod target;
@@ -26,14 +27,15 @@ mod warning;
 mod tests;
 
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
-pub use extras::ExtraFiles;
 pub use rules::Skip;
+pub use settings::{ExtraFiles, OutputSettings};
 pub use staging::mentions_attempts;
-pub use target::{OutputSettings, Owner, Target, owner_of};
+pub use target::{Owner, Target, owner_of};
 pub use warning::Warning;
 
 use ring::digest::{SHA256, digest};
 use std::path::Path;
+use uuid::Uuid;
 use work_queue::base::escape;
 
 /// Returns the first 64 bits of the SHA-256 hash of `bytes`.
@@ -53,6 +55,11 @@ fn parent(path: &Path) -> &Path {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     }
+}
+
+/// Returns a name that nothing else has. Later names sort after earlier ones.
+fn new_id() -> String {
+    Uuid::now_v7().simple().to_string()
 }
 
 /// Formats `path` for a message.

@@ -8,7 +8,7 @@
 //! *evicted* by renaming it before it is emptied, and its attempt commits nothing from then on.
 
 use super::mark::Mark;
-use super::{name_digest, parent, tree};
+use super::{name_digest, new_id, parent, tree};
 use memchr::memmem;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -256,10 +256,6 @@ fn check_replaceable(output: &Path) -> io::Result<()> {
 /// so its name is short however long the output's name is.
 pub(super) fn attempts_of(output: &Path) -> PathBuf {
     output.with_file_name(format!("{PREFIX}{:0DIGITS$x}", name_digest(output)))
-}
-
-pub(super) fn new_id() -> String {
-    Uuid::now_v7().simple().to_string()
 }
 
 fn has_id(path: &Path) -> bool {

@@ -1,44 +1,17 @@
 //! The `--output` file of an input, and the facts that decide whether that file is made.
 
-use super::extras::ExtraFiles;
+use super::settings::OutputSettings;
+
 use super::file_info::{FileInfo, Version, is_older};
 use super::rules::{self, Decision, Facts, Found, Origin};
 use super::stamp::{Role, Stamp};
-use super::{parent, short_digest, shown, tree};
-use crate::template::{OUT_COLUMN, OutputTemplate};
-use std::ffi::{OsStr, OsString};
+use super::{parent, shown, tree};
+use crate::template::OUT_COLUMN;
+use std::ffi::OsStr;
 use std::fmt;
 
 use std::path::{Path, PathBuf};
 use work_queue::base::escape;
-
-/// The options of `--output`, and what they need to know about the command.
-#[derive(Clone, Debug)]
-pub struct OutputSettings {
-    template: OutputTemplate,
-    pub(super) command_digest: u64,
-    /// Whether the command gets the values from which the output's name is built. If it does not, a column that names
-    /// the output is only a destination, and no input file.
-    passes_name: bool,
-    pub is_forced: bool,
-    pub extra_files: Option<ExtraFiles>,
-}
-
-impl OutputSettings {
-    pub fn new(template: OutputTemplate, command: &[OsString]) -> Self {
-        Self {
-            command_digest: short_digest(command.join("\0".as_ref()).as_encoded_bytes()),
-            passes_name: template.has_placeholders_of(command),
-            template,
-            is_forced: false,
-            extra_files: None,
-        }
-    }
-
-    pub fn template(&self) -> &OutputTemplate {
-        &self.template
-    }
-}
 
 pub struct Target<'a> {
     pub(super) settings: &'a OutputSettings,

@@ -1,7 +1,6 @@
 //! Syncs, moves and removes what a command has written, which may be a tree with any permissions.
 
-use super::parent;
-use super::staging::new_id;
+use super::{new_id, parent};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, File, FileType, Permissions};

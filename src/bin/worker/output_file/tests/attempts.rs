@@ -1,5 +1,5 @@
 use super::*;
-use crate::output_file::{mentions_attempts, parent, staging};
+use crate::output_file::{mentions_attempts, new_id, parent, staging};
 use std::fs;
 use tempfile::TempDir;
 
@@ -78,7 +78,7 @@ fn nothing_but_the_directories_of_attempts_is_removed() {
 
     let input = directory.path().join("a");
     let linked = target(&settings, &input);
-    let foreign = other.path().join(staging::new_id());
+    let foreign = other.path().join(new_id());
     fs::create_dir(&foreign).unwrap();
     std::os::unix::fs::symlink(other.path(), staging::attempts_of(&linked.path)).unwrap();
     assert!(Attempt::start(&linked, &mut Vec::new()).is_err());
