@@ -1,8 +1,8 @@
 //! The broker that this invocation uses: how to reach it, and where its jobs are recorded.
 
 use super::destination;
-use super::next_step::whole_line;
 use super::store::{Job, Store, file_name};
+use super::whole_line::whole_line;
 use crate::broker::ownership::check_state_owner;
 use crate::observe::JobQueues;
 use crate::run::line::name::Name;

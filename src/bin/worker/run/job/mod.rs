@@ -13,6 +13,7 @@
 //! - `broker` chooses the broker, and with it the store.
 //! - `lookup` finds the job that a call means, and `directory` takes the call to that job's working directory.
 //! - `progress` works out how far a job has got, and `next_step` says how to continue it.
+//! - `whole_line` rebuilds the command line that continues a job with its list.
 //! - `list` prints the jobs, and `cleanup` deletes them.
 
 pub(super) mod broker;
@@ -27,3 +28,4 @@ pub(super) mod outputs;
 pub(super) mod progress;
 pub(super) mod record;
 pub(super) mod store;
+mod whole_line;

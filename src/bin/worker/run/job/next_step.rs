@@ -2,12 +2,11 @@
 
 use super::broker::{Broker, admin_config, with_connection};
 use super::progress::figures::{Figures, JobStatus};
-use super::record::word::display;
 use super::store::Job;
 use crate::admin;
 use crate::observe::Leftovers;
 use work_queue::amqp::connector::Connector;
-use work_queue::base::{counted, working_directory};
+use work_queue::base::counted;
 use work_queue::output::Report;
 
 /// Says why `job` has stopped and how to continue it, unless it is running or has ended.
@@ -86,34 +85,4 @@ pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
         counted(count, "task")
     ));
     true
-}
-
-/// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
-/// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line
-/// includes `access_options` (the broker's URL and credentials, each after a space), and ends in `redirection`.
-pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
-    let record = &job.record;
-    let source = record.source.as_ref().filter(|_| job.has_digests())?;
-
-    let mut options = record.typed_options();
-    options.retain(|option| !source.options().contains(option));
-    options.extend_from_slice(source.options());
-
-    let name = if record.consults_others {
-        String::new()
-    } else {
-        format!(" {}", job.name.as_option("-q"))
-    };
-    let run = format!("worker run --resume{name}{access_options}");
-    let options = display(&options);
-    let command = display(&record.command);
-    let mut parts = vec![&run, &options, "--", &command, source.lists()];
-    parts.retain(|part| !part.is_empty());
-    let line = parts.join(" ");
-
-    if working_directory().is_ok_and(|directory| record.continues_in(&directory)) {
-        return Some(line + redirection);
-    }
-    let directory = display(&[record.list_directory().as_path().into()]);
-    Some(format!("(cd {directory} && {line}){redirection}"))
 }

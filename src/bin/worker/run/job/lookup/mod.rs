@@ -6,8 +6,8 @@ pub mod choice;
 
 use super::broker::store_of;
 use super::destination;
-use super::next_step::whole_line;
 use super::store::{Job, Store};
+use super::whole_line::whole_line;
 use crate::broker as private;
 use crate::run::line::name::Name;
 use std::fs;
