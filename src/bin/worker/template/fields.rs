@@ -12,7 +12,7 @@ use work_queue::base::escape;
 /// The maximum number of field names that an error message lists, and also the maximum number of characters of each.
 const MAX_LISTED: usize = 40;
 
-/// The deepest level of JSON nesting that [`Fields::any_text`] visits. It is limited because each level parses the
+/// The deepest level of JSON nesting that [`Fields::texts`] visits. It is limited because each level parses the
 /// nested text again.
 const MAX_DEPTH: usize = 8;
 
@@ -67,22 +67,19 @@ impl<'a> Fields<'a> {
         is_found
     }
 
-    /// Whether `test` holds for any string among the values, nested values included.
-    pub fn any_text(&self, test: &dyn Fn(&[u8]) -> bool) -> bool {
-        self.any_text_within(MAX_DEPTH, test)
+    /// Returns the strings among the values, nested values included.
+    pub fn texts(&self) -> Vec<String> {
+        let mut texts = Vec::new();
+        self.add_texts(MAX_DEPTH, &mut texts);
+        texts
     }
 
-    fn any_text_within(&self, depth: usize, test: &dyn Fn(&[u8]) -> bool) -> bool {
-        let mut is_found = false;
-        self.for_each(|_, value| {
-            is_found = is_found
-                || match Self::nested(value) {
-                    Some(nested) => depth > 0 && nested.any_text_within(depth - 1, test),
-                    None => serde_json::from_str(value.get())
-                        .is_ok_and(|text: String| test(text.as_bytes())),
-                };
+    fn add_texts(&self, depth: usize, texts: &mut Vec<String>) {
+        self.for_each(|_, value| match Self::nested(value) {
+            Some(nested) if depth > 0 => nested.add_texts(depth - 1, texts),
+            Some(_) => {}
+            None => texts.extend(serde_json::from_str::<String>(value.get()).ok()),
         });
-        is_found
     }
 
     /// Returns the value of the JSON field that `placeholder` names, with any path modifier applied.

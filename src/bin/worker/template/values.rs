@@ -6,6 +6,9 @@ use super::path::file_name;
 use memchr::memmem;
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
 use work_queue::base::escape;
 use work_queue::task::split_values;
 
@@ -145,43 +148,40 @@ impl<'a> Values<'a> {
 }
 
 impl Syntax {
-    /// Returns the values of `body` that [`Self::any_path`] tests.
-    pub fn named_paths(&self, body: &[u8]) -> Vec<std::path::PathBuf> {
-        use std::os::unix::ffi::OsStrExt as _;
-        let paths = std::cell::RefCell::new(Vec::new());
-        self.any_path(body, |value| {
-            paths
-                .borrow_mut()
-                .push(std::ffi::OsStr::from_bytes(value).into());
-            false
-        });
-        paths.into_inner()
-    }
-
-    /// Whether `test` holds for `body`, or for any of its columns or JSON fields. Values that are empty or too long for
-    /// a path are skipped.
-    pub fn any_path(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
-        let test = |value: &[u8]| (1..MAX_PATH).contains(&value.len()) && test(value);
-
+    /// Returns `body` and its columns, or its JSON fields, as paths. Values that are empty or too long for a path are
+    /// left out.
+    pub fn named_paths(&self, body: &[u8]) -> Vec<PathBuf> {
         let input = Input {
             body,
             number: None,
             slot: 0,
         };
         let Ok(values) = Values::new(input, self) else {
-            return false;
+            return Vec::new();
         };
 
-        match values.fields() {
-            Some(fields) => fields.any_text(&test),
-            None => {
-                test(body)
-                    || values
-                        .columns()
-                        .any(|column| column != body && test(column))
-            }
+        if let Some(fields) = values.fields() {
+            let texts = fields.texts();
+            return texts
+                .iter()
+                .map(String::as_bytes)
+                .filter_map(as_path)
+                .collect();
         }
+
+        let columns = values.columns().filter(|column| *column != body);
+        as_path(body)
+            .into_iter()
+            .chain(columns.filter_map(as_path))
+            .collect()
     }
+}
+
+fn as_path(value: &[u8]) -> Option<PathBuf> {
+    if value.is_empty() || value.len() >= MAX_PATH {
+        return None;
+    }
+    Some(PathBuf::from(OsStr::from_bytes(value)))
 }
 
 /// Splits `text` into columns at `separator`. Without a separator, the whole text is one column.

@@ -10,9 +10,7 @@ use crate::run::job::record::word::{Word, display};
 use crate::run::job::store::Job;
 use crate::run::line::name::Name;
 use crate::template::Syntax;
-use std::cell::RefCell;
 use std::collections::HashMap;
-use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::mem;
@@ -233,25 +231,15 @@ impl InputFiles {
             return Vec::new();
         }
 
-        let files = RefCell::new(Vec::new());
-        let add_until_full = |name: &[u8]| {
-            let mut files = files.borrow_mut();
-            if name
-                .split(|byte| *byte == b'/')
-                .all(|part| part.len() <= MAX_COMPONENT)
-            {
-                files.push(PathBuf::from(OsStr::from_bytes(name)));
-            }
-            files.len() >= MAX_NAMES_PER_INPUT
-        };
-
+        let is_possible = |path: &PathBuf| path.iter().all(|part| part.len() <= MAX_COMPONENT);
         let terminator = if self.has_groups { body.last() } else { None };
-        for line in body.split(|byte| Some(byte) == terminator) {
-            if self.syntax.any_path(line, add_until_full) {
-                break;
-            }
-        }
-        files.into_inner()
+
+        let lines = body.split(|byte| Some(byte) == terminator);
+        let paths = lines.flat_map(|line| self.syntax.named_paths(line));
+        paths
+            .filter(is_possible)
+            .take(MAX_NAMES_PER_INPUT)
+            .collect()
     }
 
     fn fingerprint(&self, file: &Path) -> Fingerprint {
