@@ -35,6 +35,7 @@ pub enum Name {
     Null,
     OnFailure,
     Output,
+    PassUrl,
     ProcessSlotVar,
     Queue,
     QueueType,

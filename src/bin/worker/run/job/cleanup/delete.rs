@@ -3,10 +3,12 @@
 use super::Extent;
 use crate::admin::{self, AdminAction, Consent};
 use crate::observe::Leftovers;
-use crate::run::job::broker::{deletion_config, store_of, with_connection};
+use crate::run::job::broker::{admin_config, deletion_config, store_of, with_connection};
 use crate::run::job::lookup::{Reach, find_job};
+use crate::run::job::progress::other_workers::Others;
 use crate::run::job::record::transition::Transition;
 use crate::run::job::store::Job;
+use crate::run::line::name::Name;
 use serde_json::json;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, counted};
@@ -97,6 +99,10 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
         return Err(Fault::new(Kind::Other, text));
     }
 
+    if extent == Extent::Queues && current.record.end.is_none() {
+        complete_ledger(&current, connector, report)?;
+    }
+
     let config = deletion_config(connector, job, report)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
     match admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent) {
@@ -105,6 +111,25 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
         _ => job.remove(lock),
     }
     Ok(())
+}
+
+/// Prepares the unfinished `job` for the loss of its queues, by storing the outcomes that only its history has. Fails
+/// if the job may have tasks from outside its list, which no later call could send again.
+fn complete_ledger(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
+    let config = admin_config(connector, &job.name)?;
+    let others = Others::read(&job.record, &config, report)?;
+    let (mut ledger, mut journal) = job.open_ledger()?;
+    let successes = others.enter(&mut ledger, &mut |_| {});
+
+    if ledger.totals().is_shared || job.record.work().has(Name::PassUrl) {
+        let text = "it is unfinished, and its queue may have tasks that are not in its list; finish the job, or delete \
+            it together with those tasks with `worker delete`";
+        return Err(Fault::new(Kind::Other, text));
+    }
+
+    others.warn_about_output(successes, report);
+    let written = journal.rewrite(&ledger);
+    written.map_err(|error| job.cannot_write(&error))
 }
 
 /// Whether the queues of `job` hold more than the retries and dead letters that are left from its earlier input lists.
