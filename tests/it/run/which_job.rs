@@ -361,6 +361,15 @@ fn a_skipped_file_that_has_changed_is_named_once() {
 }
 
 #[test]
+fn two_steps_with_a_date_warn_only_in_the_first_night() {
+    let user = User::new();
+    user.silently("call echo monday ::: a");
+    user.warned("call echo monday verify ::: a", "has succeeded before");
+
+    user.silently("call echo tuesday ::: a; call echo tuesday verify ::: a");
+}
+
+#[test]
 fn a_file_with_its_old_size_and_time_has_not_changed() {
     let user = User::new();
     let call = "call echo ::: in/*";

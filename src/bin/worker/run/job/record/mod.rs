@@ -285,6 +285,13 @@ impl Record {
         has_more_words(&own, &other) || has_more_words(&other, &own)
     }
 
+    /// Whether the command of `line` is this job's command with exactly one word replaced.
+    pub fn differs_in_one_word(&self, line: &Self) -> bool {
+        let own = as_one_word(&self.command);
+        let other = as_one_word(&line.command);
+        has_one_other_word(&own.to_string_lossy(), &other.to_string_lossy())
+    }
+
     /// Returns the options that say how the command gets an input.
     pub fn format(&self) -> Vec<Word> {
         let work = self.work();
@@ -358,6 +365,12 @@ fn has_more_words(long: &OsStr, short: &OsStr) -> bool {
     short
         .split_whitespace()
         .all(|word| rest.any(|other| other == word))
+}
+
+fn has_one_other_word(first: &str, second: &str) -> bool {
+    let pairs = first.split_whitespace().zip(second.split_whitespace());
+    first.split_whitespace().count() == second.split_whitespace().count()
+        && pairs.filter(|(left, right)| left != right).count() == 1
 }
 
 /// Whether a worker has started this process, directly or not. A worker sets `WORKER_SLOT` for every command.

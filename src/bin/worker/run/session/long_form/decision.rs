@@ -50,6 +50,8 @@ pub struct JobFacts {
     pub has_same_command: bool,
     /// Whether `--resume COMMAND` has run the job, and this command line only adds or removes words of its command.
     pub is_edited: bool,
+    /// Whether `--resume COMMAND` has run the job, and this command line replaces exactly one word of its command.
+    pub is_variant: bool,
     pub memory: Memory,
     pub has_ended: bool,
     pub is_running: bool,
@@ -167,8 +169,10 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
 
     let is_open = |job: &JobFacts| !job.has_ended && !job.is_running;
     let obsolete = obsolete.map(|index| (index, Similarity::EarlierRelease));
-    // Only a new job is compared with an edited command, so two steps of one script do not warn every night.
-    let edited = facts.find(|job| job.is_here && job.is_edited);
+    // Only a new job is compared with an edited command, so two steps of one script do not warn every night. A step
+    // with a date in its command is a new job every night, but differs from an earlier one only in that word.
+    let is_recurring = facts.jobs.iter().any(|job| job.is_here && job.is_variant);
+    let edited = facts.find(|job| job.is_here && job.is_edited && !is_recurring);
     let edited = edited.map(|index| (index, Similarity::Edited));
 
     Ok(Action::Start {

@@ -191,6 +191,7 @@ fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Pa
         is_here: record.belongs_to(&call.line.directory()),
         has_same_command: record.command == call.line.command,
         is_edited: record.keeps_ledger && record.is_edited_by(&call.line),
+        is_variant: record.keeps_ledger && record.differs_in_one_word(&call.line),
         memory: match record.source {
             None => Memory::EarlierRelease,
             Some(_) if job.has_digests() => Memory::Digests,
