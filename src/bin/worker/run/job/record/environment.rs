@@ -78,7 +78,7 @@ impl Needs {
                 .checksums
                 .get(name)
                 .is_some_and(|old| old != checksum);
-            if differs && !earlier.reported.contains(name) {
+            if differs && !self.reported.contains(name) {
                 changed.push(name.clone());
             }
         }

@@ -91,7 +91,7 @@ impl Call<'_> {
         }
 
         self.check_line(&job, step, report)?;
-        self.check_variables(&job, feed.skipped(), report);
+        self.check_variables(&job, &jobs, feed.skipped(), report);
         self.check_older_jobs(&jobs, verdicts.has_latest_repeated, feed.skipped(), report);
 
         let later = LaterList {

@@ -9,9 +9,21 @@ use work_queue::output::Report;
 
 impl Call<'_> {
     /// Warns if the `skipped` inputs of `job` have succeeded with another value of a variable that the command names.
-    pub(super) fn check_variables(&mut self, job: &Job, skipped: u64, report: &Report) {
+    /// A variable that any of the line's `jobs` has reported is not reported again.
+    pub(super) fn check_variables(
+        &mut self,
+        job: &Job,
+        jobs: &[&Job],
+        skipped: u64,
+        report: &Report,
+    ) {
         let needs = &mut self.line.needs;
         needs.reported.clone_from(&job.record.needs.reported);
+        for other in jobs {
+            needs
+                .reported
+                .extend(other.record.needs.reported.iter().cloned());
+        }
         if self.name.is_some() || skipped == 0 {
             return;
         }
