@@ -66,7 +66,8 @@ impl Call<'_> {
 
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);
-        let changes = Changes::since(Fingerprints::load(&jobs), &self.line, &job, self.broker);
+        let fingerprints = Fingerprints::load_for(&job, &jobs);
+        let changes = Changes::since(fingerprints, &self.line, &job, self.broker);
         let review = Review::new(repeats, changes, report);
 
         let mut feed = list.into_feed(matcher, review);

@@ -48,7 +48,7 @@ pub struct Changes {
     started: Sample,
     /// The files of each sampled input that is to run and has not succeeded yet, by position.
     unfinished: HashMap<u64, Vec<PathBuf>>,
-    /// For each known file that an input of this run names, whether it had changed before that input could start.
+    /// For each file that an input of this run names, whether it had changed before that input could start.
     changed_before_run: HashMap<NameHash, bool>,
     /// The skipped inputs with changed files that no warning has named yet.
     changed: Vec<ChangedInput>,
@@ -127,15 +127,21 @@ impl Changes {
         let mut files = Vec::new();
         for file in self.files.named_by(&record.body) {
             let name = NameHash::of(&file);
-            let Some(earlier) = self.fingerprints.get(name) else {
-                // The input has succeeded in an earlier release, or in a run that had no list.
-                self.fingerprints.set(name, self.files.fingerprint(&file));
-                continue;
-            };
+            let earlier = self.fingerprints.get(name);
+            if earlier.is_some() {
+                self.fingerprints.adopt(name);
+            }
 
-            let has_changed = match self.changed_before_run.get(&name) {
-                Some(has_changed) => *has_changed,
-                None => self.files.fingerprint(&file).differs_from(earlier),
+            let has_changed = match (self.changed_before_run.get(&name).copied(), earlier) {
+                (Some(has_changed), _) => has_changed,
+                (None, Some(earlier)) => self.files.fingerprint(&file).differs_from(earlier),
+                (None, None) => {
+                    // The input has succeeded in an earlier release, on an added worker, or in a run that had no list.
+                    if self.may_store(&file, record) {
+                        self.fingerprints.set(name, self.files.fingerprint(&file));
+                    }
+                    false
+                }
             };
             if has_changed {
                 files.push(file);
@@ -158,13 +164,25 @@ impl Changes {
         let files = self.files.named_by(&record.body);
         for file in &files {
             let name = NameHash::of(file);
-            if let Some(earlier) = self.fingerprints.get(name) {
-                let compare = || self.files.fingerprint(file).differs_from(earlier);
-                self.changed_before_run.entry(name).or_insert_with(compare);
+            let earlier = self.fingerprints.get(name);
+            let compare =
+                || earlier.is_some_and(|old| self.files.fingerprint(file).differs_from(old));
+            self.changed_before_run.entry(name).or_insert_with(compare);
+
+            if self.may_store(file, record) {
+                self.fingerprints.set(name, Fingerprint::UNKNOWN);
             }
         }
 
         self.unfinished.insert(record.number, files);
+    }
+
+    /// Whether the hash of the name `file` may be stored. A column that has never named a file may be a password, which
+    /// is easier to guess from a hash of its own than from the hash of the whole input.
+    fn may_store(&self, file: &Path, record: &ListRecord) -> bool {
+        file.as_os_str().as_bytes() == record.body
+            || self.fingerprints.has_entry(NameHash::of(file))
+            || self.files.fingerprint(file).exists()
     }
 
     /// Stores the fingerprints of the files of the input at `position`, as its command has left them.
@@ -173,8 +191,17 @@ impl Changes {
             return;
         };
 
-        let entry = |file: &PathBuf| (NameHash::of(file), self.files.fingerprint(file));
-        self.fingerprints.append(files.iter().map(entry));
+        let mut entries = Vec::new();
+        for file in &files {
+            let name = NameHash::of(file);
+            let fingerprint = self.files.fingerprint(file);
+            // `await_success` has made an entry for each name that may be stored without a file.
+            if fingerprint.exists() || self.fingerprints.has_entry(name) {
+                entries.push((name, fingerprint));
+            }
+        }
+
+        self.fingerprints.append(entries.into_iter());
     }
 
     /// Reports the changed files that were found since the last call, and renews their fingerprints.

@@ -6,7 +6,7 @@
 
 use crate::run::job::ledger::matching::digest_of;
 use crate::run::job::store::Job;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
@@ -30,7 +30,9 @@ pub struct Fingerprint(u64);
 #[derive(Default)]
 pub struct Fingerprints {
     known: HashMap<NameHash, Fingerprint>,
-    /// Whether the job's file has all of `known`, and nothing else.
+    /// The names that belong in the job's file. The others are only known from other jobs.
+    own: HashSet<NameHash>,
+    /// Whether the job's file has the fingerprints of all of `own`, and nothing else.
     is_saved: bool,
     /// The job's file, once `save` has opened it.
     file: Option<File>,
@@ -47,6 +49,10 @@ impl Fingerprint {
 
     /// Anything but a regular file. The time of a directory changes with each file that is written into it.
     const NO_REGULAR_FILE: Self = Self(2);
+
+    /// An input that names the file has been sent, and this process has not seen it succeed. Another process may run
+    /// it, so no earlier fingerprint counts.
+    pub const UNKNOWN: Self = Self(4);
 
     /// The bit that marks a fingerprint which was taken for a warning, and not after a success.
     const REPORTED: u64 = 1;
@@ -67,23 +73,24 @@ impl Fingerprint {
         Self(short_hash(fields.as_flattened()) & !Self::REPORTED)
     }
 
+    pub fn exists(self) -> bool {
+        self != Self::ABSENT
+    }
+
     pub fn reported(self) -> Self {
         Self(self.0 | Self::REPORTED)
     }
 
     /// Whether the file is new or has changed since it had the `earlier` fingerprint. A file that is gone has not.
     pub fn differs_from(self, earlier: Self) -> bool {
-        self != Self::ABSENT && self.reported() != earlier.reported()
+        self.exists() && self.reported() != earlier.reported()
     }
 }
 
 impl Fingerprints {
     /// Reads the fingerprints of `jobs`, which must be sorted latest first. The latest job that knows a file decides.
     pub fn load(jobs: &[&Job]) -> Self {
-        let mut fingerprints = Self {
-            is_saved: jobs.len() == 1,
-            ..Self::default()
-        };
+        let mut fingerprints = Self::default();
         for job in jobs.iter().rev() {
             let bytes = fs::read(job.file(FILE)).unwrap_or_default();
             fingerprints.known.extend(decode(&bytes));
@@ -91,19 +98,44 @@ impl Fingerprints {
         fingerprints
     }
 
+    /// Like `load`, for a call that continues `job`, which is one of the `jobs`.
+    pub fn load_for(job: &Job, jobs: &[&Job]) -> Self {
+        let bytes = fs::read(job.file(FILE)).unwrap_or_default();
+        Self {
+            own: decode(&bytes).map(|(name, _)| name).collect(),
+            is_saved: jobs.len() == 1,
+            ..Self::load(jobs)
+        }
+    }
+
     pub fn get(&self, name: NameHash) -> Option<Fingerprint> {
-        self.known.get(&name).copied()
+        let fingerprint = self.known.get(&name).copied();
+        fingerprint.filter(|fingerprint| *fingerprint != Fingerprint::UNKNOWN)
+    }
+
+    pub fn has_entry(&self, name: NameHash) -> bool {
+        self.known.contains_key(&name)
+    }
+
+    /// Makes the next `save` store the entry for `name`, even if it comes from another job.
+    pub fn adopt(&mut self, name: NameHash) {
+        if self.own.insert(name) {
+            self.is_saved = false;
+        }
     }
 
     /// Whether any file has changed between the `earlier` fingerprints and these, or was reported as changed there.
     pub fn has_changes_since(&self, earlier: &Self) -> bool {
-        let mut known = self.known.iter();
-        known.any(|(name, fingerprint)| earlier.get(*name).is_some_and(|old| old != *fingerprint))
+        self.known.keys().any(|name| {
+            let both = self.get(*name).zip(earlier.get(*name));
+            both.is_some_and(|(new, old)| new != old)
+        })
     }
 
     /// Sets the fingerprint of a file. The next `save` stores it.
     pub fn set(&mut self, name: NameHash, fingerprint: Fingerprint) {
         self.known.insert(name, fingerprint);
+        self.own.insert(name);
         self.is_saved = false;
     }
 
@@ -111,7 +143,9 @@ impl Fingerprints {
     pub fn append(&mut self, entries: impl Iterator<Item = (NameHash, Fingerprint)>) {
         let mut bytes = Vec::new();
         for (name, fingerprint) in entries {
-            if self.known.insert(name, fingerprint) != Some(fingerprint) {
+            let is_new = self.own.insert(name);
+            let earlier = self.known.insert(name, fingerprint);
+            if is_new || earlier != Some(fingerprint) {
                 bytes.extend(encode(name, fingerprint));
             }
         }
@@ -137,6 +171,7 @@ impl Fingerprints {
 
         let entries = self.known.iter();
         let bytes: Vec<u8> = entries
+            .filter(|(name, _)| self.own.contains(*name))
             .flat_map(|(name, fingerprint)| encode(*name, *fingerprint))
             .collect();
         file.set_len(0)?;
