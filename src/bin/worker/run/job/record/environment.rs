@@ -16,6 +16,9 @@ use work_queue::queues::QueueName;
 /// The parts of a variable's name that suggest a secret. Nothing is derived from the value of such a variable.
 const SECRET_NAMES: [&str; 7] = ["AUTH", "CRED", "KEY", "PASS", "PWD", "SECRET", "TOKEN"];
 
+/// Further signs of a secret. They are so short that they count only as a whole word of a name, between underscores.
+const SECRET_WORDS: [&str; 3] = ["OTP", "PIN", "PW"];
+
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Needs {
     variables: BTreeSet<String>,
@@ -117,7 +120,10 @@ impl Needs {
 /// Returns a checksum of the value of the variable `name`, unless the name suggests a secret.
 fn checksum(name: &str) -> Option<u16> {
     let upper_case = name.to_ascii_uppercase();
-    if SECRET_NAMES.iter().any(|part| upper_case.contains(part)) {
+    let has_secret_word = upper_case
+        .split('_')
+        .any(|word| SECRET_WORDS.contains(&word));
+    if has_secret_word || SECRET_NAMES.iter().any(|part| upper_case.contains(part)) {
         return None;
     }
 
