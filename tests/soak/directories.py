@@ -98,7 +98,7 @@ class CallsInDirectories(Run):
         starts, ends = len(self.lines("started")), len(self.lines("finished"))
         code, errors = self.session(["--resume"], self.names(), is_signalled)
         started, succeeded = set(self.lines("started")[starts:]), set(self.lines("finished"))
-        if "warning: skipping" in errors:
+        if "whose file is new or has changed" in errors:
             self.excused |= listed - started
         if code == 0 and "warning:" not in errors:
             if skipped := listed - succeeded - self.excused:
