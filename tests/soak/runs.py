@@ -2,8 +2,8 @@
 
 Rule 8: a run starts no task that was not on its list. Exit code 0 means that every input has succeeded and is in
 the output, with --keep-order in the order of the list. Exit code 1 needs an input that fails. With --output, each final
-name is whole after every call, no whole file is made again without --force, and a finished job leaves nothing else. The same
-holds while `worker --job` works on the job.
+name is whole after every call, no whole file is made again without --force, and a finished job leaves nothing else.
+The same holds while `worker --job` works on the job.
 """
 
 import json
