@@ -117,7 +117,7 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
 /// if the job may have tasks from outside its list, which no later call could send again.
 fn complete_ledger(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
     let config = admin_config(connector, &job.name)?;
-    let others = Others::read(&job.record, &config, report)?;
+    let others = Others::read(job, &config, report)?;
     let (mut ledger, mut journal) = job.open_ledger()?;
     let successes = others.enter(&mut ledger, &mut |_| {});
 
