@@ -85,6 +85,7 @@ impl Broker {
         Self::at(&common.url(), common, given, report)
     }
 
+    /// Describes the broker at `url`, without contacting it. `url` replaces any `--url` among the `given` options.
     fn at(
         url: &str,
         common: &Common,
@@ -98,8 +99,8 @@ impl Broker {
         options.push(Name::Url.with_value(url));
 
         let retry_for = Name::RetryFor.value(given);
-        let mut shared = options.clone();
-        Name::RetryFor.remove_from(&mut shared);
+        let mut without_retry_for = options.clone();
+        Name::RetryFor.remove_from(&mut without_retry_for);
 
         Ok(Self {
             store: store(common, report)?,
@@ -108,7 +109,8 @@ impl Broker {
             options,
             access_options: access_options(given),
             hosts: within(given, &[Scope::Hosts]),
-            common: parse_options(&shared, &[]).map_err(|text| Fault::new(Kind::Config, text))?,
+            common: parse_options(&without_retry_for, &[])
+                .map_err(|text| Fault::new(Kind::Config, text))?,
             connection_name: format!("worker {}", report.worker_id()),
             retry_for: retry_for.and_then(|value| value.to_str()?.parse().ok()),
         })

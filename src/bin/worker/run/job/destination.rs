@@ -55,8 +55,8 @@ pub fn note_size() {
 
 /// Warns once if the output that earlier runs of `job` printed is lost or may be lost.
 pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
-    let has_lost_file = job.record.stdout.is_some() && io::stdout().is_terminal();
-    if has_lost_file && job.record.end.is_none() {
+    let has_lost_redirection = job.record.stdout.is_some() && io::stdout().is_terminal();
+    if has_lost_redirection && job.record.end.is_none() {
         report.warn(&format!(
             "the rest of the output goes to the terminal; to append it to the job's output file instead, interrupt \
              this run and repeat the command with `{}`",
@@ -64,6 +64,7 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
         ));
     }
 
+    // The remaining warnings concern the output that earlier runs have printed.
     let Some(output) = read(job) else {
         return;
     };
@@ -104,6 +105,7 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
         Destination::Terminal | Destination::Other => return,
     }
 
+    // Forget the destination, so that the next run does not repeat the warning.
     let _ = fs::remove_file(job.file(FILE));
 }
 

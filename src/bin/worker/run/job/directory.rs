@@ -56,6 +56,7 @@ pub fn restart_in_directory(
         Ok(command.current_dir(&directory).exec())
     };
 
+    // `exec` returns only on failure, so `Ok` holds its error, and `Err` holds an error from an earlier step.
     let (Ok(error) | Err(error)) = restart();
     let text = format!(
         "cannot run job {} in {}: {error}",
@@ -84,6 +85,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     }
 
     let mut recorded = job.record.work();
+    // `:` is this machine. If the commands run only here, `--workdir` is used up as the new local directory.
     let directory = if hosts.iter().all(|option| option.value() == ":") {
         Name::Workdir.remove_from(&mut given);
         let directory = existing(&workdir)?;
@@ -95,9 +97,10 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
         working_directory()?
     };
 
+    // A `--joblog` file inside the old directory moves with that directory.
     let joblog = job.record.joblog().map(|path| {
-        let name = path.strip_prefix(job.record.directory());
-        let moved = name.map_or_else(|_| path.clone(), |name| directory.join(name));
+        let relative = path.strip_prefix(job.record.directory());
+        let moved = relative.map_or_else(|_| path.clone(), |relative| directory.join(relative));
         moved.into_os_string().into()
     });
 

@@ -12,9 +12,11 @@ pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<
     let source = record.source.as_ref().filter(|_| job.has_digests())?;
 
     let mut options = record.typed_options();
+    // Append the options of the list, without repeating any.
     options.retain(|option| !source.options().contains(option));
     options.extend_from_slice(source.options());
 
+    // A job that is named with `-q` ignores the outcomes of other jobs.
     let name = if record.consults_others {
         String::new()
     } else {

@@ -169,7 +169,8 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
     }
 
     let hosts = within(given, &[Scope::Hosts]);
-    if hosts.iter().any(|host| host.value() != ":") {
+    let has_remote_hosts = hosts.iter().any(|host| host.value() != ":");
+    if has_remote_hosts {
         work.override_with(given);
         return CallOptions::new(&work, &further);
     }

@@ -51,6 +51,7 @@ pub fn start(
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
             let current = match job.reload() {
                 Ok(Some(current)) => current,
+                // The job has been deleted.
                 Ok(None) => {
                     notify(Notice::FinishedElsewhere);
                     continue;
@@ -70,6 +71,7 @@ pub fn start(
                 notify(Notice::FinishedElsewhere);
             }
 
+            // Taking the line ensures that this warning is printed only once.
             if let Some(line) = resume_line.take_if(|_| is_cut_short(&current)) {
                 report.warn_always(&format!(
                     "the run of job {} has stopped before its whole list was sent, so this worker cannot \
@@ -113,8 +115,13 @@ fn reason_to_leave(
         return Some((Halt::Terminate, OTHER_COMMAND.to_owned()));
     }
 
-    let needs_run = may_halt || record.output().is_some();
-    if !needs_run || record.end.is_some() || current.is_running() {
+    // A worker may go on after `worker run` has stopped early, unless the job has `--halt` or `--output`.
+    let depends_on_run = may_halt || record.output().is_some();
+    if !depends_on_run {
+        return None;
+    }
+    let has_run_stopped_early = record.end.is_none() && !current.is_running();
+    if !has_run_stopped_early {
         return None;
     }
 

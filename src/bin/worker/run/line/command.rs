@@ -25,6 +25,7 @@ impl Work {
     /// Completes the command that the user typed: decides whether it needs a shell, and appends a placeholder if it has
     /// none. `lists` is the number of input lists, such as two in `::: a b ::: 1 2`. Fails with a usage error.
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
+        // Each step that changes the options or the command parses the command again.
         let mut command = self.command_args()?;
         let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
         if lists > 1 || appends_columns || self.unfilled_placeholder(&command).is_some() {
@@ -48,7 +49,9 @@ impl Work {
         if let Some(placeholder) = command.missing_placeholder() {
             self.command.push(placeholder.into());
             let line = self.command_args()?.line().unwrap_or_default();
-            if line.is_some_and(|line| !line.is_input() && !line.ends_with_argument()) {
+            let is_misplaced =
+                line.is_some_and(|line| !line.is_input() && !line.ends_with_argument());
+            if is_misplaced {
                 return Err(NO_PLACE.to_owned());
             }
         }

@@ -34,6 +34,7 @@ pub fn print_commands(
     let mut records = records.fuse();
     while let Some(record) = records.next() {
         let mut group = VecDeque::from([record?]);
+        // If this output may itself be a later input, claim the outputs of the whole remaining list together.
         if owners.may_replace_later_input(&group[0]) {
             group.extend(records.by_ref().collect::<Result<Vec<_>, _>>()?);
         }
@@ -44,7 +45,8 @@ pub fn print_commands(
             if let Some(owner) = record.same_output_as {
                 return Err(unfit(record, &target.conflict_with(owner.get())).into());
             }
-            if !(sees_outputs && target.is_skipped()) {
+            let is_up_to_date = sees_outputs && target.is_skipped();
+            if !is_up_to_date {
                 print_command(&display, record)?;
             }
         }

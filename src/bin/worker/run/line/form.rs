@@ -16,10 +16,12 @@ pub fn disambiguate(
     mut parse: impl FnMut(&[OsString]) -> Result<RunArgs, bool>,
 ) -> Result<Vec<OsString>, String> {
     let mut arguments = arguments.to_vec();
-    let at = arguments.iter().position(|word| word == "--resume");
-    let (before, after) = arguments.split_at(at.map_or(0, |at| at + 1));
+    let Some(resume_index) = arguments.iter().position(|word| word == "--resume") else {
+        return Ok(arguments);
+    };
+    let (before, after) = arguments.split_at(resume_index + 1);
     let word = after.first().map(|word| word.to_string_lossy());
-    let Some(word) = word.filter(|word| at.is_some() && !word.starts_with('-')) else {
+    let Some(word) = word.filter(|word| !word.starts_with('-')) else {
         return Ok(arguments);
     };
 
@@ -37,11 +39,16 @@ pub fn disambiguate(
         return Ok(arguments);
     }
 
+    // The word is taken as a job's name. Check that the rest of the line fits that reading.
     let request = parse(&arguments).map(|args| RunRequest::new(&args));
     let has_list = request
         .as_ref()
         .is_ok_and(|request| request.form == Form::Long);
-    let has_command = request.map_or_else(|is_error| is_error, |request| request.has_command());
+    // A usage error counts as a command, because the words after the name may be options of that command.
+    let has_command = request.map_or_else(
+        |is_usage_error| is_usage_error,
+        |request| request.has_command(),
+    );
 
     let shown = escape(word.as_bytes());
     if !is_name && (has_command || has_list) {

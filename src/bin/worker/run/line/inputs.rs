@@ -16,18 +16,18 @@ pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), S
     let mut parts = request.words.split(|word| is_separator(word));
     let command = parts.next().unwrap_or_default();
 
-    let link = |is_paired| match (request.list.is_linked, is_paired) {
+    let link_for = |is_paired| match (request.list.is_linked, is_paired) {
         (true, _) => Link::Longest,
         (false, true) => Link::Shortest,
         (false, false) => Link::Product,
     };
     let files = request.list.files.iter().cloned().map(ValueSource::File);
-    let mut lists: Vec<_> = files.map(|source| (source, link(false))).collect();
+    let mut lists: Vec<_> = files.map(|source| (source, link_for(false))).collect();
 
     let separators = request.words.iter().filter(|word| is_separator(word));
     for (separator, words) in separators.zip(parts) {
         let separator = separator.to_string_lossy();
-        let link = link(separator.ends_with('+'));
+        let link = link_for(separator.ends_with('+'));
         if !separator.starts_with("::::") {
             lists.push((ValueSource::Words(words.to_vec()), link));
         } else if words.is_empty() {
@@ -69,6 +69,7 @@ pub fn sender(
             ValueSource::Words(words) => add_words(words, &mut options),
             ValueSource::File(path) => options.push(Name::File.with_value(path)),
         },
+        // Without a list, the inputs come from stdin. Several lists are passed in `combined` below.
         _ => options.push(Name::File.with_value("-")),
     }
 

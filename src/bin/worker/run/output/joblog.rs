@@ -107,6 +107,7 @@ impl JobLog {
             number: Some(position),
             slot: attempt.slot,
         });
+        // Hide passwords. That is possible only if the line is valid UTF-8.
         let line = match String::from_utf8(line.ok()?) {
             Ok(text) => {
                 let words: Vec<_> = text.split(' ').map(without_password).collect();
@@ -115,6 +116,7 @@ impl JobLog {
             Err(error) => error.into_bytes(),
         };
 
+        // Escape the text between the tabs and newlines.
         let pieces = line.split_inclusive(|byte| b"\t\n".contains(byte));
         let pieces = pieces.map(|piece| match piece {
             [text @ .., b'\t'] => escape(text) + "\t",

@@ -44,6 +44,7 @@ impl Conclusion<'_> {
         }
 
         self.sink.revoke_misplaced();
+        // Take these totals before `gather_facts` adds the outcomes of other workers.
         let own = self.sink.totals();
         let facts = self.gather_facts(origin, stop, report);
         let RunEnding {
@@ -54,7 +55,8 @@ impl Conclusion<'_> {
         } = ending::decide(&facts);
 
         if let Some(deletion) = deletion {
-            if self.delete_queues(deletion, report).unwrap_or(false) {
+            let are_deleted = self.delete_queues(deletion, report).unwrap_or(false);
+            if are_deleted {
                 return self.discard(&facts.stop, report);
             }
         }
@@ -110,6 +112,7 @@ impl Conclusion<'_> {
 
         let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
         let leftovers = match with_connection(&config.connector, report, count) {
+            // The run has stopped early and the queues cannot be counted, so use the ledger's count of dead letters.
             Err(_) if stop.verdict.is_none() => {
                 let leftovers = Leftovers {
                     dead,

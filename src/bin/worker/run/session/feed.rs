@@ -249,11 +249,14 @@ impl Feed {
             matcher
                 .assign(records, &mut review.observer())
                 .map_err(refusal)?;
+            // Put the records that were read ahead or held in front of the new records.
             if !ahead.is_empty() {
                 ahead.append(records);
                 *records = mem::take(&mut ahead);
             }
 
+            // Once an output may replace a later input, hold all records until the lookahead is over, so that their
+            // outputs are claimed together.
             if let Some(outputs) = &mut outputs {
                 let is_doubtful = |record| outputs.may_replace_later_input(record);
                 is_holding = lookahead == Lookahead::Allowed
@@ -268,7 +271,8 @@ impl Feed {
             recorded.map_err(|error| job.cannot_write(&error))?;
 
             let before = count.swap(matcher.inputs(), Ordering::SeqCst);
-            if job.record.keeps_ledger && (before..matcher.inputs()).contains(&MAX_DIGESTS) {
+            let has_just_passed_limit = (before..matcher.inputs()).contains(&MAX_DIGESTS);
+            if job.record.keeps_ledger && has_just_passed_limit {
                 report.warn_always(&format!(
                     "{}; the job keeps running, but you cannot resume it by repeating this command line",
                     too_long(&job)

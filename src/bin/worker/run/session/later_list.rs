@@ -66,11 +66,13 @@ impl LaterList {
         })?;
         self.announce(report);
 
+        // Wind up the previous list: stop its tasks or let them carry over, and collect its outcomes.
         let carries_over = has_workers && self.stop_earlier_tasks(&config, report)?;
         let mut others = self.other_outcomes(leftovers, &config, report)?;
         let earlier_batch = self.job.record.batches().latest().to_owned();
         let origin = self.origin();
 
+        // Switch the job to the new list.
         let leftovers = leftovers.unwrap_or_default();
         self.replace_line(has_workers, &signals)?;
         begin_list(&self.job, self.feed.inputs_before(), &others, report)?;
@@ -80,6 +82,7 @@ impl LaterList {
         let has_leftovers = !leftovers.is_empty();
         self.job.advance(Transition::BatchBegun { has_leftovers })?;
 
+        // The running tasks can be recorded only once the added workers have seen the new list.
         if carries_over {
             sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
         }

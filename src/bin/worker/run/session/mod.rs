@@ -269,6 +269,7 @@ impl<'a> Session<'a> {
                 JobEnd::Stopped => break,
                 end => verdict.is_doubtful |= end == JobEnd::Doubtful,
             }
+            // Workers that were told to exit because every input has an outcome have not checked the queue.
             has_workers_verdict = !sink.was_complete();
         }
         Ok(None)

@@ -78,6 +78,7 @@ impl Sending {
             let on_end = || {
                 review.warn_about_changes();
                 let count = inputs.load(Ordering::SeqCst);
+                // Ctrl+C may have ended the pipe's writer. Wait for that signal before the list counts as complete.
                 if may_stall {
                     sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
                 }

@@ -167,6 +167,7 @@ impl NewJob<'_> {
         earlier: &[Job],
         report: &Report,
     ) -> Result<(Job, Lock), Fault> {
+        // `with_connection` may call the closure again after a lost connection. The job is recorded only once.
         let mut recorded = None;
         with_connection(connector, report, |connection| {
             let (job, lock) = match recorded.take() {

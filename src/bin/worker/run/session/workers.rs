@@ -33,6 +33,7 @@ pub fn run(
 
     report.detail("starting the workers");
     let end = if worker.has_hosts() {
+        // The forwarding thread runs until this handle is dropped.
         let _forwarding = forward_verdicts(added.clone(), added.verdict(), sink.clone())?;
         consumer::run_job(worker, sink, report)
     } else {
@@ -44,7 +45,8 @@ pub fn run(
         Err(error) => matches!(kind_of(error), Kind::NoHost | Kind::Relayed(_)),
     };
     let must_stop = sink.is_halted() || is_interrupted(signal);
-    if !lacks_workers || must_stop || !added.are_working() {
+    let waits_for_added = lacks_workers && !must_stop && added.are_working();
+    if !waits_for_added {
         return end;
     }
 

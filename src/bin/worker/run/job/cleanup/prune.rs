@@ -17,6 +17,7 @@ pub const KEPT_JOBS: usize = 20;
 /// Deletes the old successful jobs among `earlier`, which must be sorted latest first. `new` is the record of the job
 /// that is starting. If a job cannot be deleted now, the next run tries again.
 pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut Report) {
+    // The new job is one of the `KEPT_JOBS`.
     let old = earlier.iter().skip(KEPT_JOBS - 1);
     let old: Vec<&Job> = old.filter(|job| job.record.has_succeeded()).collect();
     let superseded: HashSet<&str> = lines_to_check(&old, new)
@@ -27,6 +28,7 @@ pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut 
 
     let connector = connector.without_retries();
     for job in old {
+        // A job whose ledger a later `--resume` needs loses only its queues, unless those are gone already.
         let extent = if superseded.contains(job.name.as_str()) {
             Extent::WholeJob
         } else if job.record.keeps_ledger && job.record.queues.is_pruned {

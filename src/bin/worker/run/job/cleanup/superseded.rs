@@ -28,8 +28,11 @@ pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
             break;
         }
 
+        // The merger grows only if this job has an input that no newer job has.
         let decides_inputs = index == 0 || merger.inputs() > inputs_before;
-        if !decides_inputs && !hides_jobs(job, &jobs) && !has_own_joblog(job, &lasting[..index]) {
+        let newer = &lasting[..index];
+        let is_needed = decides_inputs || hides_jobs(job, &jobs) || has_own_joblog(job, newer);
+        if !is_needed {
             superseded.push(job);
         }
     }

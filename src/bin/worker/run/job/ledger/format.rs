@@ -111,24 +111,27 @@ pub fn replay(
 
     let mut offset = 0;
     while let Some(text) = read_text(from)? {
-        let Some((entry, Size { total: size, .. })) = parse(&text) else {
+        let Some((entry, size)) = parse(&text) else {
             break;
         };
+        let output_size = size.total;
 
         let mut end = offset + text.len() as u64 + 1;
+        // Skip the stored output, and check that it is complete.
         if matches!(entry, Entry::Held(..)) {
-            if size >= length.saturating_sub(end) {
+            if output_size >= length.saturating_sub(end) {
                 break;
             }
-            from.seek_relative(size.try_into().map_err(io::Error::other)?)?;
+            from.seek_relative(output_size.try_into().map_err(io::Error::other)?)?;
             let mut last = [0];
             from.read_exact(&mut last)?;
             if last != END_OF_OUTPUT {
                 break;
             }
-            end += size + 1;
+            end += output_size + 1;
         }
 
+        // A resumed job runs its dead letters again, so they are restored as failures.
         let entry = match entry {
             Entry::Settled(positions, Ending::Dead) => Entry::Failed(positions),
             Entry::Held(position, Some(Ending::Dead)) => {

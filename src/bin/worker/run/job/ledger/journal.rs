@@ -83,9 +83,11 @@ impl Journal {
         let end = format::replay(&mut BufReader::new(&*file), |entry, offset| {
             ledger.apply(entry);
             if let Entry::Held(position, _) = entry {
+                // Offsets are stored plus one, because zero means that there is no entry.
                 offsets.set(*position, offset + 1);
             }
         })?;
+        // Cut off any incomplete entry at the end.
         file.set_len(end)?;
 
         let mut journal = Self {
@@ -98,6 +100,7 @@ impl Journal {
             offsets,
             held_bytes: 0,
         };
+        // Add up the output that is still to be printed.
         for entry in ledger.entries() {
             if let Entry::Held(position, _) = entry {
                 let (_, size) = journal.held(position)?;
@@ -117,7 +120,7 @@ impl Journal {
 
     /// Appends `entry` to the file. For an `Entry::Held`, the task's `output` is stored with it, to be printed later.
     pub fn append(&mut self, entry: &Entry, output: &Output) -> io::Result<()> {
-        let size = match entry {
+        let written = match entry {
             Entry::Held(position, _) => {
                 let stderr = output.stderr.size()?;
                 let size = Size {
@@ -134,9 +137,11 @@ impl Journal {
                 })?;
                 to.flush()?;
 
+                // Offsets are stored plus one, because zero means that there is no entry.
                 self.offsets.set(*position, self.end + 1);
                 self.held_bytes += size.total;
-                format::line(entry, size).len() as u64 + size.total + 1
+                let line_length = format::line(entry, size).len() as u64;
+                line_length + size.total + format::END_OF_OUTPUT.len() as u64
             }
             Entry::Settled(..) | Entry::Failed(_) | Entry::NewList(_) | Entry::Listed(_) => {
                 let line = format::line(entry, Size::default());
@@ -145,7 +150,7 @@ impl Journal {
             }
         };
 
-        self.end += size;
+        self.end += written;
         self.syncer.request();
         Ok(())
     }

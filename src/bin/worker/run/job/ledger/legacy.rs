@@ -49,7 +49,8 @@ pub(super) fn read(
         for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
             // An input with stored output but no logged success gets the ending `None` (unknown). Its task either was
             // not acknowledged and runs again, or was dropped, and the old files do not say which.
-            let ending = successes.set(position, false).then_some(Ending::Done);
+            let has_succeeded = successes.set(position, false);
+            let ending = has_succeeded.then_some(Ending::Done);
             spool.seek(SeekFrom::Start(offset))?;
             restore(
                 &Entry::Held(position, ending),
@@ -59,6 +60,7 @@ pub(super) fn read(
         }
     }
 
+    // The loop above has removed the successes with stored output, so those that remain have nothing to print.
     successes.iter_from(0).try_for_each(|(position, _)| {
         restore(&Entry::settled(position, Ending::Done), 0, &mut io::empty())
     })

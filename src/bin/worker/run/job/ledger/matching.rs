@@ -121,8 +121,9 @@ impl Matcher {
         observe: &mut impl FnMut(&ListRecord, Match),
     ) -> Result<(), Mismatch> {
         for mut record in mem::take(records) {
-            let mut found = Vec::new();
-            let digest = match &mut self.known {
+            let mut known_groups = Vec::new();
+            // This is `None` if the whole record consists of lines of known groups.
+            let new_digest = match &mut self.known {
                 Known::Values(values) => {
                     let digest = digest_of(&record.body);
                     if let Some(number) = values.take(&digest) {
@@ -132,7 +133,7 @@ impl Matcher {
                     Some(digest)
                 }
                 Known::Groups(groups) => {
-                    found = groups.take(&mut record.body)?;
+                    known_groups = groups.take(&mut record.body)?;
                     if record.body.is_empty() {
                         None
                     } else {
@@ -141,10 +142,10 @@ impl Matcher {
                 }
             };
 
-            for group in found {
+            for group in known_groups {
                 records.extend(self.keep(group, observe));
             }
-            if let Some(digest) = digest {
+            if let Some(digest) = new_digest {
                 records.extend(self.add(record, digest, observe));
             }
         }
@@ -323,7 +324,8 @@ impl Groups {
         let mut found = Vec::new();
         let mut taken = 0;
 
-        for line in body.split_inclusive(|byte| Some(byte) == body.last()) {
+        let terminator = body.last();
+        for line in body.split_inclusive(|byte| Some(byte) == terminator) {
             let Some((position, digest)) = self.expected.front().copied() else {
                 break;
             };
@@ -333,6 +335,7 @@ impl Groups {
             self.hash.update(line);
             self.lines += 1;
 
+            // A group may have fewer than `size` lines, so compare the digest after every line.
             if truncated(self.hash.clone().finish()) == digest {
                 let group = mem::take(&mut self.body);
                 found.push(ListRecord::new(position.into(), group, b""));

@@ -87,6 +87,8 @@ impl Merger {
         }
     }
 
+    /// Returns the inputs of one job, with equal inputs numbered from 0. `is_own` says whether that job is being
+    /// resumed.
     fn occurrences(
         &self,
         digests: impl Iterator<Item = Digest>,
@@ -111,6 +113,8 @@ impl Merger {
         let numbered = (1..).zip(digests).filter(|(_, digest)| *digest != LOST);
         let mut inputs: Vec<Input> = numbered.map(input).collect();
 
+        // Every occurrence is still 0, so `key` sorts by digest alone. Among equal inputs, the done ones come first,
+        // and thus get the lowest numbers.
         inputs.sort_unstable_by_key(|input| (input.key(), !input.is_done, input.position));
         for equal in inputs.chunk_by_mut(|one, other| one.digest == other.digest) {
             for (input, occurrence) in equal.iter_mut().zip(0..) {

@@ -330,6 +330,7 @@ impl Ledger {
             }
         }
 
+        // Move the turn to print to the first input that is not settled.
         let is_settled = |position| self.states.get(position).is_settled();
         while self.turns.current().is_some_and(is_settled) {
             self.turns.advance();
@@ -382,7 +383,7 @@ impl Ledger {
 
     /// Returns the fewest entries that restore this ledger.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
-        let list = self.before_list.into_iter().flat_map(|inputs| {
+        let list_entries = self.before_list.into_iter().flat_map(|inputs| {
             let listed = self.turns.all().map(Entry::Listed);
             std::iter::once(Entry::NewList(inputs)).chain(listed)
         });
@@ -397,6 +398,7 @@ impl Ledger {
                 return Some(Entry::Held(first, state.ending));
             }
 
+            // Consecutive positions with the same state share one entry.
             let mut end = first.saturating_add(1);
             while end - first < MAX_RANGE && states.next_if_eq(&(end, state)).is_some() {
                 end += 1;
@@ -407,7 +409,7 @@ impl Ledger {
             })
         });
 
-        list.chain(outcomes)
+        list_entries.chain(outcomes)
     }
 
     /// Returns the positions of the inputs that must not run again.

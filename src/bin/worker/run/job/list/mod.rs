@@ -70,6 +70,7 @@ pub fn list_jobs(
 
     let api = Address::given(args.management.clone())?;
     let broker = Broker::open(common, &args.given, report);
+    // Without a broker, show what the ledgers know before failing.
     if broker.is_err() && args.delete_older_than.is_none() {
         offline::print_from_ledgers(only, common, report);
     }
@@ -112,6 +113,7 @@ pub fn list_jobs(
     note_other_jobs(jobs.len(), common, report)?;
     note_stopped_jobs(&jobs, &broker, &connector, report);
     note_old_jobs(&jobs, &broker, report);
+    // A failure to list the other queues is an error only if the management API was given, or after a signal.
     match names {
         Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
         Err(fault) => report.note(&format!("other work queues cannot be listed: {fault}")),
@@ -291,7 +293,8 @@ fn figures_without_queue(
     if !record.outlives_queues() {
         // Remove only this machine's jobs. For another machine that shares the home directory, `localhost` is a
         // different broker, which may still have the queue.
-        if let Some(lock) = job.try_lock()?.filter(|_| record.host == report.host()) {
+        let is_from_here = record.host == report.host();
+        if let Some(lock) = job.try_lock()?.filter(|_| is_from_here) {
             job.remove(lock);
         }
         return Ok(None);
@@ -308,7 +311,9 @@ fn figures_without_queue(
         Leftovers::default(),
         progress,
     );
-    Ok(job.reload()?.map(|_| figures))
+    // Another process may have deleted the job meanwhile.
+    let still_exists = job.reload()?.is_some();
+    Ok(still_exists.then_some(figures))
 }
 
 /// Returns the counts of the queues in `names` that are neither a job's queue nor an auxiliary queue. Queues that

@@ -108,7 +108,8 @@ pub fn latest(
     report: &Report,
 ) -> Result<Choice, Fault> {
     let directory = working_directory()?;
-    let mut latest = None;
+    let mut fallback = None;
+    // The latest job that has finished and is newer than the chosen job.
     let mut finished_since = None;
     let mut skipped = Vec::new();
 
@@ -133,6 +134,7 @@ pub fn latest(
             });
         }
 
+        // This job has nothing to resume. Remember why, in case an older job is chosen.
         match job.record.sent {
             _ if leftovers.is_none() && !has_ended => {
                 skipped.push((job.name.clone(), "its queue is gone"));
@@ -140,14 +142,14 @@ pub fn latest(
             Some(_) => finished_since = finished_since.or(Some(job.name.clone())),
             None => skipped.push((job.name.clone(), INCOMPLETE)),
         }
-        latest = latest.or(Some(Choice {
+        fallback = fallback.or(Some(Choice {
             job,
             leftovers,
             finished_since: None,
         }));
     }
 
-    latest.ok_or_else(|| no_job(None))
+    fallback.ok_or_else(|| no_job(None))
 }
 
 /// Counts the tasks that `job` has left in the broker. If the user's private local broker has just started, this first

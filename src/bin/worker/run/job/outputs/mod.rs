@@ -107,6 +107,7 @@ fn open_claims(job: &Job, mut restore: impl FnMut(Claim)) -> io::Result<File> {
         .mode(0o600)
         .open(path)?;
 
+    // Cut off any incomplete claim at the end.
     let count = file.metadata()?.len() / CLAIM_SIZE;
     file.set_len(count * CLAIM_SIZE)?;
 
@@ -119,6 +120,7 @@ fn open_claims(job: &Job, mut restore: impl FnMut(Claim)) -> io::Result<File> {
         }
 
         claim.position = u64::from_le_bytes(position);
+        // Positions start at 1, so a claim of zeros, as a power cut may leave, is not valid.
         if claim.position > 0 {
             restore(claim);
         }

@@ -146,6 +146,8 @@ impl Owners {
         self.claim(record)
     }
 
+    /// Reserves the `--output` file of `record`, and returns the claims to store. If another input has a conflicting
+    /// output, sets `same_output_as` instead.
     fn claim(&mut self, record: &mut ListRecord) -> Vec<Claim> {
         // If the input has no valid output name, the worker reports the error.
         let Some(name) = self.name_of(&record.body) else {
@@ -165,6 +167,7 @@ impl Owners {
             return Vec::new();
         }
 
+        // Reserve the parent directories too, so that no other input makes a file with a directory's name.
         let output = as_output(&name);
         let mut claims = Vec::new();
         for digest in parents(&name).map(as_parent).chain([output]) {

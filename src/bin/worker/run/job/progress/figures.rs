@@ -78,8 +78,9 @@ impl Figures {
         });
 
         let has_ended = progress == Progress::Exhausted || record.end.is_some();
-        let has_no_copies = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
-        let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_copies;
+        // If no task in the broker can belong to an input, any task there was added from outside the list.
+        let has_no_input_tasks = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
+        let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_input_tasks;
         // Count the broker's tasks separately only if the job may have tasks from outside its input list. Otherwise
         // each task in the broker belongs to an input that is already counted in `unfinished`.
         let (other_tasks, dead) = if has_other_tasks {
@@ -88,6 +89,7 @@ impl Figures {
             (0, leftovers.dead.min(unfinished))
         };
 
+        // An input without an outcome is left to do. If the broker has no task for it, it counts as discarded.
         let open = unfinished.saturating_sub(dead);
         let (left, gone) = match progress {
             Progress::Exhausted => (0, open),

@@ -39,14 +39,17 @@ pub fn warn_if_superseded(job: &Job, report: &Report) {
     };
 
     let jobs: Vec<&Job> = newer.iter().chain([job]).collect();
+    let own_index = newer.len();
     let verdicts = job
         .read_ledger()
-        .and_then(|ledger| merge(&jobs, newer.len(), &ledger));
-    let entries = verdicts
+        .and_then(|ledger| merge(&jobs, own_index, &ledger));
+
+    // Each `Settled` correction is an input that a newer job has done and `job` has not.
+    let corrections = verdicts
         .map(|verdicts| verdicts.entries)
         .unwrap_or_default();
     let is_done = |entry: &&Entry| matches!(entry, Entry::Settled(..));
-    let count = entries.iter().filter(is_done).count();
+    let count = corrections.iter().filter(is_done).count();
 
     if count > 0 {
         report.warn_always(&format!(

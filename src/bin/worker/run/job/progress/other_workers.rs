@@ -83,8 +83,8 @@ impl Others {
         let command = record.work().command_args();
         let has_arguments =
             command.is_ok_and(|command| command.display().is_ok_and(|line| line.contains_body()));
-        let has_replaced = record.keeps_ledger && record.queues.later_lists > 0;
-        let lists = has_replaced.then(|| batches.clone());
+        let has_replaced_list = record.keeps_ledger && record.queues.later_lists > 0;
+        let lists = has_replaced_list.then(|| batches.clone());
 
         let read = admin::attempts(config, lists, &mut notes, |header, attempt| {
             let ending = match attempt.outcome {
@@ -92,6 +92,7 @@ impl Others {
                 Outcome::Dropped | Outcome::Cancelled => Ending::Discarded,
                 Outcome::Dead | Outcome::Failed | Outcome::Interrupted => return,
             };
+            // A success is final: no other attempt of the same task replaces it.
             let better =
                 |old: Option<Ending>| old.filter(|old| *old == Ending::Done).unwrap_or(ending);
 
@@ -164,8 +165,8 @@ impl Others {
 
         let mut successes = Successes::default();
         for (position, ending) in self.inputs.iter_from(0) {
-            let is_new =
-                ledger.position(Some(position)) == position && !ledger.is_finished(position);
+            let is_in_list = ledger.position(Some(position)) == position;
+            let is_new = is_in_list && !ledger.is_finished(position);
             if let Some(ending) = ending.filter(|_| is_new) {
                 add(ledger, position, ending);
                 successes.all += u64::from(ending == Ending::Done);
@@ -173,10 +174,11 @@ impl Others {
             }
         }
 
-        let known = ledger.totals().added;
+        // Tasks from outside the list have no fixed position, so only their number is brought up to date.
+        let recorded = ledger.totals().added;
         for (ending, known) in [
-            (Ending::Done, known.done),
-            (Ending::Discarded, known.discarded),
+            (Ending::Done, recorded.done),
+            (Ending::Discarded, recorded.discarded),
         ] {
             let count = self
                 .added

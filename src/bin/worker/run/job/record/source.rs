@@ -55,6 +55,7 @@ impl Source {
             .filter(|option| is_one_of(option, &FILE_OPTIONS));
         let mut paths: Vec<PathBuf> = named.map(|option| option.value().into()).collect();
 
+        // Describe the lists after the command: `::::` is followed by file names, and `:::` by the inputs themselves.
         let mut lists = Vec::new();
         let mut are_files = false;
         for word in request.words.iter().skip_while(|word| !is_separator(word)) {
@@ -70,7 +71,8 @@ impl Source {
             }
         }
 
-        if (lists.is_empty() && paths.is_empty()) || paths.contains(&"-".into()) {
+        let reads_stdin = (lists.is_empty() && paths.is_empty()) || paths.contains(&"-".into());
+        if reads_stdin {
             let path = stdin_file(directory);
             let name = path
                 .as_ref()

@@ -33,6 +33,7 @@ impl Call<'_> {
         mut repeats: Repeats,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
+        // From here on, a missing lock means a dry run.
         let lock = if self.request.is_dry_run {
             None
         } else {
@@ -56,10 +57,11 @@ impl Call<'_> {
             repeats.warn_before_any_work(messages::damaged_ledger(&job, count));
         }
 
+        // Merge the outcomes of the consulted jobs, and match the new list against them.
         let list = gathered.take_list(&self, report)?;
         let jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
-        let continued = consulted.iter().position(|job| *job == index).unwrap_or(0);
-        let verdicts = merge(&jobs, continued, &ledger)?;
+        let index_in_jobs = consulted.iter().position(|job| *job == index).unwrap_or(0);
+        let verdicts = merge(&jobs, index_in_jobs, &ledger)?;
         for entry in &verdicts.entries {
             ledger.apply(entry);
         }
@@ -77,6 +79,7 @@ impl Call<'_> {
         let content = feed.read_ahead(&ledger, report)?;
         drop(ledger);
 
+        // Decide from the start of the list whether anything must be sent.
         let has_ended = job.record.end.is_some();
         let step = decision::next_step(ListFacts {
             content,

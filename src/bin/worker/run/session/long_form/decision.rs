@@ -152,6 +152,8 @@ pub fn decide(facts: &Facts) -> Action {
     action.unwrap_or_else(Action::Refuse)
 }
 
+/// Decides how to start a new job. `obsolete` is the index of a finished job of this command line that an earlier
+/// release has left, and that cannot be continued.
 fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
     check_joblog(facts, &[])?;
     if facts.line.is_named {
@@ -162,8 +164,9 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
     }
 
     let latest = facts.find(|job| job.is_here);
-    let other = latest.filter(|index| !facts.jobs[*index].has_same_command);
-    if let Some(index) = other.filter(|_| facts.line.lacks_command) {
+    // A list without a command is probably meant for the directory's latest job, if that job has a command.
+    let with_other_command = latest.filter(|index| !facts.jobs[*index].has_same_command);
+    if let Some(index) = with_other_command.filter(|_| facts.line.lacks_command) {
         return Err(Refusal::MissingCommand(index));
     }
 
@@ -213,14 +216,15 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     };
     let job = consulted.iter().copied().max_by_key(rank).unwrap_or(latest);
 
+    // For each related job, give the reason why an input that it has done may run again.
     let similarity = |index: usize| match index {
         _ if index != job && facts.jobs[index].holds_output => Similarity::HeldOutput,
         _ if index != latest => Similarity::StartedOver,
         _ => Similarity::Spelling,
     };
-    let own = consulted.iter().chain(hidden.iter().take(MAX_SIMILAR));
-    let own = own.map(|index| (*index, similarity(*index)));
-    let similar = own.chain(of_other_lines(facts)).collect();
+    let indexes = consulted.iter().chain(hidden.iter().take(MAX_SIMILAR));
+    let of_this_line = indexes.map(|index| (*index, similarity(*index)));
+    let similar = of_this_line.chain(of_other_lines(facts)).collect();
 
     Ok(Action::Continue {
         job,

@@ -51,6 +51,7 @@ impl Gathered {
         let own = jobs.filter(|(_, job)| job.is_of_line());
         let own: Vec<usize> = own.map(|(index, _)| index).collect();
 
+        // Lock the latest job of this command line. Locking reads its record again, so its facts are renewed.
         if let Some(&latest) = own.first().filter(|_| !call.request.is_dry_run) {
             let Some(lock) = gathered.take_lock(latest, report)? else {
                 gathered.facts.jobs[latest].is_running = true;
@@ -61,6 +62,7 @@ impl Gathered {
             gathered.lock = Some((latest, lock));
         }
 
+        // With several such jobs, the input list decides which job is continued.
         if own.len() > 1 {
             gathered.compare_with_list(&own, call, report)?;
         }
@@ -147,13 +149,16 @@ impl Gathered {
                 count_groups(job, sample.clone())?
             } else {
                 let mut unseen = digests.clone();
-                job.read_digests(|own| own.filter(|digest| unseen.remove(digest)).count())?
+                // Removing each match counts a repeated input only once.
+                job.read_digests(|stored| stored.filter(|digest| unseen.remove(digest)).count())?
             };
 
+            // Held output and a running job matter only if the job is unfinished and may share inputs with the list.
             if facts.has_ended || (facts.listed == 0 && is_whole) {
                 continue;
             }
             facts.holds_output = job.read_ledger()?.totals().held_successes > 0;
+            // Try the lock of each job but the one that this process has locked. A dry run takes no locks.
             if matches!(self.lock, Some((locked, _)) if locked != index) {
                 facts.is_running = job.lock_with_note(report)?.is_none();
             }

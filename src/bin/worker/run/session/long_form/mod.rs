@@ -54,6 +54,7 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
     let broker = &Broker::offline(common, &request.given, report)?;
 
     let directory = working_directory()?;
+    // If the line names an existing job, that job supplies what the line leaves out.
     let named = name.map(|name| lookup::named_job(name, &directory, &broker.store));
     let request = &match named.transpose()?.flatten() {
         Some(_) if request.list.is_missing && !request.is_dry_run => {

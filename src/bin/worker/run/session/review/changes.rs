@@ -119,12 +119,13 @@ impl Changes {
         }
     }
 
+    /// Remembers the skipped input `record` for the warning if a file that it names has changed since it succeeded.
     fn check_skipped(&mut self, record: &ListRecord) {
         if !self.skipped.takes(record.number) {
             return;
         }
 
-        let mut files = Vec::new();
+        let mut changed_files = Vec::new();
         for file in self.files.named_by(&record.body) {
             let name = NameHash::of(&file);
             let earlier = self.fingerprints.get(name);
@@ -132,6 +133,7 @@ impl Changes {
                 self.fingerprints.adopt(name);
             }
 
+            // If an input of this run names the file too, use the comparison that was made before that input started.
             let has_changed = match (self.changed_before_run.get(&name).copied(), earlier) {
                 (Some(has_changed), _) => has_changed,
                 (None, Some(earlier)) => self.files.fingerprint(&file).differs_from(earlier),
@@ -144,14 +146,17 @@ impl Changes {
                 }
             };
             if has_changed {
-                files.push(file);
+                changed_files.push(file);
             }
         }
 
-        if let Some(file) = files.first() {
+        if let Some(file) = changed_files.first() {
             let is_name =
                 file.as_os_str().as_bytes() == record.body && !record.body.contains(&b'\n');
-            self.changed.push(ChangedInput { files, is_name });
+            self.changed.push(ChangedInput {
+                files: changed_files,
+                is_name,
+            });
         }
     }
 

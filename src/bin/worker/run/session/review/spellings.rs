@@ -53,6 +53,7 @@ impl Spellings {
             .iter()
             .find_map(|directory| absolute.strip_prefix(directory).ok());
 
+        // The path of a file in the working directory may start with any name of that directory, `./`, or nothing.
         let mut paths = match relative {
             Some(relative) => {
                 let starts = self
@@ -68,6 +69,7 @@ impl Spellings {
             paths.extend(absolute.strip_prefix(new).map(|rest| old.join(rest)));
         }
 
+        // Joining an empty name appends a slash, with which a directory may be listed.
         let with_slash = paths.into_iter().flat_map(|path| [path.join(""), path]);
         let names = with_slash.map(|path| path.into_os_string().into_vec());
         names.filter(|other| other != name).collect()
