@@ -288,6 +288,7 @@ fn syntax_hint(text: &str, error: url::ParseError) -> String {
         return "it should look like amqp://user:password@host:5672/vhost".to_owned();
     }
 
+    // Cut off the credentials, the scheme and the path, which leaves the host and the port.
     let address = text.rsplit(['@']).next().unwrap_or_default();
     let address = address.rsplit("://").next().unwrap_or_default();
     let address = address.split('/').next().unwrap_or_default();

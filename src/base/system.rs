@@ -64,6 +64,7 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
 
     let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     for line in groups.lines() {
+        // A line is `ID:CONTROLLERS:PATH`. In cgroup v2, the list of controllers is empty.
         let mut parts = line.splitn(3, ':').skip(1);
         let (files, path) = match (parts.next(), parts.next()) {
             (Some(""), Some(path)) => (&CGROUP_V2, path),

@@ -27,7 +27,10 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
     let arguments = &arguments[..];
     let parsed = read::<P>(&mut command, arguments);
     let usage_error = |text| Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command);
+    // A mistake that `disambiguate` has found takes precedence over clap's result.
     let parsed = mistake.map_or(parsed, |text: String| Err(usage_error(text)));
+
+    // Check for the mistakes that clap's declarations cannot detect.
     let parsed = parsed.and_then(|(parsed, matches)| {
         match misplaced_option(&matches, &command).or_else(|| parsed.mistake()) {
             Some(text) => Err(usage_error(text)),
@@ -37,6 +40,7 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
 
     parsed.unwrap_or_else(|error| {
         if error.kind() == ErrorKind::DisplayHelp {
+            // Parse again with the command that is laid out for help. clap returns the help text as an error.
             let help = command_for_help::<P>(arguments).try_get_matches_from(arguments);
             help.err().unwrap_or(error).exit();
         }
@@ -97,6 +101,7 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => return error,
     };
 
+    // Parse again, ignoring errors, to learn which subcommand was given.
     let lenient = command
         .clone()
         .ignore_errors(true)
@@ -106,7 +111,7 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         Some(ContextValue::String(word)) => Some(word),
         _ => None,
     };
-    let own = word.and_then(|word| P::tip(word, subcommand, arguments));
+    let own_tip = word.and_then(|word| P::tip(word, subcommand, arguments));
 
     // Decide whether the unknown option is a typo of the "similar option" that clap suggests: it must be a prefix of
     // the suggestion, or one edit away from it. Otherwise it may be an option of another program, for which clap's
@@ -118,8 +123,8 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => false,
     };
 
-    let hides_similar = own.is_some() || (subcommand == Some("run") && !is_typo);
-    let tip = own.or_else(|| match word {
+    let hides_similar = own_tip.is_some() || (subcommand == Some("run") && !is_typo);
+    let tip = own_tip.or_else(|| match word {
         Some(word) if !word.starts_with(DASHES) && subcommand.is_none() => {
             Some(stray_word_tip(command, word))
         }

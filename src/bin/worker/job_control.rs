@@ -32,7 +32,9 @@ const CONTINUED: usize = 0;
 /// The handler receives a function that hides `bar`, stops this process, and returns when the process is continued.
 pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) -> Result<(), Fault> {
     let current = || lock(&HANDLER);
-    if current().replace(Box::new(handler)).is_some() || is_ignored(SIGTSTP) {
+    // Only the first call installs the signal handlers and starts the thread.
+    let had_handler = current().replace(Box::new(handler)).is_some();
+    if had_handler || is_ignored(SIGTSTP) {
         return Ok(());
     }
 
@@ -49,6 +51,7 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
     })?;
 
     spawn("job control", move || {
+        // A SIGCONT that arrives after the SIGTSTP cancels the stop.
         let is_due = || latest.load(Ordering::SeqCst) == STOPPING;
         let stop = || {
             bar.hide(|| {

@@ -32,16 +32,17 @@ pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
         .collect();
     lines.reverse();
 
+    // Walk backwards from the last line, skipping indented lines and closing remarks.
     let mut best = *lines.last()?;
-    let mut lines = &lines[..];
-    while let [before @ .., line] = lines {
-        if let Some(error) = r_script::error(lines) {
+    let mut remaining = &lines[..];
+    while let [before @ .., line] = remaining {
+        if let Some(error) = r_script::error(remaining) {
             return Some(error.into());
         } else if is_indented(line) {
-            lines = before;
-        } else if let Some(start) = remarks::start_of_last(lines) {
-            best = lines[start];
-            lines = &lines[..start];
+            remaining = before;
+        } else if let Some(start) = remarks::start_of_last(remaining) {
+            best = remaining[start];
+            remaining = &remaining[..start];
         } else {
             best = line;
             break;

@@ -21,17 +21,18 @@ pub(super) struct StartedTask {
 /// Renders a worker's progress display for a terminal of the given size. Each of the worker's `slots` has a fixed row
 /// that shows its running task. The slots that do not fit are summarized in a single row.
 pub(super) fn rows(
-    (rows, columns): (usize, usize),
+    (height, columns): (usize, usize),
     slots: &[Option<StartedTask>],
     now: Instant,
     status: &str,
 ) -> Vec<String> {
     // The last column stays empty, because a full row moves the cursor to the next row in some terminals.
     let columns = columns.saturating_sub(1);
-    let available = rows.saturating_sub(RESERVED_ROWS).max(1);
+    let available = height.saturating_sub(RESERVED_ROWS).max(1);
     let visible = if slots.len() <= available {
         slots.len()
     } else {
+        // Leave one row for the summary of the other slots.
         available - 1
     };
 

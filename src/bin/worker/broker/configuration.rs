@@ -58,6 +58,7 @@ pub(super) fn write(
 ) -> Result<(), Fault> {
     directory.write("rabbitmq.conf", &settings(directory, state, installation))?;
 
+    // Never overwrite an advanced configuration that the user has written.
     let advanced = fs::read(directory.path().join(ADVANCED_FILE)).ok();
     let is_ours = advanced.is_none_or(|text| text.starts_with(ADVANCED_HEADER.as_bytes()));
     if is_ours {

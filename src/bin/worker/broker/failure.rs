@@ -89,8 +89,11 @@ pub(super) fn explain(
     parts.extend(lack_of_memory());
     parts.extend(lack_of_space(directory));
 
+    // Suspect damaged data only if nothing else explains the failure.
+    let has_hint = parts.len() > 1;
+    let has_other_cause = OTHER_CAUSES.iter().any(|sign| output.contains(sign));
     Explanation {
-        may_be_damage: parts.len() == 1 && !OTHER_CAUSES.iter().any(|sign| output.contains(sign)),
+        may_be_damage: !has_hint && !has_other_cause,
         text: parts.join("; "),
     }
 }

@@ -155,7 +155,8 @@ impl Location {
         });
 
         // A machine may own several directories, because release 0.3.0 created a directory for each host name that the
-        // machine had.
+        // machine had. Sort the best candidate last: a running broker, then a claimed directory, then the directory
+        // of the current host name, then the broker that was started last.
         own.sort_by_cached_key(|path| {
             let started = fs::metadata(path.join(STATE_FILE)).and_then(|state| state.modified());
             let is_claimed = owner(path).is_some();
@@ -172,15 +173,16 @@ impl Location {
             return Err(Fault::new(Kind::Config, text));
         }
 
+        // Describe the brokers that were not chosen.
         let remedy = format!(
             "; to use that broker, stop the current broker and move {} away",
             path.display()
         );
-        let others = [
+        let groups = [
             (foreign, "another machine", ""),
             (own, "an earlier host name", &remedy),
         ];
-        let others = others.iter().flat_map(|(paths, whose, remedy)| {
+        let others = groups.iter().flat_map(|(paths, whose, remedy)| {
             paths.iter().map(move |path| {
                 let path = path.display();
                 format!(

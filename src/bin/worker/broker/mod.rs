@@ -268,7 +268,7 @@ fn start(
     let new = &installation.version;
     let path = directory.path();
     let had_data = has_data(path);
-    let other_series = |cause: &str| {
+    let version_fault = |cause: &str| {
         let text = format!(
             "RabbitMQ {new} cannot open the data of {old}{cause}; to finish the tasks, run `{}` and repeat this \
              command. To start without the tasks",
@@ -276,21 +276,23 @@ fn start(
         );
         with_remedy(Kind::Unreachable, &text, path, Unusable::DataAndState)
     };
+    // Refuse a downgrade at once. An upgrade is tried, and blamed below if the start fails.
     if new.series() < old.series() {
-        return Err(other_series("").into());
+        return Err(version_fault("").into());
     }
 
     directory.save(&state)?;
     Flag::clear_all(path);
     let may_stop = lifetime == Lifetime::UntilIdle && state.address.is_loopback();
-    let end = if may_stop && Flag::MayStop.set(path).is_ok() {
+    let stops_when_idle = may_stop && Flag::MayStop.set(path).is_ok();
+    let how_it_stops = if stops_when_idle {
         format!("it {}", IdleStop::load(path).describe())
     } else {
         "`worker broker stop` stops it".to_owned()
     };
 
     report.note(&format!(
-        "starting RabbitMQ {new} in {}; {end}",
+        "starting RabbitMQ {new} in {}; {how_it_stops}",
         path.display()
     ));
     node::start(directory, &state, &installation)?;
@@ -299,7 +301,7 @@ fn start(
         let output = path.join(node::OUTPUT_FILE);
         let cause = format!("{}; see {}", explanation.text, output.display());
         let fault = if new.series() != old.series() {
-            other_series(&format!(" ({cause})"))
+            version_fault(&format!(" ({cause})"))
         } else if had_data && explanation.may_be_damage {
             let text = format!(
                 "RabbitMQ has exited: {cause}. If the next start fails in the same way, its data may be damaged, as by a power cut. To start anew"

@@ -83,8 +83,9 @@ pub(super) fn start(
     remove_stray_indexes(directory.path());
 
     let mut command = Role::Daemon.command()?;
-    let raise = raised_limit().map(|limit| format!("ulimit -S -n {limit}; "));
-    command.args(["/bin/sh", "-c", &(raise.unwrap_or_default() + SUPERVISE)]);
+    let raise_file_limit = raised_limit().map(|limit| format!("ulimit -S -n {limit}; "));
+    let shell_line = raise_file_limit.unwrap_or_default() + SUPERVISE;
+    command.args(["/bin/sh", "-c", &shell_line]);
     command.arg(&installation.script).arg(PID_FILE);
 
     let amqp_port = state.address.socket.port();
@@ -101,6 +102,7 @@ pub(super) fn start(
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
 
     command.current_dir(directory.path());
+    // The broker inherits the locked PID file as its stdin, and so holds the lock for as long as it runs.
     command
         .stdin(lock)
         .stdout(output.try_clone()?)
@@ -173,6 +175,7 @@ pub(super) fn wait_until_ready(
     wait_for_login(directory, state, report)
 }
 
+/// Waits until the broker accepts a login. Returns `false` if the broker is not running, or exits meanwhile.
 fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Result<bool, Fault> {
     let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
     let deadline = Instant::now() + START_TIMEOUT;

@@ -143,11 +143,13 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
             continue;
         }
 
+        // The broker is down. Count only restarts in quick succession, and not a stop for lack of work.
         let was_idle = Flag::Idle.is_set(path);
         if was_idle || restarted_at.elapsed() >= RECOVERY_TIME {
             restarts = 0;
         }
 
+        // The cause is the error of the last restart if that failed, and otherwise the exit of the broker.
         let error: Option<anyhow::Error> = last_error.take();
         let cause = error.as_ref().map_or_else(
             || failure::explain_exit(path, report.host()),
@@ -155,8 +157,8 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         );
         if restarts == MAX_RESTARTS {
             let text = format!("the private broker failed after {MAX_RESTARTS} restarts: {cause}");
-            let fault = error.as_ref().and_then(|error| error.downcast_ref());
-            let remedy = fault.map_or(&[][..], Fault::commands).to_vec();
+            let restart_fault = error.as_ref().and_then(|error| error.downcast_ref());
+            let remedy = restart_fault.map_or(&[][..], Fault::commands).to_vec();
             let fault = Fault::new(Kind::Unreachable, text).with_commands(remedy);
             return Some(Loss::Failed(fault));
         }

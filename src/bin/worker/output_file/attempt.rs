@@ -161,6 +161,7 @@ impl<'a> Attempt<'a> {
             }
         }
 
+        // Check again, because another attempt may have finished while this attempt tried to commit.
         if self.is_superseded() {
             self.dispose(&after, Output::Complete, warnings);
             self.leftovers.remove();
@@ -168,6 +169,7 @@ impl<'a> Attempt<'a> {
             return AttemptEnd::Superseded;
         }
 
+        // The command or the commit has failed.
         let mut obstacle = self.mark_stray_output().or(in_the_way);
         if self.dispose(&after, Output::Missing, warnings) == Disposal::KeepAndBlock {
             obstacle = Some(leftovers::block(self.staging.directory(), self.target));
@@ -262,13 +264,16 @@ impl<'a> Attempt<'a> {
         loss: Loss,
         first_extra: Option<OsString>,
     ) -> bool {
+        // A version from after the command replaces the earlier version, so only consumed files keep theirs.
         let files = self.before.input_files().chain(after.input_files());
         let by_position: BTreeMap<_, _> = files
             .map(|input| (input.index, input.file.version))
             .collect();
 
         let mut inputs: Vec<_> = by_position.into_values().collect();
-        if loss == Loss::Name && inputs.len() == after.input_files().count() {
+        // If a file is gone although all input files remain, it was taken out of an input directory.
+        let all_inputs_remain = inputs.len() == after.input_files().count();
+        if loss == Loss::Name && all_inputs_remain {
             inputs.push(TAKEN_FILES);
         }
 

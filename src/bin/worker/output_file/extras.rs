@@ -90,6 +90,7 @@ impl Extras<'_> {
     /// Lists the files that the new set replaces. The output comes first, because its name proves that its set is
     /// complete, so it must not outlast a part of that set.
     fn earlier_versions(&self) -> Vec<PathBuf> {
+        // Start from the names of the new files, and from the first extra file of the earlier output.
         let mut pending: Vec<_> = self
             .files
             .iter()
@@ -101,6 +102,7 @@ impl Extras<'_> {
                 .map(|name| self.destination(name.as_ref())),
         );
 
+        // Each stamp names the next file of its set. Follow these chains, visiting each file once.
         let mut seen = BTreeSet::new();
         while let Some(path) = pending.pop() {
             let next = Stamp::read(&path, Role::Extra).and_then(|stamp| stamp.next);

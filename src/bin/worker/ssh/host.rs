@@ -148,11 +148,13 @@ fn expand(pattern: &str) -> Result<Vec<String>, String> {
     let invalid =
         || format!("`{pattern}`: write a range as in node[01-03,07], of at most {MAX_HOSTS} hosts");
 
+    // `names` holds every expansion of the text before `rest`. Each range multiplies their number.
     let mut names = vec![String::new()];
     let mut rest = pattern;
     while let Some((before, after)) = rest.split_once('[') {
         let (inside, after) = after.split_once(']').ok_or_else(invalid)?;
-        let parts = if inside.contains(':') {
+        let is_ipv6 = inside.contains(':');
+        let parts = if is_ipv6 {
             vec![format!("[{inside}]")]
         } else {
             numbers(inside).ok_or_else(invalid)?
@@ -161,13 +163,13 @@ fn expand(pattern: &str) -> Result<Vec<String>, String> {
             return Err(invalid());
         }
 
-        let extended = |name: &String| {
+        let with_each_part = |name: &String| {
             parts
                 .iter()
                 .map(|part| [name, before, part].concat())
                 .collect::<Vec<_>>()
         };
-        names = names.iter().flat_map(extended).collect();
+        names = names.iter().flat_map(with_each_part).collect();
         rest = after;
     }
 

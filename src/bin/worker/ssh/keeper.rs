@@ -98,11 +98,13 @@ impl Keeper {
 /// keeps them open while the hosts may still run commands, so that their tasks are not requeued early.
 pub fn keep_connections() {
     let mut held = Vec::<Held>::new();
-    let mut limit = Duration::ZERO;
+    let mut max_hold_time = Duration::ZERO;
+
+    // While the parent lives, each message either shares a socket or says how long to hold the sockets of a session.
     while let Some((session, time, socket)) = receive() {
         held.retain(|connection| is_open(&connection.socket));
         if let Some(socket) = socket {
-            limit = time;
+            max_hold_time = time;
             held.push(Held {
                 socket,
                 session,
@@ -118,7 +120,8 @@ pub fn keep_connections() {
         }
     }
 
-    let deadline = Instant::now() + limit;
+    // The parent is gone. Close each socket when its time is up or, if it has no time, when its `ssh` has exited.
+    let deadline = Instant::now() + max_hold_time;
     while !held.is_empty() && Instant::now() < deadline {
         held.retain(|connection| match connection.until {
             Some(until) => Instant::now() < until && is_open(&connection.socket),

@@ -193,11 +193,13 @@ impl Launcher<'_> {
             }
 
             let announcement = self.outcomes.as_ref().and_then(Outcomes::wakes_at);
-            match inbox.recv_deadline(announcement.map_or(next_tick, |at| at.min(next_tick))) {
+            let deadline = announcement.map_or(next_tick, |at| at.min(next_tick));
+            match inbox.recv_deadline(deadline) {
                 Ok(Input::Signal(request)) => self.on_signal(&request),
                 Ok(Input::Session(index, serial, notice)) => self.on_notice(index, serial, notice),
                 Ok(Input::FreeWorkers(count)) => self.supervisor.on_free_workers(count),
                 Ok(Input::Wake) => {}
+                // Only the announcement of finished inputs is due, which the next iteration sends.
                 Err(_) if Instant::now() < next_tick => {}
                 Err(_) => {
                     self.supervisor.on_tick();
@@ -224,6 +226,8 @@ impl Launcher<'_> {
         self.supervisor.on_request(request);
     }
 
+    /// Handles a `notice` from the ssh session `serial` of host `index`. Ignores it unless that is the host's current
+    /// session.
     fn on_notice(&mut self, index: usize, serial: u64, notice: Notice) {
         if self.connections[index]
             .as_ref()

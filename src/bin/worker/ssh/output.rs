@@ -45,10 +45,11 @@ impl Pending {
                 self.start.push(&mem::take(&mut self.bytes));
                 // If the temporary file cannot be written, return the incomplete line for printing: splitting it is
                 // better than losing it.
-                match self.start.make_room() {
-                    Ok(()) => return Self::default(),
-                    Err(_) => 0,
+                if self.start.make_room().is_ok() {
+                    return Self::default();
                 }
+                // The whole line is in `self.start` now, and `self.bytes` is empty.
+                0
             }
             None => return Self::default(),
         };
@@ -251,6 +252,7 @@ impl<'a> Output<'a> {
         }
     }
 
+    /// Handles one of the messages that the worker on `host` embeds in its `stream`. Most are only noted in `from`.
     fn on_message(
         &mut self,
         host: &str,
@@ -285,13 +287,16 @@ impl<'a> Output<'a> {
                     *stream = Stream::Stderr;
                 }
             }
+            // `End` closes either a task's output (`Task`, only on stdout) or a block of held lines (`Begin`).
             Tag::End => match from.task.take_if(|_| matches!(stream, Stream::Stdout)) {
                 Some((message, output, _)) => from.messages.push((message, output)),
                 None => self.print(stream, from.pending[stream as usize].release()),
             },
             Tag::Waiting => {
                 from.has_waited = true;
-                if !mem::replace(&mut self.has_waited, true) {
+                // Print "waiting for tasks" only for the first host that says so.
+                let is_first = !mem::replace(&mut self.has_waited, true);
+                if is_first {
                     let line = Pending::default().push((text + "\n").as_bytes());
                     self.print(Stream::Stdout, line);
                 }

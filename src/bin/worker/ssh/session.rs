@@ -183,8 +183,10 @@ impl Link {
         let messages: Vec<_> = self.messages.try_iter().collect();
         // If the host key has changed, ssh may still log in, but it disables port forwarding for safety. This program's
         // tunnel to the broker is a kind of port forwarding, so refuse it too.
-        if let Some(failure) = client::changed_key(&messages).filter(|_| self.job.has_tunnel()) {
-            return Err(failure.into());
+        if let Some(failure) = client::changed_key(&messages) {
+            if self.job.has_tunnel() {
+                return Err(failure.into());
+            }
         }
 
         let mut assignment =
@@ -307,6 +309,7 @@ impl Link {
         let text = lines.last().map_or("the connection was closed", |line| {
             line.trim_end_matches('.')
         });
+        // ssh exits with `SSH_ERROR` for its own errors. Any other code comes from the shell on the host.
         if !self.has_logged_in && self.exit_code().is_some_and(|code| code != SSH_ERROR) {
             return Failure::transient(format!("{text}; {LOGIN_HINT}"));
         }

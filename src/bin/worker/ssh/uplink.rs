@@ -50,6 +50,7 @@ impl Uplink {
         };
         let mut pipe = BufReader::new(open_pipe().map_err(|error| lost(error.to_string()))?);
 
+        // The list arrives in parts. The first notice of another kind only marks its end.
         let mut finished = Vec::new();
         loop {
             match read_notice(&mut pipe) {
@@ -59,6 +60,7 @@ impl Uplink {
             }
         }
 
+        // With several hosts, tasks run in parallel even if this worker has only one slot.
         if hosted.has_peers && settings.live == Live::WithOneSlot {
             settings.live = Live::Never;
         }

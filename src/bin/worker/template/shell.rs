@@ -118,9 +118,11 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
             _ if !is_script_next => return None,
             script if syntax.has_placeholder(script) => return Some(ScriptMistake::RunsTask),
             script => {
-                let count = words.len();
+                // The first word after the script becomes `$0`, so a placeholder there may have been meant as `$1`.
+                let argument_count = words.len();
                 let name = words.next().unwrap_or_default();
-                let lacks_name = syntax.has_placeholder(name) && is_off_by_one(script, count);
+                let lacks_name =
+                    syntax.has_placeholder(name) && is_off_by_one(script, argument_count);
                 return lacks_name.then_some(ScriptMistake::LacksName);
             }
         }

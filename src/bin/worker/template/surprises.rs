@@ -44,27 +44,34 @@ impl Surprises {
         })
     }
 
+    /// Returns a warning if the values of `input` probably do not have the effect that the user expects.
     pub fn warning(
         &self,
         input: Input<'_>,
         is_program: impl Fn(&[u8]) -> bool,
     ) -> Option<&'static str> {
         let values = Values::new(input, &self.syntax).ok()?;
-        let of = |segment| values.of(segment).unwrap_or_default();
+        let values_of = |segment| values.of(segment).unwrap_or_default();
 
+        // Check the values that another shell parses again, or that name the program.
         for (segment, reader) in self.line.readers() {
             let has = |value: &[u8], bytes: &[u8]| value.iter().any(|byte| bytes.contains(byte));
-            let warning = of(segment).into_iter().find_map(|value| match reader {
-                Reader::Shell if has(&value, b" \t\n;&|<>()$`'\"\\*?[") => Some(OTHER_SHELL),
-                Reader::ShellInQuotes if has(&value, b"$`'\"\\") => Some(OTHER_SHELL),
-                Reader::Program if value.contains(&b' ') && !is_program(&value) => Some(NO_PROGRAM),
-                _ => None,
-            });
+            let warning = values_of(segment)
+                .into_iter()
+                .find_map(|value| match reader {
+                    Reader::Shell if has(&value, b" \t\n;&|<>()$`'\"\\*?[") => Some(OTHER_SHELL),
+                    Reader::ShellInQuotes if has(&value, b"$`'\"\\") => Some(OTHER_SHELL),
+                    Reader::Program if value.contains(&b' ') && !is_program(&value) => {
+                        Some(NO_PROGRAM)
+                    }
+                    _ => None,
+                });
             if warning.is_some() {
                 return warning;
             }
         }
 
+        // With `--colsep`, check for a separator that is meant as a regular expression, and for padded values.
         let separator = self.syntax.column_separator()?;
         let is_pattern =
             separator.len() > 1 && separator.contains(['[', '+', '*', '?', '|', '(', '{']);
@@ -78,6 +85,6 @@ impl Surprises {
             .iter()
             .filter(|segment| segment.is_body());
         let is_padded = |value: Vec<u8>| value.trim_ascii().len() < value.len();
-        used.flat_map(of).any(is_padded).then_some(PADDED)
+        used.flat_map(values_of).any(is_padded).then_some(PADDED)
     }
 }

@@ -13,6 +13,7 @@ impl TagTemplate {
     pub fn new(tag: &Tag, syntax: &Syntax) -> Self {
         let syntax = match syntax.without_output() {
             Syntax::Literal => &Syntax::Standard,
+            // The syntax of one input list adds `{%}` and `{1}` to the standard placeholders.
             Syntax::Standard => &Syntax::Lists {
                 count: 1,
                 separator: None,

@@ -96,6 +96,7 @@ impl<'a> Values<'a> {
             }
             Segment::Number => self.input.number.ok_or(NO_NUMBER)?.to_string().into_bytes(),
             Segment::Slot => (self.input.slot + 1).to_string().into_bytes(),
+            // `{out}` is the temporary path of a running attempt, and otherwise the output's final name.
             Segment::Out(modifier) => match (self.staged, self.output) {
                 (None, Some(template)) => modifier(&self.output_name(template)?).to_vec(),
                 (staged, _) => modifier(staged.unwrap_or_default()).to_vec(),

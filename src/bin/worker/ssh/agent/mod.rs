@@ -190,9 +190,12 @@ impl Agent {
                 request => request.ok(),
             };
 
+            // SIGURG restarts the worker's `--idle-timeout`, so that a stalled session does not count as idle time.
             if matches!(request, None | Some(AgentRequest::Stalled)) {
                 let _ = kill_process(self.worker, Signal::URG);
             }
+
+            // Update the permission to run commands (the lease), and suspend or continue the worker accordingly.
             match request {
                 Some(AgentRequest::Renew(time)) => {
                     lock(&self.clock).observe(time);
@@ -215,6 +218,7 @@ impl Agent {
                 None => {}
             }
 
+            // Pass the remaining requests on to the worker as signals.
             match request {
                 Some(AgentRequest::AddSlot) => self.signal(Signal::USR1),
                 Some(AgentRequest::RemoveSlot) => self.signal(Signal::USR2),
@@ -293,6 +297,7 @@ impl Agent {
                 }
             }
 
+            // This sends the worker's pending output, even if no heartbeat is due.
             let _ = self.upstream.send(ping.as_ref());
         }
         Ok(worker.wait()?)

@@ -23,6 +23,8 @@ pub(super) struct Started {
     pub notices: Option<Sender<Notice>>,
 }
 
+/// Starts the worker that `assignment` describes, and listens on a local port for each tunnelled broker node. This also
+/// changes the working directory of this process.
 pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     let mut urls = Vec::new();
     let mut listeners = Vec::new();
@@ -49,7 +51,10 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     if assignment.sends_tasks {
         command.env("PATH", path_with_new_task(assignment, &executable));
     }
-    command.env("PWD", enter(assignment)?);
+
+    // The worker inherits the working directory of this process.
+    let working_directory = enter(assignment)?;
+    command.env("PWD", working_directory);
 
     command.stdin(Stdio::null());
     if let Some(content) = &assignment.stdin {
@@ -60,8 +65,10 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     }
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
 
+    // The reading end of the pipe must stay open until the worker has started and inherited it.
     let (_reader, notices) = if assignment.gets_notices {
-        Some(notices::attach(&mut command)?).unzip()
+        let (reader, sender) = notices::attach(&mut command)?;
+        (Some(reader), Some(sender))
     } else {
         (None, None)
     };

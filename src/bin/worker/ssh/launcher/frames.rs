@@ -9,6 +9,8 @@ use signal_hook::consts::SIGTERM;
 use work_queue::base::ExitCode;
 
 impl Launcher<'_> {
+    /// Handles a message from host `index`, and returns the event for the supervisor. Returns `None` if the host has no
+    /// session.
     pub(super) fn on_frame(&mut self, index: usize, frame: Frame) -> Option<Event> {
         let connection = self.connections[index].as_mut()?;
         let host = self.hosts[index].label();
@@ -83,6 +85,7 @@ impl Launcher<'_> {
             Frame::Refused(reason) => Event::Failed(Failure::permanent(reason)),
         };
 
+        // Apply what the worker has reported in its output, and what its exit says about the host.
         if let Some(slots) = transcript.slots.take() {
             self.changed_slots[index] = Some(slots);
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use work_queue::base::{ExitCode, rounded};
 
 impl Supervisor {
+    /// Handles the exit of the worker on host `index`, and updates the job's result if the exit was normal.
     pub(super) fn on_exit(&mut self, index: usize, exit: Exit, reason: Reason) {
         self.disconnect(index);
 
@@ -28,6 +29,7 @@ impl Supervisor {
             return;
         }
 
+        // The queue may be empty only because the tasks of a lost worker are not requeued yet.
         if let (Reason::NoTasks, Some(until)) = (reason, self.held_until(index)) {
             return self.restart_at(index, until);
         }
@@ -38,6 +40,7 @@ impl Supervisor {
         if reason != Reason::NoTasks {
             self.retired_at = self.now;
         }
+        // Forget the failures whose tasks are requeued by now, unless this worker has merely reached `--max-tasks`.
         if reason != Reason::MaxTasks {
             for host in &mut self.hosts {
                 host.trouble
@@ -45,6 +48,7 @@ impl Supervisor {
             }
         }
 
+        // With `--until-done`, success or failure is a verdict on the whole job, which replaces earlier results.
         let is_verdict = self.settings.until_done && exit.code.0 <= ExitCode::FAILURE.0;
         if is_verdict && self.finished_at.is_none() {
             self.finished_at = Some(self.now);
@@ -52,6 +56,7 @@ impl Supervisor {
             self.skip_idle_hosts();
         }
 
+        // Keep the worst exit. Once the job has finished, only verdicts count.
         let is_worse = self
             .result
             .as_ref()
@@ -169,7 +174,8 @@ impl Supervisor {
             host.phase = Phase::Waiting { until };
         }
 
-        if !mem::replace(&mut host.is_named, true) {
+        let was_announced = mem::replace(&mut host.is_named, true);
+        if !was_announced {
             let (change, text) = match (was_running, is_ending) {
                 (true, false) => (
                     Change::Lost,

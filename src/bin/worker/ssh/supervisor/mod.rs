@@ -263,12 +263,14 @@ impl Supervisor {
         self.now += TICK;
         self.check_consumer_reports();
 
-        let ending = match self.finished_at {
+        // Once the job is ending, a host may be silent only for a short time.
+        let ending_timeout = match self.finished_at {
             Some(_) => Some(EXIT_TIMEOUT),
             None if self.was_signalled() => Some(DRAIN_TIMEOUT),
             None => None,
         };
-        let timeout = ending.unwrap_or(self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT));
+        let is_ending = ending_timeout.is_some();
+        let timeout = ending_timeout.unwrap_or(self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT));
 
         for index in 0..self.hosts.len() {
             let host = &mut self.hosts[index];
@@ -278,13 +280,13 @@ impl Supervisor {
                     let reason = format!("no response for {}; {LOGIN_HINT}", rounded(timeout));
                     self.on_broken_session(index, &Failure::transient(reason));
                 }
-                Phase::Running if is_late && ending.is_some() => {
+                Phase::Running if is_late && is_ending => {
                     let reason = format!("no response for {}", rounded(timeout));
                     self.on_broken_session(index, &Failure::transient(reason));
                 }
                 Phase::Running => {
                     self.check_recovery(index);
-                    if ending.is_none() {
+                    if !is_ending {
                         self.check_silence(index);
                     }
                     self.dismiss_if_late(index);

@@ -42,8 +42,10 @@ impl Supervisor {
             self.act(index, SupervisorAction::Announce(Change::Silent, text));
         }
 
+        // A host suspends its commands when its permission to run them (the lease) expires.
         let notice_time = NOTICE_TIME.min(self.link.silence_timeout);
-        if silence > self.link.lease.max(notice_time) {
+        let is_suspended = silence > self.link.lease.max(notice_time);
+        if is_suspended {
             self.on_suspension(index);
         }
 
@@ -62,6 +64,7 @@ impl Supervisor {
         if silence > limit.min(MAX_SUSPENSION) {
             self.give_up(index);
         } else if self.is_overdue(index) && !self.takeover.is_counting {
+            // Let an idle host take over the tasks. If there is none, check whether any other worker is free.
             if let Some(idle) = self.hosts.iter().position(|host| host.has_left_idle) {
                 self.hand_over(index, idle);
             } else {

@@ -119,6 +119,7 @@ impl Word {
         let variables = names.filter_map(|name| found.variables.get(name));
         let has_input = self.has_input() || variables.clone().any(Self::has_input);
 
+        // After a base, as in `16#{}`, the digits of the number may include letters.
         let has_base = self.text.windows(2).any(|pair| pair == [b'#', MARK]);
         let number = if has_base {
             Number::Digits

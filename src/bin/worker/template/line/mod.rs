@@ -56,6 +56,7 @@ impl Line {
     /// Compiles the shell command line `text`. Fails with a usage error if its quoting cannot be understood, or if a
     /// placeholder's value would be run as code and `evaluation` refuses that.
     pub fn compile(text: &[u8], syntax: &Syntax, evaluation: Evaluation) -> Result<Self, String> {
+        // If the command is a lone `{}`, each input is itself a command line, so there is no quoting to follow.
         if text.trim_ascii() == syntax.whole_body().as_bytes() && *syntax != Syntax::Literal {
             return Ok(Self {
                 segments: syntax.parse(text.trim_ascii()),
@@ -67,6 +68,7 @@ impl Line {
         }
 
         let segments = syntax.parse(text);
+        // For the scanner, replace each placeholder with `MARK`, and note whether it stands for the task's input.
         let mut marked = Vec::new();
         let mut are_inputs = Vec::new();
         for segment in &segments {

@@ -13,7 +13,7 @@ const SSH_OPTIONS: &[u8] = b"BbcDEeFIiJLlmOoPpQRSWw";
 /// says whether the command passes a script with a placeholder to another shell.
 pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findings) {
     let is_bare = |word: &Word| word.text == [MARK];
-    let read: Vec<&Word> = match remote_command(command) {
+    let parsed_again: Vec<&Word> = match remote_command(command) {
         // A placeholder that is the whole remote command of ssh is meant as code, so it needs no warning.
         Some([word]) if is_bare(word) => Vec::new(),
         Some(words) => words.iter().collect(),
@@ -21,7 +21,8 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
         None => Vec::new(),
     };
 
-    for word in read {
+    for word in parsed_again {
+        // An odd number of quotes before the first placeholder means that the other shell sees it within quotes.
         let before = word
             .text
             .split(|byte| *byte == MARK)

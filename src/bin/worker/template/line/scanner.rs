@@ -152,6 +152,7 @@ impl<'a> Scanner<'a> {
             self.skip_blanks();
             match self.rest {
                 [b'#', ..] => self.comment(),
+                // A process substitution is a word, not a redirection.
                 [b'<' | b'>', b'(', ..] => words.push(self.word()?),
                 [b'<' | b'>', ..] | [b'0'..=b'9' | b'&', b'<' | b'>', ..] => {
                     documents.extend(self.redirection(&words)?);
@@ -159,6 +160,8 @@ impl<'a> Scanner<'a> {
                 [] | [b'\n' | b';' | b'&' | b'|' | b'(' | b')', ..] => return Ok(words),
                 _ => {
                     let word = self.word()?;
+                    // Track `case`, because the `)` after its patterns closes no parenthesis. Only keywords may
+                    // come before it.
                     if words.iter().all(usage::is_keyword) {
                         match &word.text[..] {
                             b"case" => open.push(Open::Case),
@@ -188,22 +191,22 @@ impl<'a> Scanner<'a> {
     /// follow.
     fn redirection(&mut self, words: &[Word]) -> Scan<Option<HereDocument>> {
         self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
-        let is_string = self.eat("<<<");
-        let is_document = !is_string && self.eat("<<");
+        let is_here_string = self.eat("<<<");
+        let is_document = !is_here_string && self.eat("<<");
         let strips_tabs = is_document && self.eat("-");
-        let duplicates = self.take_while(|byte| b"<>&|".contains(&byte)) == b">&";
+        let duplicates_descriptor = self.take_while(|byte| b"<>&|".contains(&byte)) == b">&";
 
         self.skip_blanks();
         let start = self.rest;
         let target = self.word()?;
         let typed = &start[..start.len() - self.rest.len()];
-        if duplicates && target.has_input() {
+        if duplicates_descriptor && target.has_input() {
             return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
         }
 
         let is_script = usage::reads_script(words);
-        self.found.has_input_on_stdin |= is_string && target.has_input();
-        if is_string && is_script && target.has_input() {
+        self.found.has_input_on_stdin |= is_here_string && target.has_input();
+        if is_here_string && is_script && target.has_input() {
             self.found.evaluator.get_or_insert(Evaluator::Shell);
         }
 
@@ -221,8 +224,10 @@ impl<'a> Scanner<'a> {
         }))
     }
 
+    /// Scans the lines of `document`, up to and including its delimiter.
     fn here_document(&mut self, document: &HereDocument) -> Scan {
         let start = self.rest;
+        // `text` grows line by line, and ends before the line with the delimiter.
         let mut text = &start[..0];
         while !self.rest.is_empty() {
             self.take_while(|byte| document.strips_tabs && byte == b'\t');

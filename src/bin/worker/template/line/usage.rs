@@ -38,6 +38,8 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
     let Some((program, arguments)) = command.split_first() else {
         return;
     };
+
+    // The line's main program is the first at the lowest depth of `$(…)`, not counting setup commands such as `cd`.
     let is_outer = found
         .program
         .as_ref()

@@ -134,7 +134,7 @@ impl<'a> Scanner<'a> {
 
     /// Scans the variable, command substitution or arithmetic that follows a `$`.
     fn dollar(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
-        let uses = self.found.uses;
+        let uses_before = self.found.uses;
         if self.eat("((") {
             word.text.push(b'$');
             return self.double_parentheses();
@@ -148,7 +148,9 @@ impl<'a> Scanner<'a> {
         } else if self.rest.first() == Some(&MARK) {
             return Err(AFTER_DOLLAR);
         } else if !self.eat("$") {
+            // This is a plain `$name`, and not the process ID `$$`.
             let name = self.name();
+            // Treat `$SHELL` as the name of a shell, so that `$SHELL -c …` is checked like `sh -c …`.
             if name == b"SHELL" {
                 word.text.extend(b"sh");
                 return Ok(());
@@ -156,7 +158,7 @@ impl<'a> Scanner<'a> {
             self.variable(word, name);
         }
 
-        self.end_substitution(word, uses);
+        self.end_substitution(word, uses_before);
         Ok(())
     }
 
@@ -212,8 +214,11 @@ impl<'a> Scanner<'a> {
 
         self.variable(&mut operand, name);
         match self.rest {
+            // The text after `:-` and its relatives may become the result unchanged.
             [b':', b'-' | b'=' | b'+' | b'?', ..] => self.operand(word, quoting),
+            // `${name:offset:length}` takes numbers.
             [b':', ..] => self.arithmetic(b'}'),
+            // The other forms, such as `${name%pattern}`.
             _ => self.operand(&mut operand, quoting),
         }
     }
