@@ -42,6 +42,8 @@ impl Connection {
         let timeout = timeout + self.round_trip() * ROUND_TRIPS;
 
         let mut shared = self.share();
+        // The thread holds `running` until the request is answered, so the weak reference `thread` shows whether it
+        // is still unanswered.
         let running = Arc::new(());
         let thread = Arc::downgrade(&running);
         let result = run_with_timeout(timeout, &never(), move || {

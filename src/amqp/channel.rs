@@ -258,6 +258,7 @@ impl Burst<'_> {
             ..Publish::with_properties(body, routing_key, properties.into_inner())
         };
 
+        // The closed gate holds back writes, so that up to `MESSAGES_PER_WRITE` messages share one.
         let gate = &self.channel.kill_switch.wire.gate;
         if self.count % MESSAGES_PER_WRITE == 0 {
             if self.count > 0 {

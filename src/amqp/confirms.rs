@@ -144,6 +144,7 @@ impl Connection {
         let deadline = Instant::now() + timeout;
         let mut is_routed = true;
         let mut alarm = None;
+        // Wait for the confirm. Only an ack returns from here; leaving the loop means that publishing has failed.
         let is_lost = loop {
             match confirms.wait(&never::<()>(), &never(), deadline) {
                 ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
@@ -201,6 +202,7 @@ impl Confirms<'_> {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let is_closed = select! {
                 recv(self.receiver) -> confirm => {
+                    // `try_event` reports this confirm in the next iteration, after any returned message.
                     self.held_confirm = confirm.ok();
                     self.held_confirm.is_none()
                 }

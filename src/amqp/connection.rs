@@ -131,6 +131,7 @@ impl Connection {
     /// Opens a channel like [`Connection::channel`], but aborts the connection and fails if the broker blocks the
     /// connection meanwhile. Otherwise the call would wait until the broker's memory or disk alarm clears.
     pub fn channel_unless_blocked(&mut self) -> Result<Channel, Fault> {
+        // A second thread watches for an alarm until `finished` is dropped.
         let (finished, when_finished) = bounded::<()>(0);
         let (report_alarm, alarm) = bounded(1);
         let blocked = self.blocked.clone();
@@ -150,6 +151,7 @@ impl Connection {
 
         let opened = self.channel();
         drop(finished);
+        // Receiving fails if the thread has ended without seeing an alarm.
         let Ok(reason) = alarm.recv() else {
             return opened;
         };

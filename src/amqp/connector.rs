@@ -161,6 +161,7 @@ impl Connector {
                         Err(fault) => (fault, false),
                     }
                 }
+                // A refused login is retried only if an earlier login has succeeded.
                 Err(fault) => (fault, self.has_connected.load(Ordering::Relaxed)),
             };
 
@@ -189,6 +190,7 @@ impl Connector {
                 reported_kind = Some(fault.kind);
             }
 
+            // Sleep until the next attempt, unless the user interrupts.
             match self.options.when_interrupted.recv_timeout(wait) {
                 Err(RecvTimeoutError::Timeout) => {}
                 Ok(()) | Err(RecvTimeoutError::Disconnected) => {
@@ -240,7 +242,10 @@ impl Connector {
         let mut endpoints = self.endpoints.clone();
         endpoints.sort_by_key(|endpoint| {
             let address = Some(endpoint.address());
-            (address.as_deref() == avoid, address != preferred)
+            let is_avoided = address.as_deref() == avoid;
+            let is_preferred = address == preferred;
+            // `false` sorts first.
+            (is_avoided, !is_preferred)
         });
 
         for mut endpoint in endpoints {

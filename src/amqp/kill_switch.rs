@@ -147,7 +147,9 @@ impl KillSwitch {
         if state.is_interrupted {
             state.cancel(now);
         }
-        if state.is_interrupted || state.wakes_at.is_none_or(|at| at > deadline) {
+        // Wake the thread that watches the deadlines only if it might miss this one.
+        let would_oversleep = state.wakes_at.is_none_or(|at| at > deadline);
+        if state.is_interrupted || would_oversleep {
             let _ = self.waker.try_send(());
         }
 

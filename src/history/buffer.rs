@@ -84,7 +84,8 @@ impl Buffer {
     pub fn take(&mut self) -> VecDeque<Vec<u8>> {
         // A process that is still sending tasks writes a message even if nothing has changed, to show that it is alive.
         let is_sending = self.header.batch.is_some() && !self.header.last;
-        if !std::mem::take(&mut self.has_news) && !is_sending {
+        let had_news = std::mem::take(&mut self.has_news);
+        if !had_news && !is_sending {
             return VecDeque::new();
         }
 
@@ -94,12 +95,12 @@ impl Buffer {
         self.bytes = 0;
 
         let chunks = std::mem::take(&mut self.chunks);
-        let last = chunks.len() - 1;
+        let last_index = chunks.len() - 1;
         let messages = chunks.into_iter().enumerate().map(|(index, chunk)| {
             let header = Header {
                 time_ms: now_ms(),
                 first: chunk.first,
-                last: self.header.last && index == last,
+                last: self.header.last && index == last_index,
                 ..self.header.clone()
             };
 

@@ -64,6 +64,7 @@ fn fed_pipes() -> BTreeSet<Pipe> {
         }
     }
 
+    // Follow the pipelines downstream. A filter is any other process whose stdin is a pipe.
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let processes = processes
         .map(|entry| entry.path())
@@ -72,7 +73,8 @@ fn fed_pipes() -> BTreeSet<Pipe> {
         .filter_map(|process| Some((pipe_at(&process.join("fd/0"))?, process)))
         .collect();
     while let Some(next) = filters.iter().position(|(input, _)| pipes.contains(input)) {
-        pipes.extend(outputs(&filters.swap_remove(next).1));
+        let (_, filter) = filters.swap_remove(next);
+        pipes.extend(outputs(&filter));
     }
 
     pipes

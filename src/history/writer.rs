@@ -241,6 +241,7 @@ impl Sink {
             if is_suspended || !keeps_connection {
                 self.connection = OptionalConnection::default();
             }
+            // This wakes the caller of `resume_and_wait`, if there is one.
             drop(awaited_by);
 
             let is_usual = keeps_connection && refusal.is_none();
@@ -277,11 +278,12 @@ impl Sink {
         result
     }
 
+    /// Publishes the queued messages in order, and removes each once the broker has confirmed it.
     fn publish_all(&mut self) -> Result<(), Fault> {
         let name = Auxiliary::History.name(&self.queue.name);
         check_name(&name)?;
         while let Some(message) = self.messages.front() {
-            let is_new = !self
+            let is_new_connection = !self
                 .connection
                 .current()
                 .is_some_and(|connection| connection.is_alive());
@@ -292,12 +294,19 @@ impl Sink {
             } else {
                 declare_stream
             };
-            if is_new && self.queue.declare == Declare::Yes {
+            if is_new_connection && self.queue.declare == Declare::Yes {
                 declare(connection, Auxiliary::History, &self.queue.name)?;
             }
 
-            if !connection.publish(&name, Properties::persistent(), message, CONFIRM_TIMEOUT)? {
-                let kind = if is_new { Kind::Queue } else { Kind::Lost };
+            let is_routed =
+                connection.publish(&name, Properties::persistent(), message, CONFIRM_TIMEOUT)?;
+            if !is_routed {
+                // On an older connection the error is transient, because the next one may declare the stream again.
+                let kind = if is_new_connection {
+                    Kind::Queue
+                } else {
+                    Kind::Lost
+                };
                 return Err(Fault::new(kind, format!("there is no stream `{name}`")));
             }
 

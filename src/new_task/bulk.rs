@@ -117,8 +117,11 @@ fn open<'a>(
         TaskList::open(&source, group, empty)
     })?;
 
-    let (sent_log, sent) = match &files.skip_sent {
-        Some(path) => Some(SentLog::open(path, when_interrupted, report)?).unzip(),
+    let (sent_log, sent_bodies) = match &files.skip_sent {
+        Some(path) => {
+            let (log, bodies) = SentLog::open(path, when_interrupted, report)?;
+            (Some(log), Some(bodies))
+        }
         None => (None, None),
     };
 
@@ -138,7 +141,7 @@ fn open<'a>(
     let group_guard = list.group_guard();
     let chunks = list.read_in_background(Selection {
         logged: printer.take_logged(),
-        sent,
+        sent: sent_bodies,
         needs_total: config.results.halt.is_percentage,
     })?;
 

@@ -46,6 +46,7 @@ impl List {
         };
         let list = TaskList::open(&files.source, files.group, files.empty)?;
         if list.size().is_none() {
+            // A list of unknown size, such as a pipe, may be endless, so limit the number of waiting tasks.
             config.send.max_backlog = NonZeroU32::new(MAX_BACKLOG);
             config.send.backlog_timeout = Duration::MAX;
             config.send.is_backlog_implied = true;
@@ -149,11 +150,11 @@ impl List {
         let counts = parts.recorder.counts();
         let refused = check_refused(counts.failed + parts.pending.too_large());
 
-        let fault = outcome.clone().err();
+        let send_fault = outcome.clone().err();
         let outcome = outcome.and(parts.pending.check()).and(refused);
         let complete = || outcome.and_then(|()| on_complete());
-        let (outcome, ()) =
-            concurrently(complete, || send::close_history(&mut parts, fault.as_ref()));
+        let close_history = || send::close_history(&mut parts, send_fault.as_ref());
+        let (outcome, ()) = concurrently(complete, close_history);
 
         // The count includes unconfirmed tasks, because a task may run before its confirm arrives.
         (counts.sent, outcome)

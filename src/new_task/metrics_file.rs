@@ -44,6 +44,8 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the new content of the metrics file at `path`. After a failed run, the time of the last success is carried
+/// over from the existing file.
 fn text(
     path: &Path,
     queue: &str,

@@ -43,7 +43,8 @@ pub fn run(
         // An interruption is not an error if the task's confirm arrived together with the signal,
         // and no result is expected.
         let is_complete = counts.confirmed > 0 && !config.results.are_requested();
-        if fault.kind != Kind::Interrupted || !is_complete {
+        let is_harmless = fault.kind == Kind::Interrupted && is_complete;
+        if !is_harmless {
             return Err(fault);
         }
     }

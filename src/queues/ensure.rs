@@ -78,6 +78,7 @@ fn ensure_dead_letter_queue(
         };
 
         match mismatch(&refused).map(|found| found.argument) {
+            // The queue has the other type, which the next iteration tries.
             Some(argument) if argument == "x-queue-type" => {}
             Some(argument) if argument.starts_with("x-") => break,
             _ => return Err(Stop::Refused(refused)),

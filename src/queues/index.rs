@@ -143,10 +143,12 @@ impl Index {
             ConsumerEvent::Delivery(first) => vec![first],
             ConsumerEvent::Ended(fault) => return Err(fault),
             ConsumerEvent::Cancelled => return Ok(None),
+            // Nothing has arrived: either another reader is the single active consumer, or the index is empty.
             _ if channel.inspect(&queue)?.consumers > 1 => return Err(busy()),
             _ => Vec::new(),
         };
 
+        // Wait until the broker has delivered all entries. Cancelling the consumer then returns them.
         let deadline = Instant::now() + timeout;
         while channel.inspect(&queue)?.ready > 0 {
             if Instant::now() > deadline {
@@ -156,9 +158,9 @@ impl Index {
 
         entries.extend(consumer.cancel()?);
 
-        let entries = entries
+        let texts = entries
             .into_iter()
-            .map(|entry| String::from_utf8(entry.body));
-        Ok(Some(entries.flatten().collect()))
+            .filter_map(|entry| String::from_utf8(entry.body).ok());
+        Ok(Some(texts.collect()))
     }
 }

@@ -125,6 +125,8 @@ impl WorkQueue {
         queue_type.map(KnownQueue::of).ok_or(Stop::Refused(fault))
     }
 
+    /// Uses the existing queue, whose type is named `current`. Fails if it is a stream, or if it differs in anything
+    /// but optional `x-` arguments.
     fn adopt(&self, current: &str, request: &mut Requester<'_>) -> Result<KnownQueue, Stop> {
         let name = self.name.as_str();
         if current == "stream" {
@@ -148,8 +150,10 @@ impl WorkQueue {
             return Ok(adopted);
         };
 
-        let differs = mismatch(&fault).map(|found| found.argument);
-        if !differs.is_some_and(|name| name.starts_with("x-") && name != "x-queue-type") {
+        let differing = mismatch(&fault).map(|found| found.argument);
+        let is_tolerable = differing
+            .is_some_and(|argument| argument.starts_with("x-") && argument != "x-queue-type");
+        if !is_tolerable {
             return Err(Stop::Refused(fault));
         }
 

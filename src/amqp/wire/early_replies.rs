@@ -170,6 +170,7 @@ impl EarlyReplies {
             };
 
             if let Some(position) = self.answered.iter().position(is_answered) {
+                // amiquip already has a locally generated copy of this reply, so drop the frame.
                 self.answered.remove(position);
             } else if self.muted.contains(&frame.channel) {
                 if frame.is(CHANNEL_CLOSE) || frame.is(CHANNEL_CLOSE_OK) {

@@ -66,6 +66,7 @@ impl FrameScanner {
     pub(super) fn scan(&mut self, mut bytes: &mut [u8]) -> Result<Option<Reply>, Violation> {
         let mut close = None;
         while !bytes.is_empty() {
+            // Skip the rest of a frame whose head has been validated.
             if self.remaining > 0 {
                 let count = self.remaining.min(bytes.len());
                 self.remaining -= count;
@@ -76,6 +77,7 @@ impl FrameScanner {
                 continue;
             }
 
+            // Collect the next frame's head, which may arrive in pieces.
             let count = (self.head_len() - self.head.len()).min(bytes.len());
             let (taken, rest) = bytes.split_at_mut(count);
             self.head.extend_from_slice(taken);
@@ -96,6 +98,7 @@ impl FrameScanner {
                     let size = size.try_into().map_err(|_| Violation::BadFrame)?;
                     self.frame_max = u32::from_be_bytes(size);
                     if (*high, *low) == (0, 0) {
+                        // The head ends with the heartbeat's low byte, so that is the last byte taken.
                         taken[count - 1] = HEARTBEAT_SECONDS;
                     }
                 }
@@ -159,6 +162,7 @@ impl FrameScanner {
         frame.len.min(HEADER_LEN + inspected + 1) - 1
     }
 
+    /// Validates as much of the current frame's head as has arrived. The first frame must be a method on channel 0.
     fn check_head(&self) -> Result<(), Violation> {
         let bad_frame = if self.seen_first {
             Violation::BadFrame
@@ -185,9 +189,9 @@ impl FrameScanner {
             _ => FRAME_MAX,
         };
         let is_connection_method = (frame.kind, frame.channel) == (METHOD, 0);
-        if frame.len > HEADER_LEN + max_payload as usize + 1
-            || !(self.seen_first || is_connection_method)
-        {
+        let is_too_long = frame.len > HEADER_LEN + max_payload as usize + 1;
+        let is_bad_first_frame = !self.seen_first && !is_connection_method;
+        if is_too_long || is_bad_first_frame {
             return Err(bad_frame);
         }
         Ok(())

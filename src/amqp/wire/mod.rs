@@ -225,8 +225,10 @@ impl Read for GuardedStream {
 impl Write for GuardedStream {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         let replies = &mut self.outbound.early_replies;
-        replies.is_pipelined |= self.wire.pipelined.get().is_some()
-            && (replies.is_pending || self.inbound.is_between_frames());
+        // Pipelining splits the incoming bytes into frames, so it can start only where the frame boundary is known.
+        let wants_pipelining = self.wire.pipelined.get().is_some();
+        replies.is_pipelined |=
+            wants_pipelining && (replies.is_pending || self.inbound.is_between_frames());
 
         if self.replacement.is_none() {
             match self.outbound.next(buffer, self.inbound.frame_max()) {

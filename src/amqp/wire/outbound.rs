@@ -101,15 +101,19 @@ impl Outbound {
                 Some(IncompleteMessage { channel, missing })
                     if frame.is(CHANNEL_CLOSE_OK) && frame.channel == channel =>
                 {
-                    let missing = padding(channel, missing, frame_max);
-                    missing.map(|missing| [&missing, &bytes[..end]].concat())
+                    // Complete the partly written message before its channel closes.
+                    let filler = padding(channel, missing, frame_max);
+                    filler.map(|filler| [&filler, &bytes[..end]].concat())
                 }
                 _ if frame.is(CHANNEL_OPEN) && self.early_replies.is_pending => {
+                    // This frame was already sent on amiquip's behalf, so omit it.
                     self.early_replies.release();
                     Some(Vec::new())
                 }
                 _ if frame.is(CONNECTION_OPEN) => {
-                    Some([&bytes[..end], self.early_replies.start()].concat())
+                    // Append the frames that open the first channel, to save a round trip.
+                    let channel_opening = self.early_replies.start();
+                    Some([&bytes[..end], channel_opening].concat())
                 }
                 _ if frame.is(START_OK) => start_ok::rewrite(frame, &self.connection_name),
                 _ => early_reply.map(|reply| {

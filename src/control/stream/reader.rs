@@ -102,7 +102,8 @@ pub fn read_from(
         let delivery =
             receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)?;
         let position = offset(&delivery);
-        if on_message(position.unwrap_or(0), &delivery.body).is_break() || position >= end {
+        let flow = on_message(position.unwrap_or(0), &delivery.body);
+        if flow.is_break() || position >= end {
             consumer.abandon();
             return Ok(());
         }
@@ -117,6 +118,7 @@ pub fn find_latest(
     is_wanted: impl Fn(&[u8]) -> bool,
 ) -> Result<Option<u64>, Fault> {
     let channel = connection.channel()?;
+    // Search backwards in growing windows. The offsets below `unread` have not been searched yet.
     let mut unread = end_offset(connection, &channel, name)?.map_or(0, |end| end + 1);
 
     let mut window = FIRST_WINDOW;
@@ -188,7 +190,8 @@ fn end_offset(
         }
         match receive(&mut consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)? {
             Some(delivery) => end = offset(&delivery),
-            None => empty_checks += u32::from(channel.inspect(name)?.ready == 0),
+            None if channel.inspect(name)?.ready == 0 => empty_checks += 1,
+            None => {}
         }
     }
 

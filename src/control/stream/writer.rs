@@ -71,6 +71,8 @@ fn try_append(
         }
     }
 
+    // A new stream needs time to reach the disk. A cancellation is final at the next whole second, so that tasks
+    // sent afterwards have a later timestamp and are not cancelled.
     let wait = match record.change {
         _ if is_new => NEW_QUEUE_SYNC_TIME,
         Change::Cancel(_) => Duration::from_secs(record.at + 1).saturating_sub(now),

@@ -150,6 +150,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         let mut is_finished = false;
 
         loop {
+            // Receive results. Block only if nothing awaits recording or acknowledgement, and more results are due.
             let is_complete = self.state.is_complete();
             let is_idle = self.is_settled() && !is_complete;
             let limit = if is_idle { TICK } else { Duration::ZERO };
@@ -172,11 +173,13 @@ impl<'a, 'r> Collector<'a, 'r> {
                 ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {}
             }
 
+            // Record the printed results in the journal, and acknowledge them.
             if !self.is_settled() {
                 self.settle(connection, &channel)?;
                 continue;
             }
 
+            // Everything is settled, so check whether to stop.
             let now = Instant::now();
             if is_interrupted(&connector.options.when_interrupted) {
                 return Err(Fault::new(Kind::Interrupted, "interrupted"));
@@ -184,6 +187,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             if is_finished {
                 break;
             }
+            // Fail if `--wait-timeout` has expired.
             wait_deadline(self.last_delivery, self.config.wait_timeout, now)?;
 
             if self.reporter.has_bar() {

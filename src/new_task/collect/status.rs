@@ -17,6 +17,7 @@ pub fn print(
     let counts = state.progress();
     // `ready` can be too high, because it includes results that a killed collector printed but did not acknowledge.
     let ready = u64::from(ready).min(counts.waiting);
+    // The outstanding tasks whose result is not in the results queue yet.
     let waiting = counts.waiting - ready;
 
     report.event(

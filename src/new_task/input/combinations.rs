@@ -34,8 +34,9 @@ struct Factor {
 impl Combinations {
     /// Creates the iterator. Returns `None` if there would be more than [`MAX_COMBINATIONS`] combinations.
     pub fn new(lists: Vec<(Link, Values)>) -> Option<Self> {
-        let is_empty = lists.iter().any(|(_, values)| values.is_empty());
+        let has_empty_list = lists.iter().any(|(_, values)| values.is_empty());
 
+        // Lists that are paired with each other advance together, so they form one factor of the product.
         let mut factors: Vec<Factor> = Vec::new();
         for (link, values) in lists {
             match (link, factors.last_mut()) {
@@ -55,7 +56,8 @@ impl Combinations {
         }
 
         let lengths = factors.iter().map(|factor| factor.length as u64);
-        let total = lengths.fold(u64::from(!is_empty), u64::saturating_mul);
+        let product = lengths.fold(1, u64::saturating_mul);
+        let total = if has_empty_list { 0 } else { product };
         if total > MAX_COMBINATIONS {
             return None;
         }

@@ -43,8 +43,9 @@ pub(super) fn open(
     for (index, list) in lists.iter().enumerate() {
         // A list that is paired with another keeps its empty lines. Skipping one would give all
         // later lines the wrong partner.
-        let mut links = lists.iter().skip(index).take(2).map(|list| list.link);
-        let is_paired = links.any(|link| link != Link::Product);
+        let pairs_with_previous = |list: &CombinedList| list.link != Link::Product;
+        let is_paired =
+            pairs_with_previous(list) || lists.get(index + 1).is_some_and(pairs_with_previous);
         let empty = if is_paired { EmptyRecords::Keep } else { empty };
 
         let values = match &list.source {
@@ -76,6 +77,8 @@ pub(super) fn open(
     Ok((Box::new(chunks.map(Ok)), total))
 }
 
+/// Reads all values of the list in the file at `path`. Adds its warnings, corrections and count of empty lines to
+/// `remarks`.
 fn load(
     path: &Path,
     separator: u8,

@@ -92,7 +92,8 @@ impl<R: Read> LineReader<R> {
                 }
             }
 
-            if memchr(self.separator, self.input.buffer()).is_none() {
+            let has_buffered_record = memchr(self.separator, self.input.buffer()).is_some();
+            if !has_buffered_record {
                 return Ok(Some(chunk));
             }
         }

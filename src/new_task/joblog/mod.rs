@@ -180,33 +180,33 @@ impl JobLog {
     /// Fails with [`Kind::Config`] if the file is not a job log.
     fn open_file(path: &Path, resend: Option<Resend>) -> Result<Self, Fault> {
         let file = OpenOptions::new().append(true).create(true).open(path);
-        let found = file.and_then(|file| Ok((file.metadata()?, file)));
-        let (metadata, file) = found.map_err(|error| write_error(path, &error))?;
+        let opened = file.and_then(|file| Ok((file.metadata()?, file)));
+        let (metadata, file) = opened.map_err(|error| write_error(path, &error))?;
 
-        let read = |resend| {
+        let read_log = |resend| {
             if !metadata.is_file() {
                 return Err(invalid_log("it is not a regular file"));
             }
             read(BufReader::new(File::open(path)?), resend)
         };
-        let found = resend
-            .map(read)
+        let content = resend
+            .map(read_log)
             .transpose()
             .map_err(|error| read_error(path, &error))?;
 
-        let end = found.as_ref().map_or(0, |(_, end)| *end);
+        let kept_len = content.as_ref().map_or(0, |(_, end)| *end);
         let mut log = Self {
             path: path.to_owned(),
             file,
-            was_truncated: resend.is_some() && end < metadata.len(),
-            logged: found.map(|(logged, _)| logged),
+            was_truncated: resend.is_some() && kept_len < metadata.len(),
+            logged: content.map(|(logged, _)| logged),
         };
 
-        if end < metadata.len() {
-            let cut = log.file.set_len(end);
+        if kept_len < metadata.len() {
+            let cut = log.file.set_len(kept_len);
             cut.map_err(|error| write_error(path, &error))?;
         }
-        if end == 0 {
+        if kept_len == 0 {
             log.append(HEADER)?;
         }
         Ok(log)
@@ -242,15 +242,19 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
     let most = (BOM.len() + HEADER.len() + 1) as u64;
     input.by_ref().take(most).read_until(b'\n', &mut line)?;
     let text = strip_bom(&line).map_err(invalid_log)?;
-    if text.trim_ascii_end() != HEADER.trim_ascii_end().as_bytes() || !line.ends_with(b"\n") {
+    let has_header =
+        text.trim_ascii_end() == HEADER.trim_ascii_end().as_bytes() && line.ends_with(b"\n");
+    if !has_header {
         let is_empty = text.trim_ascii().is_empty() && input.fill_buf()?.is_empty();
-        if is_empty || HEADER.as_bytes().starts_with(&line) {
+        let is_partial_header = HEADER.as_bytes().starts_with(&line);
+        if is_empty || is_partial_header {
             return Ok((logged, end));
         }
         return Err(invalid_log("its first line is not a job log header"));
     }
 
     for number in 2_u64.. {
+        // Count the previous line, which was complete.
         end += line.len() as u64;
         line.clear();
         if bounded_line::read(&mut input, b'\n', MAX_LINE, &mut line)? == LineEnd::TooLong {

@@ -60,7 +60,8 @@ pub fn read(
     let channel = lock(connection, &lock_name)?;
     let (state, tokens) = messages(&channel, connection, &name)?;
 
-    if tokens.len() > COMPACTION_THRESHOLD && append(connection, queue, &state).is_ok() {
+    let needs_compaction = tokens.len() > COMPACTION_THRESHOLD;
+    if needs_compaction && append(connection, queue, &state).is_ok() {
         // Remove the old journal messages, because their merged content has just been appended as one message. A lost
         // ack is harmless, since merging the old messages again changes nothing.
         let _ = channel.ack_all(tokens);
@@ -72,6 +73,8 @@ pub fn read(
     Ok((found.ready, state))
 }
 
+/// Consumes the messages that are now in the journal `queue`. Returns their merged content, and the tokens that
+/// acknowledge them.
 fn messages(
     channel: &Channel,
     connection: &Connection,

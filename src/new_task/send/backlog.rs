@@ -74,7 +74,8 @@ impl Backlog {
         }
 
         let has_just_filled = self.full_since.is_none();
-        let waited = now - *self.full_since.get_or_insert(now);
+        let full_since = *self.full_since.get_or_insert(now);
+        let waited = now - full_since;
         let left = self.timeout.saturating_sub(waited);
         self.next_poll = now + left.min(POLL_INTERVAL);
 

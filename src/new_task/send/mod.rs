@@ -84,6 +84,7 @@ pub fn publish(
         }
     }
 
+    // Wrap up the records and the results, even if sending has failed.
     let awaited = sender.into_awaited();
     let flushed = parts.recorder.flush();
     let is_reachable = !outcome.as_ref().is_err_and(Fault::is_transient);
@@ -105,6 +106,7 @@ pub fn publish(
         return Ok(());
     };
 
+    // Report each unfinished task as failed.
     let fault = explain_unfinished(fault, &unfinished, config);
     parts.reporter.clear_bar();
     for (_, pending, _) in &unfinished {

@@ -65,6 +65,7 @@ impl<T> InFlight<T> {
             tag => tag,
         };
 
+        // Convert the tag to an index into `items`. A tag below `first_tag` is already settled.
         let end = tag.checked_sub(self.first_tag).map(usize::try_from);
         let Some(Ok(end)) = end else { return };
         let start = if multiple { 0 } else { end };
@@ -76,6 +77,7 @@ impl<T> InFlight<T> {
             }
         }
 
+        // Settled items leave empty slots, which can be removed only from the front without shifting the tags.
         while self.items.front().is_some_and(Option::is_none) {
             self.items.pop_front();
             self.first_tag += 1;

@@ -15,6 +15,7 @@ impl<P: Content> Core<P> {
     /// Updates the state with an input that occurred at `now`.
     pub fn handle(&mut self, input: Input<P>, now: Instant) {
         if !matches!(input, Input::Message(_)) {
+            // Make the next `poll` check the timeouts again.
             self.checked_at = None;
         }
 
@@ -176,6 +177,7 @@ impl<P: Content> Core<P> {
         }
     }
 
+    /// Handles the broker's ack or nack of the message `tag` and, if `multiple`, of all earlier messages.
     pub(super) fn on_settled(&mut self, tag: u64, multiple: bool, confirm: Confirm, now: Instant) {
         let first_tag_before = self.in_flight.first_tag();
         let len_before = self.in_flight.len();
@@ -208,6 +210,7 @@ impl<P: Content> Core<P> {
                 route.on_confirm();
                 outbox.push_back(confirmed(entry, &route.queue));
             } else if confirm == Confirm::Ack {
+                // The broker returned this message before it acked it.
                 unroutable.push(entry);
             } else {
                 route.throttle.on_refusal(Refusal::Nack, now);
@@ -263,6 +266,7 @@ impl<P: Content> Core<P> {
         }
     }
 
+    /// Handles a message to `queue` that the broker has returned as unroutable. `id` is its message ID.
     pub(super) fn on_returned(
         &mut self,
         queue: &str,
@@ -278,8 +282,8 @@ impl<P: Content> Core<P> {
         }
 
         // Several routes can match, because two different delays may use the same delay queue.
-        let routes = 0..self.routes.list.len();
-        let mut routes: Vec<_> = routes
+        let all_routes = 0..self.routes.list.len();
+        let mut routes: Vec<_> = all_routes
             .filter(|&index| &*self.routes[index].queue == queue)
             .collect();
         if routes.is_empty() {

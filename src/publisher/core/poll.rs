@@ -114,6 +114,7 @@ impl<P: Content> Core<P> {
         last.is_some_and(|entry| entry.suspicion.is_some())
     }
 
+    /// Records `entry` as in flight, and returns the action that publishes it.
     fn publish(&mut self, entry: Entry<P>, now: Instant) -> PublisherAction<'_, P> {
         let bytes = entry.payload.body_len();
         let route = &mut self.routes[entry.route];
@@ -123,13 +124,16 @@ impl<P: Content> Core<P> {
 
         if self.in_flight.is_empty() {
             self.connection.restart_stall_timer(now);
-            if entry.number > self.highest_published {
+            // Publishing a message again is not progress, so it does not restart the confirm timeout.
+            let is_first_publish = entry.number > self.highest_published;
+            if is_first_publish {
                 self.progress = now;
             }
         }
 
         self.highest_published = self.highest_published.max(entry.number);
         self.in_flight.push(entry);
+        // The action borrows from the entry that was just pushed.
         let Some(entry) = self.in_flight.last() else {
             return PublisherAction::Wait(Some(now));
         };

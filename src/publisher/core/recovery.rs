@@ -53,11 +53,12 @@ impl<P: Content> Core<P> {
         // published after a failed declaration, or there is only one message and it made the broker close the channel.
         let is_discarded = is_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
 
-        let entries = self.take_in_flight(if is_discarded {
+        let sent = if is_discarded {
             Sent::No
         } else {
             Sent::Perhaps
-        });
+        };
+        let entries = self.take_in_flight(sent);
 
         let is_too_large = |entry: &Entry<P>| self.limits.violation(&entry.payload).is_some();
         if is_declaration {
@@ -120,12 +121,13 @@ impl<P: Content> Core<P> {
             republished,
         });
 
-        let limit = self.config.retry_for;
-        if limit.is_some_and(|limit| failing_for > limit.max(Duration::from_millis(1))) {
+        let retry_for = self.config.retry_for;
+        let is_retry_time_over =
+            retry_for.is_some_and(|limit| failing_for > limit.max(Duration::from_millis(1)));
+        let awaits_confirm = republished > 0 || self.is_refused();
+        if is_retry_time_over {
             self.outbox.push_back(PublisherAction::GiveUp(fault));
-        } else if (republished > 0 || self.is_refused())
-            && self.confirm_deadline().is_some_and(|at| at <= now)
-        {
+        } else if awaits_confirm && self.confirm_deadline().is_some_and(|at| at <= now) {
             self.give_up(now);
         }
     }

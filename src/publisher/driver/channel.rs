@@ -67,6 +67,7 @@ impl<C: Client> Driver<'_, C> {
         exit
     }
 
+    /// Publishes messages, and handles confirms and results, until there is a reason to leave `channel`.
     fn publish_loop<'c>(
         &mut self,
         connection: &mut Connection,
@@ -82,11 +83,14 @@ impl<C: Client> Driver<'_, C> {
 
             let now = Instant::now();
             let held = self.client.result_sink().map_or(0, |sink| sink.held());
-            if let Some(stuck) =
-                consumer.take_if(|consumer| consumer.is_stuck(self.last_result_tag, held))
-            {
+            // Replace the consumer of results if the results that the client holds back fill its prefetch limit.
+            let stuck = consumer.take_if(|consumer| consumer.is_stuck(self.last_result_tag, held));
+            if let Some(stuck) = stuck {
                 match self.double_prefetch(connection, stuck)? {
-                    Some(more) => confirms.receive_replies_from(&consumer.insert(more).consuming),
+                    Some(replacement) => {
+                        let current = consumer.insert(replacement);
+                        confirms.receive_replies_from(&current.consuming);
+                    }
                     // The broker refused to start a consumer of results with a larger prefetch. Switch to a new
                     // channel, where the attempt is repeated and its error is handled.
                     None => return Ok(Exit::Replaced),
@@ -114,6 +118,7 @@ impl<C: Client> Driver<'_, C> {
                 return Ok(Exit::Done);
             }
 
+            // Poll the work queue's counts if that is due. Otherwise wait, at most until it is.
             let poller = self.client.queue_poller();
             let poll_at = poller.and_then(|poller| poller.next_poll(&mut self.core));
             let poll_at = if self.requests.may_poll(now) {

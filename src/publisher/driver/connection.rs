@@ -23,6 +23,7 @@ impl<C: Client> Driver<'_, C> {
             let now = Instant::now();
             let until = match self.next(None, None, now)? {
                 NextStep::Wait(until) => until,
+                // Do not reconnect for a client that has finished.
                 NextStep::Connect { .. }
                     if self.last_address.is_some() && self.client.is_done(&mut self.core) =>
                 {
@@ -65,9 +66,9 @@ impl<C: Client> Driver<'_, C> {
                 | NextStep::Failed(_) => continue,
             };
 
-            if self.client.is_done(&mut self.core)
-                && (connecting.is_none() || self.last_address.is_some())
-            {
+            // The very first attempt to connect is awaited even if the client has finished.
+            let is_first_attempt = connecting.is_some() && self.last_address.is_none();
+            if self.client.is_done(&mut self.core) && !is_first_attempt {
                 return Ok(None);
             }
 
@@ -107,7 +108,9 @@ impl<C: Client> Driver<'_, C> {
             .handle(Input::ConnectFailed(fault), Instant::now());
     }
 
+    /// Publishes on `connection`, on one channel after another. Returns why the connection is no longer used.
     pub(super) fn run_connection(&mut self, connection: &mut Connection) -> Result<Exit, Fault> {
+        // Whether the next channel replaces the previous one, in which case it is opened at once.
         let mut needs_channel = false;
         loop {
             if self.is_interrupted() {

@@ -56,6 +56,7 @@ impl ResultConsumer<'_> {
 
 impl<C: Client> Driver<'_, C> {
     /// Starts consuming results, if the client waits for any.
+    /// Returns `Break` if that fails and the channel must be left.
     pub(super) fn start_consumer<'c>(
         &mut self,
         connection: &Connection,

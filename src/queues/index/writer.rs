@@ -234,6 +234,8 @@ fn append(
     append_with(connection, work, index, entry, &Properties::persistent())
 }
 
+/// Declares `index` and publishes `entry` to it. Returns [`Lifetime::Expiring`] if the index exists with an expiry, as
+/// release 0.2.0 created it.
 fn append_with(
     connection: &mut Connection,
     work: &QueueName,

@@ -95,7 +95,7 @@ impl Candidate {
     pub fn header_doubt(&self) -> Option<String> {
         let (header, below) = self.table.split_first()?;
         let after_comments = below.iter().find(|row| !row.is_comment);
-        let is_label = |row: &SampleRow| {
+        let starts_with_label = |row: &SampleRow| {
             !matches!(row.cells[..], [Cell::Empty | Cell::Number | Cell::Year, ..])
         };
 
@@ -118,7 +118,8 @@ impl Candidate {
             ))
         } else if looks_like_data(header, below) {
             Some("although it looks like data; to send it too, use --csv-columns NAMES".to_owned())
-        } else if header.cells.first() == Some(&Cell::Empty) && below.iter().any(is_label) {
+        } else if header.cells.first() == Some(&Cell::Empty) && below.iter().any(starts_with_label)
+        {
             Some(format!(
                 "although its first column has no name; if it is data, use --csv-columns NAMES, or \
                  else confirm with --csv-header {}",

@@ -114,6 +114,7 @@ pub fn detect(
     let sample = read_lines(input, lines, consumed)?;
     layout.check_for_json(sample, options)?;
 
+    // The first line may declare the separator, in which case the table starts below it.
     let declared = declared_separator(sample);
     if declared.is_some() && options.header_line.is_none() {
         layout.first_line = 2;
@@ -191,7 +192,7 @@ fn best_candidate(
     // the best is the comma, which also occurs in text and numbers, it is enough that `other` splits the header or a
     // row above it.
     let is_rival = |other: &&Candidate| {
-        other.score() == best.score() || best.separator == b',' && splits_header(other)
+        other.score() == best.score() || (best.separator == b',' && splits_header(other))
     };
     if best.score() > 0 {
         if let Some(rival) = others.iter().find(is_rival) {
@@ -204,7 +205,8 @@ fn best_candidate(
     let pipe = parse(b'|');
     if splits_header(&pipe) && pipe.score() >= best.score() {
         let is_only_split = best.score() == 0 || pipe.header_line() < Some(line);
-        if is_only_split && pipe.score() > best.score() || best.splits_parentheses() {
+        let is_clearly_better = is_only_split && pipe.score() > best.score();
+        if is_clearly_better || best.splits_parentheses() {
             return Err(ambiguity(&pipe));
         }
         warnings.push(ambiguity(&pipe).to_string());

@@ -132,6 +132,7 @@ struct Filter<R> {
 }
 
 impl<R: Read> Filter<R> {
+    /// Returns the next byte, or `None` at the end of the input. Each line end (LF, CR or CRLF) is returned as one LF.
     fn next_byte(&mut self) -> io::Result<Option<u8>> {
         loop {
             let byte = match self.input.fill_buf() {
@@ -169,6 +170,7 @@ impl<R: Read> Filter<R> {
 
     /// Reads and checks the next row into `self.row`, which stays empty at the end of the input.
     fn scan_row(&mut self) -> io::Result<()> {
+        // Skip the lines above the table.
         while self.line < self.first_line && self.next_byte()?.is_some() {}
 
         self.row.clear();
@@ -183,6 +185,7 @@ impl<R: Read> Filter<R> {
                 None if self.row.state == State::Quoted => {
                     return Err(self.quoting_error("a quote is never closed"));
                 }
+                // The last row has no line end, so supply one.
                 None => b'\n',
             };
 
@@ -263,6 +266,8 @@ impl RowScanner {
         self.starts_file = false;
     }
 
+    /// Advances the row's state by `byte`, and appends the byte to `self.text` unless it is whitespace before a field
+    /// or after a closing quote. Fails if text follows a closing quote.
     fn push(&mut self, byte: u8) -> Result<(), &'static str> {
         self.state = match (self.state, byte) {
             (State::BeforeField, b'"') if self.quotes == Quotes::Literal => State::Unquoted,

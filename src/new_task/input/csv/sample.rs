@@ -25,7 +25,11 @@ pub fn read_lines<'a>(
 
         for offset in memchr2_iter(b'\n', b'\r', block) {
             let end = start + offset;
-            lines += u64::from(!buffer[..=end].ends_with(b"\r\n"));
+            // A CRLF was already counted at its CR.
+            let is_counted = buffer[..=end].ends_with(b"\r\n");
+            if !is_counted {
+                lines += 1;
+            }
             if lines == count {
                 return Ok(&buffer[..=end]);
             }
