@@ -269,10 +269,11 @@ impl ConfirmHandler<Payload> for Relay {
                 scope,
                 ..
             } => {
+                // Under `--no-declare`, replace the error about a missing queue with one that says what to do.
                 let is_not_declared = self.declare == Declare::No && scope == Scope::Destination;
                 let queue = fault.reply().and_then(refusal::missing_queue);
-                let missing = queue.filter(|_| is_not_declared).map(missing);
-                self.report(number, PublishOutcome::Refused(missing.unwrap_or(fault)));
+                let explained = queue.filter(|_| is_not_declared).map(missing);
+                self.report(number, PublishOutcome::Refused(explained.unwrap_or(fault)));
             }
             Withdrawn {
                 number,

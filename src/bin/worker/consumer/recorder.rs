@@ -141,7 +141,9 @@ impl Recorder {
         self.writer.close(timeout)
     }
 
+    /// Follows a task's `event`, and writes a history record once the outcome of an attempt is known.
     fn task(&mut self, job: &DeliveredTask, event: &TaskEvent) {
+        // If the task has failed for good and its record is still waiting, this event decides the outcome to record.
         if let Some(index) = self.settling.iter().position(|run| run.is_of(job)) {
             let run = self.settling.remove(index);
             match event {

@@ -51,8 +51,8 @@ pub fn run(
     warn_about_ack_mode(config.core.ack, report);
     args.common.check_history_variable(report);
 
-    let logs = args.command.log_dir.as_deref();
-    if let Some(hint) = logs.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
+    let log_path = args.command.log_dir.as_deref();
+    if let Some(hint) = log_path.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
         report.warn_always(hint);
     }
     let open = |path: &Path| {
@@ -61,7 +61,7 @@ pub fn run(
         let interrupt = &config.connector.options.when_interrupted;
         interruptible(interrupt, move || LogDir::open(&path, outbox))
     };
-    let logs = logs.map(open).transpose()?;
+    let logs = log_path.map(open).transpose()?;
 
     let executor = start_executor(&config, command, logs, sink, report, outbox.clone())?;
     Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)

@@ -323,7 +323,8 @@ impl CommandArgs {
         }
 
         // Without a shell the first word is skipped, because placeholders are not replaced in the program's name.
-        let mut words = self.command.iter().skip((!self.shell).into());
+        let skipped = usize::from(!self.shell);
+        let mut words = self.command.iter().skip(skipped);
         let syntax = self.syntax();
         if words.any(|word| syntax.has_out(word.as_encoded_bytes())) {
             return None;
@@ -354,6 +355,8 @@ impl CommandArgs {
             return Some(text);
         }
 
+        // What remains is a command such as `sh -c SCRIPT`. First choose the placeholder that the message names: if the
+        // task's own placeholders cause no mistake, only `{out}` can.
         let default = if self.fields { "{name}" } else { "{}" };
         let placeholder = match script_mistake(&self.command, &self.input_syntax()) {
             Some(_) => self.replace.as_deref().unwrap_or(default),

@@ -288,8 +288,8 @@ impl Worker {
         // If the connection broke silently, the broker may keep its unacknowledged tasks out of the queue for a while,
         // which the worker must remember before it exits. A broker that closed the connection itself has requeued them.
         if self.settings.ack == Ack::After && fault.reply().is_none() && self.has_consumed() {
-            let held = self.tasks.iter(Stage::VARIANTS);
-            let delivered = held.filter(|held| held.token.is_some());
+            let all_tasks = self.tasks.iter(Stage::VARIANTS);
+            let delivered = all_tasks.filter(|held| held.token.is_some());
             self.exit
                 .on_deliveries_lost(delivered.map(|held| &*held.job.task), self.now);
         }

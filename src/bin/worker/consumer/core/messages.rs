@@ -37,21 +37,25 @@ pub(super) fn next(
 ) -> (Destination, Task) {
     let task = &job.task;
     let dead = || Destination::Dead(settings.dead_letters.clone());
-    let failed_here = |copy| match settings.breaker {
+    // For the circuit breaker, a copy of a failed task records the host and the worker on which it has failed.
+    let mark_failed_here = |copy| match settings.breaker {
         BreakerMode::Off => copy,
-        _ => [
-            Place::Host(&settings.host),
-            Place::Worker(&settings.worker_id),
-        ]
-        .into_iter()
-        .fold(without_deferrals(copy), with_failure_on),
+        _ => {
+            let places = [
+                Place::Host(&settings.host),
+                Place::Worker(&settings.worker_id),
+            ];
+            places
+                .into_iter()
+                .fold(without_deferrals(copy), with_failure_on)
+        }
     };
 
     match (&settlement.reply, settlement.disposition) {
         (Some(to), _) => (to.clone(), result(settings, task, settlement, now)),
         (_, Disposition::Retry(delay)) => (
             Destination::Delay(delay),
-            failed_here(with_failed_attempt(task)),
+            mark_failed_here(with_failed_attempt(task)),
         ),
         (_, Disposition::DeadLetter) if settlement.is_reduced => {
             (dead(), without_placement(fresh_copy(task)))
@@ -66,7 +70,7 @@ pub(super) fn next(
             with_redeliveries(task, redeliveries(task, job.redelivered)),
         ),
         (_, Disposition::Release) => (Destination::Work, released(task)),
-        (_, Disposition::FreeRetry) => (Destination::Work, failed_here(uncounted_copy(task))),
+        (_, Disposition::FreeRetry) => (Destination::Work, mark_failed_here(uncounted_copy(task))),
         (_, Disposition::Defer { delay }) => (
             delay.map_or(Destination::Work, Destination::Delay),
             deferred(task, now),

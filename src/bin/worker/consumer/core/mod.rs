@@ -298,7 +298,8 @@ impl Worker {
         if self.long_tasks.blocks_prefetch() {
             self.release_prefetched();
         }
-        if !(self.is_idle() && self.exit.is_confirming_empty()) {
+        let must_stay_cancelled = self.is_idle() && self.exit.is_confirming_empty();
+        if !must_stay_cancelled {
             self.adjust_consumer();
         }
 

@@ -28,6 +28,8 @@ impl Worker {
             || (outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0))
             || self.may_lack_program(&held, &outcome)
         {
+            // The task is not to blame, so the attempt does not count. `may_lack_program` also records the outcome,
+            // which may lead to a decision to stop the worker.
             self.apply_health_decisions();
             self.budget.refund();
             self.release(held);

@@ -98,20 +98,20 @@ impl Worker {
             && !self.health.is_probing()
             && !self.budget.is_limited();
         let oldest_ready = self.tasks.first(&[Stage::Ready]);
+
+        // No running task counts as long while the next task waits only for `--rate`. Handing the next task to another
+        // worker would not help, because the same rate applies there.
+        let earliest_start = starts.min().filter(|_| !self.awaits_turn());
         let load = Load {
-            becomes_long: starts
-                .min()
-                // No running task counts as long while the next task waits only for `--rate`. Handing the next task to
-                // another worker would not help, because the same rate applies there.
-                .filter(|_| !self.awaits_turn())
-                .map(|start| start + self.estimator.long_task_threshold()),
+            becomes_long: earliest_start.map(|start| start + self.estimator.long_task_threshold()),
             is_prefetching: (may_prefetch && self.estimator.target() > 0)
                 || self.tasks.has(STARTABLE),
             oldest_prefetched: oldest_ready.map(|held| held.delivered_at),
             may_count: self.consumer.may_count(),
         };
 
-        if self.long_tasks.update(load, self.now) {
+        let must_count_consumers = self.long_tasks.update(load, self.now);
+        if must_count_consumers {
             self.count_queues(Vec::new());
         }
         if self.long_tasks.blocks_prefetch() || !may_prefetch {

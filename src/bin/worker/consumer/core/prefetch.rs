@@ -176,8 +176,11 @@ impl Estimator {
         Some(RunTimes { p90: *p90, mean })
     }
 
+    /// Returns how many tasks to prefetch to keep `slots` slots busy, or 0 if tasks are too long to gain from it.
     fn estimate(&self, slots: usize) -> usize {
-        let ratio = if self.target > 0 {
+        // Prefetching stops at a higher ratio than it starts, so that it does not keep switching on and off.
+        let is_prefetching = self.target > 0;
+        let ratio = if is_prefetching {
             2 * NEGLIGIBLE_RATIO
         } else {
             NEGLIGIBLE_RATIO
@@ -194,6 +197,7 @@ impl Estimator {
         } else {
             BUFFER_TIME
         };
+        // The prefetched tasks must keep all slots busy for a round trip, a margin of a quarter, and the buffer time.
         let period = self.round_trip + self.round_trip / 4 + buffer;
         let slot_time = period.as_nanos().saturating_mul(slots as u128);
         let tasks_at = |run_time: Duration| slot_time.div_ceil(run_time.as_nanos().max(1));

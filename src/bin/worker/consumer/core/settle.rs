@@ -185,9 +185,11 @@ impl Worker {
             report.reason = format!("{}; could not be retried: {fault}", report.reason);
             self.settle(held, Disposition::DeadLetter, report);
         } else if !held.settlement.is_reduced && !is_body_too_large {
+            // Try the dead letter again without its failure headers.
             held.settlement.is_reduced = true;
             self.publish(held);
         } else if held.token.is_none() {
+            // The connection that delivered the task is lost, so the broker requeues the task.
             self.leave_to_broker(&held);
         } else {
             let text = format!("{STAYS}; it runs again in a minute: {fault}");

@@ -43,6 +43,8 @@ impl Worker {
 
             let is_cancelled = self.cancelled.has(&next.job.task);
             let need = self.output_check.need(&next.job.task);
+
+            // An arm that neither returns nor continues lets the task be taken below, to be started or discarded.
             match self.may_start() {
                 // The worker decides whether to leave the task to another worker even if `--rate` allows no start now,
                 // because handing a task over starts no command.
@@ -57,6 +59,7 @@ impl Worker {
                 Ok(_) | Err(Blocker::RateLimit) if is_cancelled => {}
                 Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
                 Ok(_) => {}
+                // A task whose `--output` file is up to date starts no command, so it needs no permit from `--rate`.
                 Err(Blocker::RateLimit) if self.settings.has_outputs => match need {
                     None => return self.check_output(stages),
                     Some(Need::Unknown) => return,
@@ -243,7 +246,8 @@ impl Worker {
 
     /// Handles a command that could not be started. The task keeps its slot for another try.
     pub(super) fn on_not_started(&mut self, slot: usize, cause: CannotRun) {
-        let is_first = self
+        // Warn only about the first failure to start, not about further tries or other slots that fail meanwhile.
+        let is_first_failure = self
             .tasks
             .iter(IN_SLOT)
             .all(|held| held.unstarted_since.is_none());
@@ -256,6 +260,7 @@ impl Worker {
 
         let reason = match cause {
             CannotRun::ForNow(reason) => format!("cannot start a command for now: {reason}"),
+            // The program may be missing only briefly, while it is being replaced.
             CannotRun::Missing(fault) if self.now < since + REPLACEMENT_TIMEOUT => {
                 fault.to_string()
             }
@@ -266,7 +271,7 @@ impl Worker {
             }
         };
 
-        if is_first && !self.is_stopping() {
+        if is_first_failure && !self.is_stopping() {
             self.warn(format!("{reason}; the task waits while the worker retries"));
         }
     }

@@ -6,7 +6,7 @@ use std::time::Instant;
 impl Worker {
     /// Returns when the worker needs an [`super::Input::Time`] if nothing else happens.
     pub fn wakes_at(&self) -> Option<Instant> {
-        let timers = if self.is_stopping() {
+        let next_timer = if self.is_stopping() {
             self.stop.next_deadline()
         } else if self.is_paused() {
             self.exit.idle_deadline(self.situation())
@@ -28,7 +28,7 @@ impl Worker {
 
         let stages = self.stage_deadlines().map(|(_, at)| at);
         stages
-            .chain(timers)
+            .chain(next_timer)
             .chain(self.exit.election_deadline())
             .min()
     }

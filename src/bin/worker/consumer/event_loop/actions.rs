@@ -52,8 +52,12 @@ impl EventLoop<'_> {
             } else if let Some(slot) = self.executor.take_simulated() {
                 self.reporter.clear_slot(slot);
                 self.input(Input::Finished(slot, ExitStatus::Exit(0).into()));
-            } else if !self.flush_and_detect_loss() {
-                return Ok(None);
+            } else {
+                // The loss of stdout leads to new actions, which need another round.
+                let has_just_lost_output = self.flush_and_detect_loss();
+                if !has_just_lost_output {
+                    return Ok(None);
+                }
             }
         }
     }

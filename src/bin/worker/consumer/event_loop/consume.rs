@@ -54,6 +54,8 @@ impl EventLoop<'_> {
 
     /// Waits for a connection while running tasks continue.
     fn connect(&mut self) -> ControlFlow<Exit, Connection> {
+        // When `attempt_timer` fires, an attempt to connect starts in the background and reports on `progress`.
+        // `never()` disables an arm of the `select!` below.
         let mut attempt_timer = never();
         let mut progress = never();
 

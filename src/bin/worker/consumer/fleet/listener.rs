@@ -135,9 +135,14 @@ impl Listener {
             }
             ListenerRequest::DeleteQueues => self.topology.schedule_deletions(),
             ListenerRequest::Duties { duties, generation } => {
-                let is_new = std::mem::replace(&mut self.generation, generation) != generation;
-                if is_new && duties.contains(&Duty::Probe) && !self.schedule.expedite(Duty::Probe) {
-                    self.report(StreamEvent::Unknown);
+                let is_new_generation = self.generation != generation;
+                self.generation = generation;
+                if is_new_generation && duties.contains(&Duty::Probe) {
+                    // Check at once whether the stream exists. If that is impossible, the answer is unknown.
+                    let is_expedited = self.schedule.expedite(Duty::Probe);
+                    if !is_expedited {
+                        self.report(StreamEvent::Unknown);
+                    }
                 }
                 if duties.contains(&Duty::PausedMark) {
                     // A paused worker skips the usual delay before it receives control requests. It is not a consumer
@@ -259,12 +264,14 @@ impl Listener {
         };
 
         let id = delivery.properties.correlation_id().unwrap_or_default();
-        if !id.is_empty() && self.recent_requests.iter().any(|recent| recent == id) {
+        let is_repeat = !id.is_empty() && self.recent_requests.iter().any(|recent| recent == id);
+        if is_repeat {
             return;
         }
         self.recent_requests.push_front(id.to_owned());
         self.recent_requests.truncate(REMEMBERED_REQUESTS);
 
+        // If the sender has found no stream of cancellations and pauses, this worker's own check for it can wait.
         if let WorkerRequest::Watch {
             lacks_stream: true, ..
         } = request

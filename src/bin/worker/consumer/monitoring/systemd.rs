@@ -56,6 +56,7 @@ impl Notifier {
     /// Notifies the service manager of `snapshot` if a notification is due. Returns an error only for the first failure
     /// to notify it.
     pub fn update(&mut self, snapshot: &Snapshot, now: Instant) -> io::Result<()> {
+        // A new state is sent at once, other changes after a short interval, and no change only as a keepalive.
         let interval = match &self.delivered {
             _ if self.last_attempt_failed => MIN_INTERVAL,
             Some(last) if last == snapshot => self.keepalive,

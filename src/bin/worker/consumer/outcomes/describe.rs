@@ -27,14 +27,14 @@ pub(super) fn ending(job: &DeliveredTask, event: &TaskEvent) -> Option<Ending> {
 /// Describes the attempt whose end `event` reports. A task that has failed without an exit code or a signal gets the
 /// exit code 1.
 pub(super) fn attempt(job: &DeliveredTask, event: &TaskEvent, host: &str) -> Attempt {
-    let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
+    let nonzero_byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
     let (elapsed, (exit_code, signal)) = match event {
         TaskEvent::Done { elapsed, .. } => (*elapsed, (0, 0)),
         TaskEvent::Failed {
             elapsed, status, ..
         } => match status {
-            ExitStatus::Exit(code) => (*elapsed, (byte(code), 0)),
-            ExitStatus::Signal(signal) => (*elapsed, (0, byte(signal))),
+            ExitStatus::Exit(code) => (*elapsed, (nonzero_byte(code), 0)),
+            ExitStatus::Signal(signal) => (*elapsed, (0, nonzero_byte(signal))),
             _ => (*elapsed, (1, 0)),
         },
         _ => (Duration::ZERO, (1, 0)),

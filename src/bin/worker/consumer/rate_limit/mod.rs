@@ -150,7 +150,7 @@ impl Pacer {
 
             // If the broker refuses because one of its limits is reached, try again a few times. Room may become free,
             // because workers give up their optional connections and queues when they learn of such a limit.
-            let may_pass = if fault.is_limit() {
+            let may_be_temporary = if fault.is_limit() {
                 self.outbox.send(Incoming::LimitReached(fault.clone()));
                 limit_retries -= 1;
                 limit_retries > 0
@@ -160,7 +160,8 @@ impl Pacer {
             if fault.kind == Kind::Interrupted {
                 return;
             }
-            if !may_pass && !self.has_worked {
+            // Give up only during the setup. Once the lock has worked, retry after any failure.
+            if !may_be_temporary && !self.has_worked {
                 let text = format!("cannot set up --rate: {fault}");
                 self.outbox
                     .input(Input::Failed(Fault::new(fault.kind, text)));
@@ -203,11 +204,13 @@ impl Pacer {
             self.has_worked = true;
 
             let asked_at = Instant::now();
-            if !ticket.acquire(&self.stop)? {
+            let is_acquired = ticket.acquire(&self.stop)?;
+            if !is_acquired {
                 break;
             }
             self.has_warned = false;
 
+            // A lock that is granted almost at once was not held by another worker.
             let contention = if asked_at.elapsed() < lock.latency() / 2 {
                 Contention::Alone
             } else {
@@ -215,16 +218,18 @@ impl Pacer {
             };
             self.grant_turn(&lock, &mut ticket, contention)?;
 
-            // The lock is released one round trip early, so that the release reaches the broker just as the interval
-            // ends.
             let round_trip = lock.round_trip();
-            if self.wait_for_request(self.before_next_start(4 * round_trip), &ticket)
-                && Instant::now() < self.before_next_start(3 * round_trip)
-            {
+            let wants_another_turn =
+                self.wait_for_request(self.before_next_start(4 * round_trip), &ticket);
+            let has_time_to_join = Instant::now() < self.before_next_start(3 * round_trip);
+            if wants_another_turn && has_time_to_join {
                 // The worker joins the line for the lock again before releasing it, so that the two round trips of
                 // joining overlap with the rest of the interval.
                 next_ticket = Some(lock.join()?);
             }
+
+            // The lock is released one round trip early, so that the release reaches the broker just as the interval
+            // ends.
             ticket.release_at(self.before_next_start(round_trip))?;
         }
         Ok(())
@@ -269,7 +274,7 @@ impl Pacer {
                 turn_end = now + turn;
             }
 
-            let last_request = match contention {
+            let request_deadline = match contention {
                 Contention::Alone => self.next_start + 3 * latency,
                 // The event loop always gets a moment to request the next permit, even if the lock is due to be passed
                 // on now.
@@ -278,7 +283,7 @@ impl Pacer {
                     .max(now + latency / 4),
             };
             if self.next_start >= turn_end
-                || !self.wait_for_request(last_request.min(turn_end), ticket)
+                || !self.wait_for_request(request_deadline.min(turn_end), ticket)
             {
                 return Ok(());
             }

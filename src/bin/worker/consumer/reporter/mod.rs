@@ -150,6 +150,7 @@ impl<'a> Reporter<'a> {
                 .event(event.as_ref(), line, || task_events::fields(job, event));
         }
 
+        // Count this event alone, to learn whether it means that the worker has given up on the task.
         let mut counters = Counters::default();
         counters.record(event);
         if counters.has_given_up(self.settings.ack) {

@@ -48,8 +48,12 @@ fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
     let shown = escape(name.as_bytes());
     let is_path = is_path(name);
     let unusable = candidates.iter().find(|path| is_path || path.is_file());
+    let path_and_reason = unusable.and_then(|path| {
+        let reason = check_executable(path).err()?;
+        Some((path, reason))
+    });
 
-    match unusable.and_then(|path| Some((path, check_executable(path).err()?))) {
+    match path_and_reason {
         Some((path, reason)) if is_path && path.exists() => reason,
         Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
         _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),

@@ -157,7 +157,8 @@ fn run(
         run.outcome.status = ExitStatus::Exit(0);
     }
 
-    if unread < written {
+    let has_read_stdin = unread < written;
+    if has_read_stdin {
         slot.record_stdin_read();
     } else if written > 0 && !command.has_body_in_arguments() {
         check_command_line(slot, job.task.item(), &run.outcome)?;
@@ -193,6 +194,7 @@ fn exchange(
             child.close_stdin();
         }
 
+        // Read the output, or postpone that until `read_at`. While `read_at` is `None`, new output ends the poll below.
         let now = Instant::now();
         if read_at.is_none_or(|at| at <= now) {
             read_at = if slot.awaits_announcement() {
@@ -271,8 +273,8 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
 /// `exec > >(tee log)`.
 fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
     let has_warned = slot.has_warned(LATE_OUTPUT);
-    let waits = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
-    let limit = if waits {
+    let waits_long = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
+    let limit = if waits_long {
         LATE_OUTPUT_TIMEOUT
     } else {
         SPAWN_TIME
@@ -292,13 +294,15 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
         waited += start.elapsed().min(2 * SPAWN_TIME);
     }
 
-    if !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2 {
+    let has_waited_in_vain =
+        !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2;
+    if has_waited_in_vain {
         slot.warn_once(NEEDLESS_WAIT);
     }
 
     // On a busy machine, a pipe may still be open after a short wait, so check that a process is really left.
     let has_leftovers = || session::members(&[child.pid()].into()).next().is_some();
-    if child.has_open_output() && waits {
+    if child.has_open_output() && waits_long {
         slot.warn_always_once(LATE_OUTPUT);
     } else if child.has_open_output()
         && !has_warned

@@ -132,6 +132,7 @@ impl Election {
     /// finished). The step is to count the queue's consumers, to start or stop watching, or to tell the watching thread
     /// that the worker has become busy or idle.
     pub fn step(&mut self, situation: Situation) -> Option<Decision> {
+        // Bring the worker's own state up to date.
         let now = situation.now;
         if situation.has_consumed {
             self.joined_at.get_or_insert(now);
@@ -146,6 +147,8 @@ impl Election {
         } else {
             None
         };
+
+        // Watching needs extra connections, so a busy worker gives it up once a broker limit has been hit.
         if situation.is_stopping || (self.is_limited && !is_idle) {
             return self.stop_watching();
         }
@@ -156,6 +159,7 @@ impl Election {
             return Some(Decision::Count(Vec::new()));
         }
 
+        // Start watching if it is time to take over. A worker that already watches reports only a change of occupation.
         let occupation = match self.idle_at() {
             Some(at) if at <= now => Occupation::Idle,
             _ => Occupation::Busy,

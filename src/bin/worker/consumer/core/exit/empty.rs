@@ -58,6 +58,8 @@ impl EmptyCheck {
     pub fn step(&mut self, retries: &Retries, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         let has_pending_retry = retries.is_any_pending(now);
+
+        // Phase 1: poll the queue until a count finds it empty. `on_counts` then cancels the consumer.
         if self.next_poll(situation).is_some_and(|at| at <= now) {
             let interval = if situation.is_paused {
                 SLOW_POLL_INTERVAL
@@ -72,7 +74,9 @@ impl EmptyCheck {
             return Some(self.count(Progress::FirstCount, retries));
         }
 
-        if !self.has_cancelled(situation) {
+        // Phase 2: once the consumer is cancelled, confirm with a final count.
+        let is_consumer_cancelled = self.has_cancelled(situation);
+        if !is_consumer_cancelled {
             return None;
         }
         if has_pending_retry {

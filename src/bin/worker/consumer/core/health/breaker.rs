@@ -268,7 +268,8 @@ impl Breaker {
         }
 
         let gap = self.pace.shared_by(probing_peers + 1);
-        let reason = match self.mode {
+        // No other worker is healthy, so the breaker closes, unless an outage or departed workers may explain that.
+        let reason_to_close = match self.mode {
             BreakerMode::Outage(limit) if self.streak.suggests_outage() => {
                 let since = *self.checks.outage_since.get_or_insert(now);
                 let remaining = limit.saturating_sub(now.saturating_duration_since(since));
@@ -287,7 +288,7 @@ impl Breaker {
             let text = format!(" here, and the {WORKER}s on which {TASK}s succeeded have left");
             return self.open(now + gap, &text);
         }
-        self.close(&reason)
+        self.close(&reason_to_close)
     }
 
     fn open(&mut self, until: Instant, circumstances: &str) -> Option<Event> {

@@ -31,6 +31,8 @@ impl MissingProgram {
     /// missing on this host.
     pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
         self.unread = 0;
+        // A shell exits with 126 or 127 if it cannot run a program. Any other end of a command that has started shows
+        // that no program is missing.
         match outcome.status {
             ExitStatus::Exit(126 | 127) if !blames_task => {}
             ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {

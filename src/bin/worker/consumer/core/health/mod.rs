@@ -345,7 +345,9 @@ impl HostHealth {
             && (self.is_last_attempt(task) || self.would_stay_the_probe(task))
     }
 
+    /// Decides whether `task` runs here, on another worker or later.
     pub fn placement(&self, task: &Task, now: Moment) -> Placement {
+        // A priority task that has failed here is delayed, or it would be every trial task of the open circuit breaker.
         let is_early = |since| now.instant < since + PRIORITY_DEFERRAL;
         if self.breaker.awaits_probe_since().is_some_and(is_early)
             && self.would_stay_the_probe(task)
@@ -356,6 +358,7 @@ impl HostHealth {
             return Placement::Here;
         }
 
+        // A task's last attempt may wait for another worker on which it is more likely to succeed.
         let own = Candidate {
             id: &self.rules.worker_id,
             host: &self.rules.host,
@@ -366,10 +369,8 @@ impl HostHealth {
         let wait = if self.is_awaited(task) {
             Wait::Briefly
         } else {
-            Wait::of(
-                self.rules.mode,
-                self.done == 0 && !self.rules.exits_when_empty,
-            )
+            let is_patient = self.done == 0 && !self.rules.exits_when_empty;
+            Wait::of(self.rules.mode, is_patient)
         };
 
         last_attempt::place(task, &own, &self.peers, wait, now)

@@ -147,6 +147,7 @@ impl Peers {
         is_new
     }
 
+    /// Stores the other workers' replies to a status request, and decides how long they may be reused.
     pub fn record(&mut self, survey: PeerSurvey, now: Instant) {
         let during = self.asked_at.take().unwrap_or(now)..now;
         let took = now.saturating_duration_since(during.start);
@@ -156,6 +157,7 @@ impl Peers {
             .max(took * LIFETIME_FACTOR);
         self.fresh_until = Some(now + lifetime);
 
+        // Count a miss for every peer. Those that have replied are then replaced by entries with no misses.
         for peer in self.by_id.values_mut() {
             peer.missed_surveys += 1;
         }
@@ -164,13 +166,15 @@ impl Peers {
             self.by_id.insert(peer.status.id.clone(), peer);
         }
 
+        // Forget the silent peers. After an inconclusive survey they may only be slow, so a few misses are allowed.
         self.by_id.retain(|_, peer| {
             peer.missed_surveys == 0
                 || (!survey.is_conclusive && peer.missed_surveys <= MAX_MISSED_SURVEYS)
         });
 
         let mut successful = self.by_id.values().filter(|peer| peer.has_succeeded());
-        if successful.clone().next().is_some() {
+        let is_any_successful = successful.clone().next().is_some();
+        if is_any_successful {
             self.has_seen_success = successful.any(|peer| !peer.keeps_failing());
         }
     }

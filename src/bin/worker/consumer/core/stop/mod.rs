@@ -122,6 +122,7 @@ impl Worker {
             self.stop.fault = Some(Fault::new(Kind::NotAccepted, text));
         }
 
+        // Only after a signal may tasks that were already delivered still start, and only for a short time.
         self.stop.starts_until = match self.settings.ack {
             _ if reason != StopReason::Signal => None,
             Ack::After => Some(self.now + START_WINDOW),
@@ -238,6 +239,7 @@ impl Worker {
     pub(super) fn step_stop(&mut self) {
         self.interrupt_all(&[Stage::Unstarted]);
 
+        // Close the window in which delivered tasks may still start.
         let is_window_over = self.stop.starts_until.is_some_and(|at| at <= self.now);
         let has_nothing_to_start = self.phase() == Phase::Stopped && !self.tasks.has(WAITING);
         if is_window_over || has_nothing_to_start || self.may_start().is_err() {
@@ -251,6 +253,7 @@ impl Worker {
         self.send_results();
         self.start_tasks();
 
+        // Return the tasks that will not start here to the queue.
         if self.settings.ack == Ack::Auto {
             self.republish_waiting();
         } else if self.may_start().is_err() && self.phase() == Phase::Stopped {

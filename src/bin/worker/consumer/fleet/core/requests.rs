@@ -49,6 +49,8 @@ impl Fleet {
                 Outcome::Applied
             }
             WorkerRequest::Stop { targets } if self.is_among(&targets) => {
+                // If a reply is wanted, only hold back tasks until it is sent. An idle worker would otherwise exit
+                // without replying.
                 self.input(match reply_to {
                     Some(_) => Input::Hold(HoldCause::Stopping, "stopping".to_owned()),
                     None => Input::Drain,

@@ -51,9 +51,11 @@ pub fn serve(
     let mut clients: Vec<Weak<Socket>> = Vec::new();
 
     loop {
+        // Each client's thread owns its socket, so a socket with no owner belongs to a client that has finished.
         clients.retain(|client| client.strong_count() > 0);
         if clients.len() >= MAX_CLIENTS {
-            if finished.recv_timeout(EVICTION_DELAY).is_err() {
+            let must_evict = finished.recv_timeout(EVICTION_DELAY).is_err();
+            if must_evict {
                 for client in clients.iter().filter_map(Weak::upgrade) {
                     // Only the reading side is shut down, so a request that has already arrived is still served.
                     let _ = client.shutdown(Shutdown::Read);
@@ -117,6 +119,7 @@ fn serve_client(
     socket.write_all(response.as_bytes())?;
     socket.shutdown(Shutdown::Write)?;
 
+    // Discard any further input: closing a socket with unread data resets it, which can discard the response.
     let mut drained = 0;
     while drained < MAX_DRAIN_BYTES {
         match read(socket, &mut buffer, deadline)? {

@@ -161,6 +161,7 @@ impl<'a> Capture<'a> {
             outcome.is_truncated |= bytes.len() > room;
         }
 
+        // Pass the output on: live through the event loop, or else directly, except for the part that is buffered.
         let bytes = self.stdout.tagged(bytes);
         if let Some(live) = self.live.as_ref().filter(|_| self.plan.has_live_stdout()) {
             return live.push(OutputStream::Stdout, &mut output.stdout, &bytes);

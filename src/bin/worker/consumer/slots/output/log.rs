@@ -74,7 +74,10 @@ impl LogDir {
     ) -> Option<AttemptLog<'a>> {
         let writer = self.writer(slot);
         let writer = writer.inspect_err(|why| self.directory.warn(why)).ok()?;
-        if writer.wait(THROTTLE_BYTES, || control.is_interrupted()) > MAX_BACKLOG_BYTES {
+
+        // Let the disk catch up with earlier output. A backlog that stays far too large means that it does not respond.
+        let backlog = writer.wait(THROTTLE_BYTES, || control.is_interrupted());
+        if backlog > MAX_BACKLOG_BYTES {
             self.directory.warn(NO_RESPONSE);
             return None;
         }
@@ -85,6 +88,7 @@ impl LogDir {
             stem: format!("{}.{}", safe_name(task.id()), headers::attempt(task)),
             path: Arc::clone(&path),
         });
+        // Wait until the file has been created, so that its path is known.
         writer.wait(0, || control.is_interrupted());
 
         Some(AttemptLog {

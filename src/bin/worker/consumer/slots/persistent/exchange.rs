@@ -162,6 +162,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         self.decoder.take_reply().ok_or(Problem::Disconnected)
     }
 
+    /// Writes the request and reads output until the reply has arrived. The timeout starts only once the command has
+    /// read the request.
     fn await_reply(
         &mut self,
         program: &mut Program,
@@ -169,6 +171,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
     ) -> Result<(), Problem> {
         let limits = self.slot.command().limits();
         let mut deadline = Deadline::for_task(limits, self.slot.control());
+        // Without a timeout, it does not matter when the request is read, so that is not tracked.
         let mut is_unread = limits.timeout.is_some();
 
         // Set a deadline by which the command must read the request. A process that has not replied yet gets no
@@ -182,6 +185,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Err(Problem::Disconnected);
             }
 
+            // Wait for the command. No event says that it has read the request, so that must be polled for.
             let due = if is_unread {
                 Some(Instant::now() + READ_POLL_INTERVAL)
             } else {
@@ -200,11 +204,13 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Err(Problem::Failed(ExitStatus::Refused(reason)));
             }
 
+            // Time in which the command was suspended counts towards no limit.
             let pause = deadline.skip_suspension(self.slot.control());
             read_by = read_by.map(|at| at + pause);
             stall.postpone(pause);
 
             if is_unread {
+                // Restart the timeout.
                 deadline = Deadline::for_task(limits, self.slot.control());
                 is_unread = !self.was_read(program);
             }
@@ -228,7 +234,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 // slots, it would otherwise stay in the buffer until the task ends.
                 self.capture.flush_stderr();
             }
-            if stall.check(self.slot, program.child()) {
+            let has_skipped_reply = stall.check(self.slot, program.child());
+            if has_skipped_reply {
                 if self.slot.is_draining() && program.replies() == 0 {
                     return Err(Problem::Unflushed);
                 }
@@ -330,10 +337,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             }
         }
 
-        if unread == self.request_size as u64
-            && !exit.was_killed
-            && !self.slot.command_has_replied()
-        {
+        let has_read_nothing = unread == self.request_size as u64;
+        if has_read_nothing && !exit.was_killed && !self.slot.command_has_replied() {
             self.capture.mark_unread();
         }
 

@@ -150,6 +150,8 @@ impl Program {
         );
     }
 
+    /// Samples the state of the process until `is_ready` accepts it or the process exits, and then returns `Idle`.
+    /// Otherwise returns the state in which the process stays blocked, or `Running` after [`SETTLE_TIMEOUT`].
     fn wait_until(
         &mut self,
         is_ready: impl Fn(ProcessState) -> bool,

@@ -210,6 +210,8 @@ impl Runner<'_> {
         }
     }
 
+    /// Sends the task `job` to the persistent command, which is started if necessary. Repeats that with a new process
+    /// if the process ends without reading the task.
     fn run(
         &mut self,
         job: &DeliveredTask,
@@ -225,6 +227,7 @@ impl Runner<'_> {
                 Some(reason) => Err(reason),
                 None => codec::encode(self.protocol, &job.task),
             };
+            // A task that cannot be sent ends here, so `try_release` marks it as finished, unless it was interrupted.
             let is_interrupted = match encoded {
                 Ok(_) => self.slot.control().is_interrupted(),
                 Err(_) => !self.slot.control().try_release(),

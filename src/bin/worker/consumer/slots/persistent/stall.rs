@@ -107,6 +107,7 @@ impl StallDetector {
             slot.warn_once(UNUSUALLY_SLOW);
         }
 
+        // The command waits for input if two checks in a row find it blocked on stdin, with no activity in between.
         let previous = self.input_wait.take();
         self.input_wait = child
             .stdin_inode()

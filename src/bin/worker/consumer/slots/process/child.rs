@@ -69,13 +69,19 @@ impl Child {
         inherited: Option<OutputStream>,
         spawn: impl FnOnce(Stdio<'_>) -> io::Result<Pid>,
     ) -> io::Result<Self> {
+        // The command gets the `child_` end of each pipe, and the worker keeps the other end.
         let (child_stdin, stdin) = match source {
             Stdin::File(_) => (None, None),
-            Stdin::Pipe | Stdin::RetainedPipe => Some(pipe()?).unzip(),
+            Stdin::Pipe | Stdin::RetainedPipe => {
+                let (reader, writer) = pipe()?;
+                (Some(reader), Some(writer))
+            }
         };
-        let (stdout, child_stdout) = match inherited {
-            Some(_) => (None, None),
-            None => Some(pipe()?).unzip(),
+        let (stdout, child_stdout) = if inherited.is_some() {
+            (None, None)
+        } else {
+            let (reader, writer) = pipe()?;
+            (Some(reader), Some(writer))
         };
         let (stderr, child_stderr) = pipe()?;
         for end in stdin.iter().chain(&stdout).chain([&stderr]) {
@@ -175,6 +181,7 @@ impl Child {
         let next_check = self.term_handler.as_mut().and_then(TermHandlerWatch::check);
         let until = until.into_iter().chain(next_check).min();
         let mut limit = until.map(|at| at.saturating_duration_since(Instant::now()));
+        // Without a pidfd, the exit does not end the `poll`, so it must be checked for at intervals.
         if self.pidfd.is_none() {
             self.has_exited = is_zombie(self.pid);
             let interval = if self.has_exited {

@@ -55,6 +55,8 @@ struct BlockedProcess {
 }
 
 impl BlockedProcess {
+    /// Takes a snapshot of the process `pid`. Returns `None` unless it is blocked reading a pipe or waiting for a
+    /// child, and has no other thread or timer that could still do work.
     fn observe(pid: Pid) -> Option<Self> {
         let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).ok();
         let status = read("status")?;
@@ -65,13 +67,14 @@ impl BlockedProcess {
                 .map(str::trim)
         };
 
-        let caught = u64::from_str_radix(field("SigCgt:")?, 16).ok()?;
-        let may_have_timer =
-            caught & ALARM_MASK != 0 || read("timers").is_some_and(|timers| !timers.is_empty());
+        let caught_signals = u64::from_str_radix(field("SigCgt:")?, 16).ok()?;
+        let may_have_timer = caught_signals & ALARM_MASK != 0
+            || read("timers").is_some_and(|timers| !timers.is_empty());
         if field("Threads:")? != "1" || may_have_timer {
             return None;
         }
 
+        // `wchan` names the kernel function in which the process sleeps.
         let pipe = match read("wchan")?.as_str() {
             "do_wait" => None,
             "pipe_read" | "anon_pipe_read" => {
