@@ -103,7 +103,8 @@ pub(super) fn run(
     }
 
     let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
-    let needs_hint = matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
+    let may_have_meant_bodies =
+        matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
     let bodies = match &tasks {
         Cancelled::Bodies(bodies) => bodies.clone(),
         _ => Vec::new(),
@@ -129,10 +130,11 @@ pub(super) fn run(
         return Ok(());
     }
 
+    // No task was terminated, so point out likely mistakes in the arguments.
     if let Some(survey) = &survey {
         suggest_partial_matches(survey, &bodies, report);
     }
-    if needs_hint {
+    if may_have_meant_bodies {
         let hint = config.queue.name.hint("worker", "cancel --body TEXT");
         report.note(&format!(
             "this cancellation matches task IDs only; to match a body, use `{hint}`"

@@ -39,6 +39,8 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
     }
 }
 
+/// Deletes the queues and exchanges although the stream `history` does not respond. Then deletes that stream by force,
+/// if `config` provides a way to do so. Without consent, only lists what would be deleted.
 fn delete_with_lost_history(
     config: &Config,
     history: &str,
@@ -111,17 +113,19 @@ fn delete_all(
     }
 
     let mut guard = Guard::new(config, queues);
-    let unused = guard.check_all(&connection, queues);
+    // Without consent, everything is still listed, and a failure of this check is reported at the end.
+    let unused_check = guard.check_all(&connection, queues);
     if consent == Consent::Given {
-        unused.clone()?;
+        unused_check.clone()?;
     }
 
     // The exchanges are deleted after the last queue that holds the user's messages, and before the remaining
     // bookkeeping queues.
-    let users = queues
+    let last_with_user_messages = queues
         .iter()
         .rposition(|queue| queue.contents != Contents::Bookkeeping);
-    let (before, after) = queues.split_at(users.map_or(0, |last| last + 1));
+    let boundary = last_with_user_messages.map_or(0, |last| last + 1);
+    let (before, after) = queues.split_at(boundary);
     delete_queues(&mut connection, &mut guard, before, consent, report)?;
     delete_exchanges(&connection, work, consent, report)?;
     delete_queues(&mut connection, &mut guard, after, consent, report)?;
@@ -129,7 +133,7 @@ fn delete_all(
 
     match consent {
         Consent::Given => Ok(()),
-        Consent::Missing => unused.and(Err(Fault::new(
+        Consent::Missing => unused_check.and(Err(Fault::new(
             Kind::Other,
             "nothing was deleted; to delete, add --yes",
         ))),
@@ -144,18 +148,18 @@ fn delete_queues(
     report: &mut Report,
 ) -> Result<(), Fault> {
     for queue in queues {
-        let (seen, count) = match consent {
+        let (expected, deleted) = match consent {
             Consent::Given => guard.delete(connection, queue)?,
             Consent::Missing => (queue.counts.ready, queue.counts.ready),
         };
 
         let noun = queue.contents.noun();
-        let contents = noun.map(|noun| (count, noun));
+        let contents = noun.map(|noun| (deleted, noun));
         emit(report, consent, "queue", &queue.name, contents);
 
         let Some(noun) = noun else { continue };
-        if count > seen {
-            let late = counted((count - seen).into(), noun);
+        if deleted > expected {
+            let late = counted((deleted - expected).into(), noun);
             report.warn_always(&format!(
                 "also deleted {late} that arrived during the deletion"
             ));

@@ -12,6 +12,7 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
     let requests = Auxiliary::Requests(0).name(queue);
     let index = Auxiliary::DelayIndex.name(queue);
 
+    // The probes do not wait for replies. A refusal closes the channel, so it surfaces as a failure of `inspect` below.
     let channel = connection.channel()?;
     for (writable, readable) in [
         (control.as_str(), &control),

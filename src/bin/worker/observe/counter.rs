@@ -82,10 +82,12 @@ impl Counter {
         let counts_early = knows_index && connection.hide_latency();
 
         let work = self.work.clone();
+        // `count_tasks` borrows all of `self`, so the steps that run beside it work on locals, which are stored
+        // afterwards.
         let mut lists = take(&mut self.lists);
         let mut index = self.delays.index.clone();
         let mut workers = Snapshot::default();
-        let ((counted, ()), early) = connection.overlap(
+        let ((workers_result, ()), early_tasks) = connection.overlap(
             |connection| {
                 connection.overlap(
                     |connection| count_workers(connection, &work, &mut lists, scope, &mut workers),
@@ -101,13 +103,13 @@ impl Counter {
             },
         );
 
-        let is_covered = index.adds_nothing_to(&self.delays.index.content);
+        let has_no_new_queue = index.adds_nothing_to(&self.delays.index.content);
         self.delays.index = index;
         self.lists = lists;
-        counted?;
+        workers_result?;
 
-        let tasks = match early {
-            Some(tasks) if is_covered => tasks?,
+        let tasks = match early_tasks {
+            Some(tasks) if has_no_new_queue => tasks?,
             _ => self.count_tasks(connection, plan)?,
         };
         Ok(Snapshot {
@@ -178,10 +180,10 @@ fn count_workers(
         }
     }
 
-    let marks = [Auxiliary::Paused, Auxiliary::Unlisted].map(|mark| mark.name(work));
-    let counts = presence.count_all(connection, marks.iter().map(String::as_str), scope);
+    let names = [Auxiliary::Paused, Auxiliary::Unlisted].map(|queue| queue.name(work));
+    let results = presence.count_all(connection, names.iter().map(String::as_str), scope);
     let totals = [&mut snapshot.paused, &mut snapshot.unlisted];
-    for (total, counted) in totals.into_iter().zip(counts) {
+    for (total, counted) in totals.into_iter().zip(results) {
         *total = consumers(counted)?.unwrap_or(0).into();
     }
     Ok(())

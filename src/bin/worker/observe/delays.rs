@@ -124,12 +124,14 @@ impl DelayFinder {
             candidates.extend(self.known.iter().copied().flat_map(successors));
         }
 
+        // If the list of delay queues is lost, sweep: try all round delays, once.
         let is_sweeping =
             is_guessing && self.may_sweep && !self.has_swept && queues.has_lost_index();
         if is_sweeping {
             candidates.extend(round_delays());
         }
 
+        // Count in batches, because each queue that is found may suggest further delays. A delay of 0 is never tried.
         let mut tried = BTreeSet::from([0]);
         while !candidates.is_subset(&tried) {
             let batch = &candidates - &tried;

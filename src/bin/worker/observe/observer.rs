@@ -113,25 +113,28 @@ impl Observer {
         };
 
         let mut count = || counter.count(connection, plan);
-        let ((senders, survey), mut counted) = if overlaps {
+        let ((senders, survey), mut count_result) = if overlaps {
             concurrently(read_and_ask, count)
         } else {
             (read_and_ask(), count())
         };
 
-        let named_queues = self.counter.named_queues();
+        let named_before = self.counter.named_queues();
         for worker in survey.iter().flatten().flat_map(Survey::workers) {
             self.counter.remember_queues(worker);
         }
         // Count again if a worker's reply has named a queue that the counts did not cover.
-        if counted.is_ok()
+        if count_result.is_ok()
             && plan.scope > Scope::Known
-            && self.counter.named_queues() > named_queues
+            && self.counter.named_queues() > named_before
         {
-            counted = self.counter.count(connection, plan);
+            count_result = self.counter.count(connection, plan);
         }
 
-        let mut snapshot = counted.inspect_err(|_| self.counter.delays.index.forget())?;
+        if count_result.is_err() {
+            self.counter.delays.index.forget();
+        }
+        let mut snapshot = count_result?;
         match survey {
             Some(Err(fault)) if fault.kind == Kind::Interrupted => return Err(fault),
             Some(survey) => snapshot.add_survey(survey, &self.work),

@@ -47,6 +47,7 @@ impl<'a> Poller<'a> {
             route.within_channel_limit(|| observe(connection))
         };
 
+        // Try the existing connection first. `None` means that the channel limit was hit.
         if let Some(connection) = self.connection.current() {
             match observe(connection) {
                 Some(Err(_)) if is_interrupted(&self.connector.options.when_interrupted) => {
@@ -62,6 +63,7 @@ impl<'a> Poller<'a> {
             self.connection.discard();
         }
 
+        // Observe on a new connection, and keep that connection if the observation succeeds.
         let first_step = |mut connection| {
             let at_limit = || Fault::new(Kind::Lost, "the broker has refused a channel");
             let observation = observe(&mut connection).ok_or_else(at_limit)??;

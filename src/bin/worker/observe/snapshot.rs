@@ -245,10 +245,10 @@ impl Snapshot {
         // If the list of delay queues, a delay queue or a dead-letter queue is unreachable, report that as a lost
         // cluster node. The wait for a lost node has a time limit, which is needed because the queue may never return.
         let delayed = self.in_delay_queues();
-        let has_lost_index =
+        let has_lost_delays =
             delayed.exact().is_none() && self.delays.fault().is_some_and(Fault::is_unavailable);
         let has_lost_dead = self.dead_fault.as_ref().is_some_and(Fault::is_unavailable);
-        let of_queues = if has_lost_index || has_lost_dead {
+        let lost_queue_node = if has_lost_delays || has_lost_dead {
             Some(LostNode {
                 consumers: 0,
                 is_certain: true,
@@ -267,10 +267,10 @@ impl Snapshot {
         Observation {
             workers: &self.workers,
             misses_workers: self.misses_workers(),
-            lost_node: self.lost_node.or(of_queues),
+            lost_node: self.lost_node.or(lost_queue_node),
             delayed: delayed.minimum(),
             delay_queues: self.delays.found.len(),
-            misses_delay_queues: delayed.exact().is_none() && !has_lost_index,
+            misses_delay_queues: delayed.exact().is_none() && !has_lost_delays,
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,

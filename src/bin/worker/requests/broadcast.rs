@@ -267,7 +267,9 @@ impl<'a> Broadcast<'a> {
                     if self.accept(reply).is_break() {
                         break;
                     }
-                    if self.timing.is_hurried || self.headcount.routing() != Routing::Unconfirmed {
+                    // While the confirm is missing, its deadline stays in force, unless the request is hurried.
+                    let awaits_confirm = self.headcount.routing() == Routing::Unconfirmed;
+                    if self.timing.is_hurried || !awaits_confirm {
                         deadline = self.last_reply + self.repeat_interval();
                     }
                 }

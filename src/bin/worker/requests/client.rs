@@ -160,15 +160,16 @@ impl Client {
         };
         let mut broadcast = Broadcast::new(&queue, request, timing, headcount, &interrupt);
 
-        if self
+        let is_alarm_stale = self
             .alarm
             .as_ref()
-            .is_some_and(|(_, seen)| seen.elapsed() > ALARM_RECHECK)
-        {
+            .is_some_and(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
+        if is_alarm_stale {
             self.alarm = None;
         }
 
-        // If the queue's name is too long to derive a valid exchange name, no worker can be listening.
+        // Only count the consumers if the request cannot reach a worker: during a broker alarm, or if the queue's name
+        // is too long to derive a valid exchange name.
         if self.alarm.is_none() && check_name(&Auxiliary::ControlExchange.name(&queue)).is_ok() {
             let connection = self.connection()?;
             match broadcast.run(connection) {

@@ -34,6 +34,7 @@ fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Option<Since> {
         return Some(at(time, None));
     }
 
+    // A time without a zone is UTC. If local time differs, add a note, because the user may have meant local time.
     let civil = without_zone(text, now)?;
     let time = TimeZone::UTC.to_timestamp(civil).ok()?;
     let is_local_utc = local.to_offset(time).seconds() == 0;
@@ -41,11 +42,11 @@ fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Option<Since> {
         return Some(at(time, None));
     }
 
-    let local = ZonedDateTime::new(time, local.clone());
+    let local_time = ZonedDateTime::new(time, local.clone());
     let note = format!(
         "--since {text} is UTC, which is {} here; for local time, write {civil}{}",
-        local.strftime("%F %R"),
-        local.strftime("%:z")
+        local_time.strftime("%F %R"),
+        local_time.strftime("%:z")
     );
     Some(at(time, Some(note)))
 }

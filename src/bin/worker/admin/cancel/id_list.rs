@@ -34,6 +34,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
     let mut line = Vec::new();
     let mut total_bytes = 0;
 
+    // Read one past each limit, to distinguish input that reaches the limit from input that exceeds it.
     for number in 1..=MAX_LINES + 1 {
         line.clear();
         let mut bounded = input.by_ref().take(MAX_LINE_BYTES as u64 + 1);
@@ -44,6 +45,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
             return Ok(list);
         }
 
+        // Skip this check for a line with NUL bytes: it may be UTF-16, for which `strip_bom` has a better error.
         if line.trim_ascii().contains(&b'\r') && !line.contains(&0) {
             return Err(format!(
                 "line {number} contains a carriage return; if the lines end with CR only, use \

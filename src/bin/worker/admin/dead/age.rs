@@ -53,10 +53,11 @@ fn read_ages(config: &Config, count: u64, report: &Report) -> Result<Option<Stri
     }
     letters.requeue()?;
 
-    let ends = ages.iter().min().zip(ages.iter().max());
-    Ok(ends.map(|(newest, oldest)| {
+    let is_partial = (ages.len() as u64) < count;
+    let extremes = ages.iter().min().zip(ages.iter().max());
+    Ok(extremes.map(|(newest, oldest)| {
         let [newest, oldest] = [*newest, *oldest].map(compact);
-        if (ages.len() as u64) < count {
+        if is_partial {
             format!("the first {oldest} old")
         } else if newest == oldest {
             format!("{oldest} old")

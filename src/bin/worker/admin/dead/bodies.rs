@@ -88,14 +88,19 @@ pub fn list_bodies(
         ));
     }
 
-    let remedy = match terminator {
-        _ if unfit == 0 => return Ok(()),
+    if unfit == 0 {
+        return Ok(());
+    }
+    let cause_and_remedy = match terminator {
         Terminator::Newline => {
             "a line break or byte order mark; add -0 to this command and to new_task"
         }
         Terminator::Nul => "a NUL byte; use `dead replay`, or --log-format json without --bodies",
     };
-    let text = format!("left out {} with {remedy}", counted(unfit, "task"));
+    let text = format!(
+        "left out {} with {cause_and_remedy}",
+        counted(unfit, "task")
+    );
     Err(Fault::new(Kind::Other, text))
 }
 

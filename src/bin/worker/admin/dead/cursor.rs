@@ -250,6 +250,7 @@ impl<'a> Cursor<'a> {
         }
         batch.extend(consumer.cancel()?);
 
+        // Record the messages after `first` as one group. The caller has already recorded `first`.
         if let [_, rest @ ..] = batch.as_slice() {
             let unsettled = u32::try_from(rest.len()).unwrap_or(u32::MAX);
             // The subtraction saturates in case the broker delivers more messages than the prefetch allows.
@@ -294,21 +295,21 @@ impl<'a> Cursor<'a> {
             return Ok(());
         };
 
-        // `marker` is the only consumer that is still active, and holds one message. Requeue the messages in their
-        // original order: the other messages first if the marker's is the last. Otherwise cancel the marker before
-        // requeuing anything, because it would receive the requeued messages again.
-        let is_last = self
+        // `marker` is the only consumer that is still active, and holds one message. The messages must be requeued in
+        // their original order. If the marker's message is the last, requeue the others first. Otherwise cancel the
+        // marker before requeuing anything, because it would receive the requeued messages again.
+        let is_marker_last = self
             .groups
             .last()
             .is_none_or(|group| group.last < marker.token);
-        if is_last {
+        if is_marker_last {
             self.requeue_groups()?;
         }
 
         marker.consumer.cancel()?;
         if marker.is_acknowledged {
             self.acknowledge(vec![marker.token])?;
-        } else if is_last {
+        } else if is_marker_last {
             self.channel.requeue(marker.token)?;
         }
         self.requeue_groups()?;

@@ -154,6 +154,7 @@ impl Replay<'_> {
         }
         self.letters.print(|| self.report.note(&text));
 
+        // If settling failed, even the letters of confirmed tasks may still be in the dead-letter queue.
         let in_both = if settled.is_err() {
             confirmed + undecided
         } else {
@@ -165,7 +166,11 @@ impl Replay<'_> {
                 twice after another replay"));
         }
 
-        self.fault.take().map_or(ended, Err).and(settled)?;
+        if let Some(fault) = self.fault.take() {
+            return Err(fault);
+        }
+        ended?;
+        settled?;
         self.letters.finish(self.report)
     }
 }
@@ -190,6 +195,7 @@ impl MessageSource for Replay<'_> {
             return;
         }
 
+        // Publish at most one task per call. The loop only skips duplicates.
         for Letter { task, token } in unsent {
             // A duplicate of an earlier dead letter can be removed without being sent. The task cannot be lost, because
             // the earlier letter stays in the queue until the broker has confirmed its replay.

@@ -195,6 +195,7 @@ impl<'a> Session<'a> {
         loop {
             let counts = channel.count(queue)?;
             let is_free = readers(&self.connection, queue, counts) == 0;
+            // Trust that the queue is empty only if two counts in a row say so.
             if is_free && counts.ready == 0 {
                 if was_empty {
                     return Ok(Turn::default());
@@ -217,8 +218,11 @@ impl<'a> Session<'a> {
                 });
             }
 
-            if matches!(self.connector.retry_for, RetryFor::AtMost(limit) if started.elapsed() >= limit)
-            {
+            let has_timed_out = matches!(
+                self.connector.retry_for,
+                RetryFor::AtMost(limit) if started.elapsed() >= limit
+            );
+            if has_timed_out {
                 let text = format!(
                     "another client is reading queue `{}`, so not all dead letters are visible; try \
                      again, or wait longer with --retry-for",

@@ -81,6 +81,8 @@ pub(super) fn is_own_exchange(
     } else {
         &[ExchangeKind::Fanout]
     };
+    // Declaring an existing exchange changes nothing, but fails with 406 (precondition failed) if its properties
+    // differ.
     for &kind in kinds {
         match connection.channel()?.declare_exchange(name, kind) {
             Err(fault) if has_code(&fault, 406) => {}
@@ -103,9 +105,10 @@ pub(super) fn find_queues(
 
     // Count all queues before reading the dead letters, which may take long. A message that arrives meanwhile then
     // exceeds these counts, and stops the deletion.
-    let (existing, mut check) = connection.overlap(
+    let (existing, mut early_check) = connection.overlap(
         |connection| existing_candidates(config, connection, without),
         |connection| {
+            // If the broker is far away, save time by opening the check of the dead letters during the count.
             let opens_ahead = connection.hide_latency()
                 && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_)));
             if opens_ahead { Some(open()) } else { None }
@@ -117,10 +120,8 @@ pub(super) fn find_queues(
         candidate.is_own(work, connection)
     });
     let mut has_only_own_letters = || {
-        check
-            .take()
-            .unwrap_or_else(open)?
-            .has_only_own_letters(report)
+        let check = early_check.take().unwrap_or_else(open)?;
+        check.has_only_own_letters(report)
     };
 
     let mut queues = Vec::new();

@@ -59,12 +59,13 @@ impl<'a> Guard<'a> {
             self.check_delay_queues(connection)?;
         }
 
-        let is_watched =
+        // Always check the work queue. If `queue` is another queue with the user's messages, recount it too.
+        let needs_recount =
             queue.name != self.work.as_str() && queue.contents != Contents::Bookkeeping;
-        let (seen, counts) = connection.overlap(
+        let (work_check, recount) = connection.overlap(
             |connection| self.check_work_queue(connection),
             |connection| {
-                if is_watched {
+                if needs_recount {
                     Some(inspect_briefly(connection, &queue.name))
                 } else {
                     None
@@ -72,9 +73,9 @@ impl<'a> Guard<'a> {
             },
         );
 
-        let mut seen = seen?;
-        if let Some(counts) = counts {
-            let counts = counts?.unwrap_or_default();
+        let mut seen = work_check?;
+        if let Some(recount) = recount {
+            let counts = recount?.unwrap_or_default();
             self.check_consumers(queue, counts.consumers)?;
             // A queue that has grown is in use. Even a delay queue grows only when a sender or a
             // worker publishes to it.

@@ -69,11 +69,14 @@ impl Follower {
         } else {
             None
         };
-        if is_missing || (read.is_err() && self.sent.is_none()) {
+        // After a transient error, the records from earlier reads are still used.
+        let has_never_read = read.is_err() && self.sent.is_none();
+        if is_missing || has_never_read {
             return None;
         }
 
-        let sent = accounts.account(&[]).0.sent;
+        let (totals, _) = accounts.account(&[]);
+        let sent = totals.sent;
         let sent_before = self.sent.replace(sent).unwrap_or(sent);
         let balance = Balance::new(accounts, Some(snapshot), sent_before);
 

@@ -84,6 +84,7 @@ impl Search<'_> {
         }
     }
 
+    /// Remembers `attempt` if it has a duration, matches the search, and is the latest attempt of its task so far.
     fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
         self.has_cut_bodies |= attempt.size.is_some();
         if attempt.duration_us.is_none() {
@@ -97,11 +98,11 @@ impl Search<'_> {
 
         let task = attempt.task_number();
         let sequence = attempt.sequence();
-        if self
+        let has_later_attempt = self
             .recorded
             .get(&task)
-            .is_some_and(|(latest, _)| *latest > sequence)
-        {
+            .is_some_and(|(latest, _)| *latest > sequence);
+        if has_later_attempt {
             return;
         }
 
@@ -136,11 +137,13 @@ impl Search<'_> {
             // Remove the recorded attempts with the same ID and body, since the running attempt supersedes them. Keep
             // one that succeeded and has a different log file, because it must belong to a different task.
             all.retain(|found| {
-                let may_be_same = found
+                let is_unsuccessful = found
                     .outcome
-                    .is_some_and(|outcome| outcome != Outcome::Done)
-                    || found.log == task.log;
-                !(may_be_same && found.id == task.id && found.body == task.body)
+                    .is_some_and(|outcome| outcome != Outcome::Done);
+                let is_superseded = found.id == task.id
+                    && found.body == task.body
+                    && (is_unsuccessful || found.log == task.log);
+                !is_superseded
             });
             all.push(Found {
                 quality,

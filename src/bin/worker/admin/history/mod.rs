@@ -86,7 +86,7 @@ fn read(
         on_attempt,
     };
 
-    let reading = |mut connection: Connection| {
+    let compare = |mut connection: Connection| {
         let mut reading = comparison.run(&mut connection)?;
 
         // A worker that has records but did not reply may just be starting or exiting, so compare once more.
@@ -100,7 +100,7 @@ fn read(
         Ok(reading)
     };
     let retrying = |fault: &Fault| report.borrow().warn(&format!("{fault}; retrying"));
-    config.connector.connect_with(None, reading, retrying)
+    config.connector.connect_with(None, compare, retrying)
 }
 
 /// Compares the history with the queue. It outlives a connection, so that no attempt is passed on twice.
@@ -116,6 +116,8 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
     /// Reads the history before and after a snapshot of the queue.
     fn run(&mut self, connection: &mut Connection) -> Result<Reading, Fault> {
         let mut observer = Observer::new(&self.config.job_queues(), &self.config.connector);
+
+        // If the broker is far away, save time by opening the observer's connection during the first read.
         let is_distant = connection.hide_latency();
         let ((), read) = connection.overlap(
             |_| {
@@ -137,11 +139,13 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
             self.reader.rewind();
         }
 
+        // Read a second time, and meanwhile close the observer's connection, which takes a round trip.
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         let ((), read) =
             connection.overlap(|_| drop(observer), |connection| self.read_new(connection));
         read?;
 
+        // Keep reading until the records that the workers have reported are stored, or the deadline passes.
         loop {
             let balance = Balance::new(self.reader.accounts(), snapshot.as_ref(), sent_before);
             let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));

@@ -99,23 +99,23 @@ fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
         [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)).to_string());
     let mut wall = precise((end_ms - start_ms) * 1000);
     if balance.is_trimmed() {
+        // The oldest records are gone, so the start is unknown and the wall time is only a lower bound.
         "?".clone_into(&mut start);
         wall.push('+');
     }
 
-    let of = |number, noun| match balance.counted(number) {
+    let with_noun = |number, noun| match balance.counted(number) {
         Count::Exactly(number) => counted(number, noun),
         count @ Count::AtLeast(_) => format!("{count} {noun}s"),
     };
     let mut attempts = format!(
         "{}, {} failed, {} retried",
-        of(statistics.attempts, "attempt"),
+        with_noun(statistics.attempts, "attempt"),
         balance.counted(statistics.failed()),
-        of(balance.totals.retried, "task"),
+        with_noun(balance.totals.retried, "task"),
     );
-    if let [Some(median), Some(slow)] =
-        [50, 95].map(|percent| statistics.percentile_us(percent).map(precise))
-    {
+    let percentile = |percent| statistics.percentile_us(percent).map(precise);
+    if let (Some(median), Some(slow)) = (percentile(50), percentile(95)) {
         attempts = format!("{attempts}; median {median}, 95th percentile {slow}");
     }
 
@@ -172,6 +172,7 @@ fn host_table(
     ];
     let mut lines = columns::render(columns, rows, width);
 
+    // Highlight the hosts that have a fault. The first line is the header.
     for (line, fault) in lines.iter_mut().skip(1).zip(&faults) {
         if fault.is_some() {
             *line = format!("{alert}{line}{alert:#}");

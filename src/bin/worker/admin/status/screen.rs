@@ -49,11 +49,12 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             let max_errors = TERMINAL_ERRORS.min(height.saturating_sub(lines.len()) / 6);
             lines.extend(failure_lines(view, max_errors, width));
 
-            let room = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
-            let for_tasks = view.tasks().len().min(room * 2 / 5);
-            lines.extend(worker_table(workers, layout, room - for_tasks, alert));
-            let room = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
-            lines.extend(task_table(view, layout, room));
+            // Reserve up to two fifths of the free rows for the tasks, which also get the rows that the workers leave.
+            let free_rows = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
+            let reserved = view.tasks().len().min(free_rows * 2 / 5);
+            lines.extend(worker_table(workers, layout, free_rows - reserved, alert));
+            let rows_left = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
+            lines.extend(task_table(view, layout, rows_left));
 
             lines.truncate(height);
             for line in &mut lines {

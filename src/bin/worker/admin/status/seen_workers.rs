@@ -52,6 +52,7 @@ pub struct SeenWorkers {
 
 impl SeenWorkers {
     pub fn update(&mut self, snapshot: &Snapshot, now: Instant) {
+        // Every known worker that is absent from this snapshot becomes unresponsive.
         let present: HashSet<&str> = snapshot.workers.iter().map(|worker| &*worker.id).collect();
         self.unresponsive.append(&mut self.replying);
         self.unresponsive

@@ -23,22 +23,26 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     let is_live = matches!(layout, Layout::Live { .. });
     let live_logs = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
-    if running > (max_rows - live_logs) as u64 {
-        tasks.truncate(max_rows - live_logs - 1);
+    let max_tasks = max_rows - live_logs;
+    if running > max_tasks as u64 {
+        // Leave one row for the number of hidden tasks.
+        tasks.truncate(max_tasks - 1);
     }
 
     let mut rows = render(&tasks, Column::Text(0), usize::MAX);
     let width = layout.width();
-    let has_ids = rows.iter().all(|row| measure_text_width(row) <= width);
-    if !has_ids {
+    let has_id_column = rows.iter().all(|row| measure_text_width(row) <= width);
+    if !has_id_column {
         rows = render(&tasks, Column::Hidden, width);
     }
 
     let mut rows = rows.into_iter();
-    let mut lines: Vec<_> = [String::new()].into_iter().chain(rows.next()).collect();
+    let header = rows.next();
+    let mut lines = vec![String::new()];
+    lines.extend(header);
     for (index, (row, (_, task))) in rows.zip(&tasks).enumerate() {
         lines.push(row);
-        if !has_ids && !is_live && !task.id.is_empty() {
+        if !has_id_column && !is_live && !task.id.is_empty() {
             lines.push(detail("ID", &task.id));
         }
         if !is_live || index < live_logs {

@@ -42,11 +42,12 @@ impl<'a> Tracker<'a> {
             let mut snapshot = display_snapshot(&mut self.observer, &mut self.outages, connection)?;
             snapshot.stats = self.stats.fetch(self.config, report)?;
 
-            let is_waiting_for_tasks =
+            // If no task is waiting, look in the history for senders that may still add tasks.
+            let needs_senders =
                 snapshot.waiting().minimum() == 0 && self.follower.may_have_history(&snapshot);
             let (senders, recorded) = connection.overlap(
                 |_| {
-                    if is_waiting_for_tasks {
+                    if needs_senders {
                         Some(self.observer.senders())
                     } else {
                         None

@@ -156,11 +156,11 @@ pub fn worker_table(
         return Vec::new();
     }
 
-    let is_mixed = rows
+    let has_mixed_versions = rows
         .iter()
         .any(|row| row.worker.version != rows[0].worker.version);
     let (version, width) = match layout {
-        Layout::Live { width, .. } if is_mixed => (Column::Text(7), width),
+        Layout::Live { width, .. } if has_mixed_versions => (Column::Text(7), width),
         Layout::Live { width, .. } => (Column::Hidden, width),
         Layout::Unlimited | Layout::Scrolling { .. } => (Column::Text(7), usize::MAX),
     };

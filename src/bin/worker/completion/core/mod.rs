@@ -283,6 +283,7 @@ impl Completion {
         self.track_marker(&seen);
         self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
 
+        // A snapshot with the workers' replies is judged. After a recount that finds no task, wait for the final check.
         match self.stage {
             Stage::Look(depth) => return self.judge(during, depth, seen),
             Stage::Recount(until)
@@ -295,6 +296,7 @@ impl Completion {
             Stage::Count | Stage::Announce | Stage::AskBusy => {}
         }
 
+        // The snapshot was only a count of the queues, so decide whether to ask the workers next.
         match self.role {
             Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
                 self.look(Depth::Survey);
@@ -358,11 +360,12 @@ impl Completion {
         match state {
             JobState::Unfinished => self.end_round(None),
             JobState::NeedsSearch => self.look(Depth::Search),
+            // The final check is near and delay queues exist, so count the queues once more shortly before it.
             JobState::Settling { until }
                 if !seen.delays.found.is_empty() && until <= now + WATCH_INTERVAL =>
             {
-                let earlier = until.checked_sub(RECOUNT_LEAD).unwrap_or(until);
-                self.steps.push_back(Step::Sleep { until: earlier });
+                let recount_at = until.checked_sub(RECOUNT_LEAD).unwrap_or(until);
+                self.steps.push_back(Step::Sleep { until: recount_at });
                 self.count_known(Stage::Recount(until));
             }
             JobState::Settling { until } => {

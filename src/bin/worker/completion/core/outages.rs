@@ -156,12 +156,14 @@ impl Outages {
         self.witnesses
             .retain(|_, witness| now < witness.seen_at + queues.hold_time());
 
-        let ended = self
+        // Rule out the possible restarts that some connection has survived.
+        let latest_end = self
             .restarts(queues, now)
             .map(|restart| restart.ended)
             .max()?;
-        self.refute_by_survivors(ended);
+        self.refute_by_survivors(latest_end);
 
+        // Treat the remaining restarts as one outage.
         let began = self
             .restarts(queues, now)
             .map(|restart| restart.began)
@@ -256,23 +258,26 @@ impl Outages {
         if count.connected_at >= outage.start || !count.empty_delays.contains(&delay) {
             return false;
         }
+        // A task that entered the queue after the count cannot have expired before the outage ended.
         if count.at + delay > outage.end {
             return true;
         }
 
-        let is_just_after =
+        // Otherwise the workers must vouch for the queue: it holds their retries, and all that were counted have
+        // reconnected without a retry that was due after the count.
+        let is_near_count =
             |time: Instant| time < count.at + MAX_COUNT_AGE && count.at < time + MAX_COUNT_AGE;
         let was_there = |worker: &Witness| {
             count.at < worker.seen_at + MAX_COUNT_AGE && worker.seen_at < outage.end
         };
 
-        let mut back = 0;
+        let mut reconnected = 0;
         let mut is_for_retries = false;
         for (id, worker) in &self.witnesses {
-            match worker
+            let since_count = worker
                 .interruption
-                .filter(|interruption| id != OWN && interruption.ended > count.at)
-            {
+                .filter(|interruption| id != OWN && interruption.ended > count.at);
+            match since_count {
                 Some(interruption)
                     if interruption
                         .retry_due
@@ -280,10 +285,10 @@ impl Outages {
                 {
                     return false;
                 }
-                Some(interruption) if is_just_after(interruption.began) => {
+                Some(interruption) if is_near_count(interruption.began) => {
                     // Count this reconnected worker only if it was already running when the workers were counted. A
                     // newer worker would otherwise make up for an older one that has not reconnected.
-                    back += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
+                    reconnected += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
                     is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
                 }
                 // This worker was connected before the outage and has not replied since. It may have left retries in
@@ -294,7 +299,7 @@ impl Outages {
                 _ => {}
             }
         }
-        is_for_retries && back >= count.workers
+        is_for_retries && reconnected >= count.workers
     }
 }
 

@@ -223,12 +223,13 @@ impl Settling {
             return JobState::Unfinished;
         }
 
+        // No task is visible. The idle period continues unless the counters show activity. Only a search can start it.
         let counters = Counters::of(seen);
-        if self
+        let was_active = self
             .idle
             .as_ref()
-            .is_some_and(|idle| !counters.follow(&idle.counters))
-        {
+            .is_some_and(|idle| !counters.follow(&idle.counters));
+        if was_active {
             self.idle = None;
         }
         let idle = match &mut self.idle {
@@ -258,6 +259,7 @@ impl Settling {
             None => return JobState::NeedsSearch,
         };
 
+        // The final search must begin after the job has settled, and after any hidden task would have reappeared.
         let hidden_until = hidden_until.into_iter().flatten();
         idle.until = hidden_until.fold(idle.settled_at, Instant::max);
         if depth == Depth::Search && during.start >= idle.until {

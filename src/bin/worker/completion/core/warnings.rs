@@ -43,10 +43,12 @@ impl Warnings {
             self.printed.clear();
         }
 
-        let (silent, workers) = replace(&mut self.previous, (now.silent, now.workers.len()));
-        let has_left =
-            now.silent < silent && now.lost_node.is_none() && now.workers.len() <= workers;
-        if has_left && now.stats.is_none() {
+        let (silent_before, workers_before) =
+            replace(&mut self.previous, (now.silent, now.workers.len()));
+        let has_silent_consumer_left = now.silent < silent_before
+            && now.lost_node.is_none()
+            && now.workers.len() <= workers_before;
+        if has_silent_consumer_left && now.stats.is_none() {
             let text = "a consumer that did not reply has stopped consuming; if it still runs \
                         tasks, only `worker wait --management` sees them";
             about_silent.push(text.to_owned());
@@ -65,13 +67,14 @@ impl Warnings {
         }
         self.was_backing_off = now.is_backing_off();
 
+        // Keep only the new warnings, and remember them as printed.
         warnings.retain(|warning| self.printed.insert(warning.clone()));
         about_silent.retain(|warning| self.printed.insert(warning.clone()));
 
         let waits_for_hidden = role.on_unknown() == OnUnknown::KeepWaiting;
         let step = |text: String| {
-            let is_long = text.starts_with(HOLD_REASON) || text.ends_with(AWAITS_NODE);
-            if is_long && waits_for_hidden {
+            let explains_long_wait = text.starts_with(HOLD_REASON) || text.ends_with(AWAITS_NODE);
+            if explains_long_wait && waits_for_hidden {
                 Step::WarnAlways(text)
             } else {
                 Step::Warn(text)

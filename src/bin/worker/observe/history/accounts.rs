@@ -115,15 +115,18 @@ impl Accounts {
             done: 0,
             failed: 0,
         });
-        if writer
+        // Until a sender has published a task, its start time moves forward with each of its messages.
+        let is_idle_sender = writer
             .header
             .batch
             .as_ref()
-            .is_some_and(|batch| batch.published == 0)
-        {
+            .is_some_and(|batch| batch.published == 0);
+        if is_idle_sender {
             writer.first_ms = header.time_ms;
         }
 
+        // A writer numbers its records. `header.first` is the number of this message's first record, and `writer.next`
+        // the number that is expected. Records between the two were lost, or are repeated and must be skipped.
         writer.lost += header.first.saturating_sub(writer.next);
         writer.next = writer.next.max(header.first);
         let repeated = usize::try_from(writer.next - header.first).unwrap_or(usize::MAX);
@@ -174,11 +177,15 @@ impl Accounts {
             Entry::Occupied(mut entry) => {
                 let old = *entry.get();
                 let is_repeat = old.is_final() && new.is_final() && old.replays == new.replays;
-                self.ambiguous += u64::from(is_repeat && new.is_in_scope && batch_of(number) == 0);
+                // Without a batch, a second final outcome may instead belong to another, equal task.
+                let has_no_batch = batch_of(number) == 0;
+                self.ambiguous += u64::from(is_repeat && new.is_in_scope && has_no_batch);
+
+                let prevailing = if new.rank() > old.rank() { new } else { old };
                 entry.insert(TaskState {
                     was_retried: old.was_retried || new.was_retried,
                     is_in_scope: old.is_in_scope || new.is_in_scope,
-                    ..if new.rank() > old.rank() { new } else { old }
+                    ..prevailing
                 });
             }
         }

@@ -97,7 +97,7 @@ impl Reader {
         on_attempt: &mut impl FnMut(&Header, &Attempt<'_>) -> ControlFlow<()>,
     ) -> Result<bool, Fault> {
         let start = self.position.as_ref().map(|position| position.offset);
-        let mut is_joined = start.is_none();
+        let mut is_continuous = start.is_none();
         read_from(
             connection,
             &self.stream,
@@ -106,9 +106,10 @@ impl Reader {
                 let first_line = message.split(|byte| *byte == b'\n').next();
                 let first_line = first_line.unwrap_or_default();
                 match &self.position {
-                    Some(last) if !is_joined => {
-                        is_joined = last.offset == offset && last.first_line == first_line;
-                        return if is_joined {
+                    // The first message must be the one that was read last. It is only compared, not added again.
+                    Some(last) if !is_continuous => {
+                        is_continuous = last.offset == offset && last.first_line == first_line;
+                        return if is_continuous {
                             ControlFlow::Continue(())
                         } else {
                             ControlFlow::Break(())
@@ -123,7 +124,7 @@ impl Reader {
                 self.accounts.add(message, &mut *on_attempt)
             },
         )?;
-        Ok(is_joined)
+        Ok(is_continuous)
     }
 }
 

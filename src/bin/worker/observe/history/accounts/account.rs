@@ -42,16 +42,17 @@ impl Accounts {
     /// With `--since`, the totals cover all tasks of the batches that began after that time, and any other task that
     /// has had an attempt after that time.
     pub fn account(&self, workers: &[WorkerStatus]) -> (Totals, Vec<Gap>) {
-        let (mut totals, mut seen) = self.count_tasks();
+        let (mut totals, mut tasks_per_batch) = self.count_tasks();
         let start_ms = self.scope_start_ms();
         let is_trimmed = self.may_be_trimmed(start_ms);
         let mut gaps = self.worker_gaps(workers, start_ms);
 
+        // Add up the sent tasks batch by batch. Afterwards, `tasks_per_batch` has only the batches without a sender.
         let mut unconfirmed = 0_u64;
         for (sender, batch) in self.senders() {
             let header = &sender.header;
-            let seen = number(batch).and_then(|id| seen.remove(&id)).unwrap_or(0);
-            let mut sent = seen;
+            let attempted = number(batch).and_then(|id| tasks_per_batch.remove(&id));
+            let mut sent = attempted.unwrap_or(0);
             if self.covers_batch_of(sender) {
                 sent = sent.max(batch.confirmed);
                 if header.last {
@@ -74,7 +75,7 @@ impl Accounts {
             totals.sent = totals.sent.saturating_add(sent);
         }
 
-        let without_sender: u64 = seen.into_values().sum();
+        let without_sender: u64 = tasks_per_batch.into_values().sum();
         totals.sent = totals.sent.saturating_add(without_sender);
 
         // Report tasks that no sender has recorded, unless the broker has trimmed old records, because the sender's
