@@ -201,6 +201,34 @@ fn an_input_whose_file_stays_on_an_added_host_is_not_done() {
 }
 
 #[test]
+fn a_later_call_revokes_the_inputs_whose_files_are_still_missing() {
+    let Some(hosts) = hosts_with_an_unshared_disk() else {
+        return;
+    };
+    let script = r#"[ "$1 $(hostname)" != "2 b" ] && touch "$2""#;
+    let call = |options: &str| {
+        let options = format!(
+            "run -q {} --resume --retries 0 --output out/{{}} {options}",
+            hosts.queue
+        );
+        let mut command = worker(&hosts, &options);
+        command.args(["sh", "-c", script, "sh", "{}", "{out}", ":::", "1", "2"]);
+        env::spawn(command).ended()
+    };
+    call("-S b").expect(1).says("b has made `out/1`");
+
+    let ended = call("-S a").expect(1).says("b has made `out/1`");
+    ended.says("1 output only on b");
+
+    call("-S a").expect(0);
+    assert_eq!(count_outputs(&hosts), 2);
+
+    fs::remove_file(hosts.path("work/out/1")).unwrap();
+    let ended = call("-S a").expect(0);
+    assert!(!ended.stderr.contains("not on this machine"), "{ended}");
+}
+
+#[test]
 fn files_that_no_host_shares_count_with_a_warning() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;

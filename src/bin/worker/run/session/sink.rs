@@ -107,6 +107,7 @@ impl LedgerSink {
         } else {
             Restarts::open(job)
         };
+        let arrivals = Arrivals::resume(job, &ledger, report);
         let observed = Observed {
             done_before: ledger.totals().inputs.done,
             ..Observed::default()
@@ -134,7 +135,7 @@ impl LedgerSink {
             failures: Failures::default(),
             observed,
             restarts,
-            arrivals: Arrivals::new(job),
+            arrivals,
             halting: Halting::new(options.run.halt()),
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),

@@ -5,6 +5,7 @@ use crate::run::job::store::Job;
 use crate::sink::StoredFile;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Write as _};
 use std::num::NonZeroU16;
@@ -29,6 +30,9 @@ const SLOTS_FILE: &str = "slots";
 /// The file that lists the remote hosts whose output files have been seen on the run's machine.
 const SHARING_HOSTS_FILE: &str = "sharing-hosts";
 
+/// The file with a [`MissingLine`] per line. Only the job's run writes it.
+const MISSING_FILE: &str = "missing";
+
 #[derive(Clone)]
 pub struct AddedWorkers {
     directory: PathBuf,
@@ -43,6 +47,14 @@ pub struct Success {
     /// The input's `--output` file, unless it has been seen on the machine of the job's run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<Box<StoredFile>>,
+}
+
+/// Says whether the output file of an input is missing. The last line for a position counts.
+#[derive(Deserialize, Serialize)]
+struct MissingLine {
+    position: u64,
+    /// `None` once the file has been seen, or the input no longer counts as done.
+    file: Option<StoredFile>,
 }
 
 /// Shows that this process is an added worker, until it is dropped.
@@ -119,6 +131,29 @@ impl AddedWorkers {
     pub fn add_sharing_host(&self, host: &str) {
         if !self.sharing_hosts().iter().any(|known| known == host) {
             let _ = self.add_line(SHARING_HOSTS_FILE, host);
+        }
+    }
+
+    /// Returns the output files that the job's runs have found missing, by the positions of their inputs.
+    pub fn missing_files(&self) -> BTreeMap<u64, StoredFile> {
+        let mut files = BTreeMap::new();
+        for text in self.lines(MISSING_FILE) {
+            let Ok(MissingLine { position, file }) = serde_json::from_str(&text) else {
+                continue;
+            };
+            match file {
+                Some(file) => files.insert(position, file),
+                None => files.remove(&position),
+            };
+        }
+        files
+    }
+
+    /// Records which file of the input at `position` is missing, if any. An error is ignored, because it matters only
+    /// to later calls.
+    pub fn set_missing_file(&self, position: u64, file: Option<StoredFile>) {
+        if let Ok(line) = serde_json::to_string(&MissingLine { position, file }) {
+            let _ = self.add_line(MISSING_FILE, &line);
         }
     }
 

@@ -5,6 +5,7 @@
 //! to fetch them later, so they are only reported as missing.
 
 use super::added_workers::AddedWorkers;
+use crate::run::job::ledger::Ledger;
 use crate::run::job::store::Job;
 use crate::sink::StoredFile;
 use std::cell::OnceCell;
@@ -53,6 +54,8 @@ pub struct Arrivals {
     directory: OnceCell<PathBuf>,
     sharing_hosts: BTreeSet<String>,
     left_out: BTreeSet<String>,
+    /// The positions of the inputs whose files the job's state directory lists as missing.
+    remembered: BTreeSet<u64>,
     pub missing: MissingFiles,
 }
 
@@ -63,7 +66,44 @@ impl Arrivals {
             directory: OnceCell::new(),
             sharing_hosts: BTreeSet::new(),
             left_out: BTreeSet::new(),
+            remembered: BTreeSet::new(),
             missing: MissingFiles::default(),
+        }
+    }
+
+    /// Like [`Self::new`], for the job's run, which takes over the files that earlier runs have found missing.
+    pub fn resume(job: &Job, ledger: &Ledger, report: &Report) -> Self {
+        let mut arrivals = Self::new(job);
+        for (position, file) in AddedWorkers::of(job).missing_files() {
+            arrivals.remembered.insert(position);
+
+            // A file that is here by now says nothing about its host, because the user may have fetched it.
+            if ledger.has_succeeded(position) && !exists(&arrivals.local_path(&file.path)) {
+                arrivals.missing.add(position, &file);
+                arrivals.missing.first.get_or_insert(file);
+            }
+        }
+
+        arrivals.forget_settled();
+        arrivals.missing.warn(report);
+        arrivals
+    }
+
+    /// Tells later runs that the `file` of the input at `position` is missing. Call this before recording the success.
+    pub fn remember(&mut self, position: u64, file: &StoredFile) {
+        self.remembered.insert(position);
+        AddedWorkers::of(&self.job).set_missing_file(position, Some(file.clone()));
+    }
+
+    /// Tells later runs which files have been seen, or belong to inputs that no longer count as done. Call this after
+    /// revoking those inputs.
+    pub fn forget_settled(&mut self) {
+        for position in mem::take(&mut self.remembered) {
+            if self.missing.contains(position) {
+                self.remembered.insert(position);
+            } else {
+                AddedWorkers::of(&self.job).set_missing_file(position, None);
+            }
         }
     }
 
@@ -146,6 +186,12 @@ impl MissingFiles {
     fn add(&mut self, position: u64, file: &StoredFile) {
         let files = self.by_host.entry(file.host.clone()).or_default();
         files.done.insert(position, file.path.clone());
+    }
+
+    fn contains(&self, position: u64) -> bool {
+        self.by_host
+            .values()
+            .any(|files| files.done.contains_key(&position))
     }
 
     pub fn extend(&mut self, other: &Self) {

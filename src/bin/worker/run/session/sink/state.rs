@@ -213,7 +213,12 @@ impl State {
         if self.ledger.is_finished(position) {
             return None;
         }
-        Some(self.arrivals.check(position, file, &self.report))
+
+        let arrival = self.arrivals.check(position, file, &self.report);
+        if arrival == Arrival::Missing {
+            self.arrivals.remember(position, file);
+        }
+        Some(arrival)
     }
 
     /// Revokes the successes of the inputs whose output files have turned out to be on a disk that is not shared.
@@ -221,6 +226,7 @@ impl State {
         for position in self.arrivals.take_misplaced() {
             self.revoke(position)?;
         }
+        self.arrivals.forget_settled();
         self.print_due()
     }
 
