@@ -38,17 +38,18 @@ pub(super) fn next(
     let task = &job.task;
     let dead = || Destination::Dead(settings.dead_letters.clone());
     // For the circuit breaker, a copy of a failed task records the host and the worker on which it has failed.
-    let mark_failed_here = |copy| match settings.breaker {
-        BreakerMode::Off => copy,
-        _ => {
-            let places = [
-                Place::Host(&settings.host),
-                Place::Worker(&settings.worker_id),
-            ];
-            places
-                .into_iter()
-                .fold(without_deferrals(copy), with_failure_on)
+    let mark_failed_here = |copy| {
+        if settings.breaker == BreakerMode::Off {
+            return copy;
         }
+
+        let places = [
+            Place::Host(&settings.host),
+            Place::Worker(&settings.worker_id),
+        ];
+        places
+            .into_iter()
+            .fold(without_deferrals(copy), with_failure_on)
     };
 
     match (&settlement.reply, settlement.disposition) {
