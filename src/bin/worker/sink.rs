@@ -168,7 +168,7 @@ fn batch_number(batch: &str) -> Option<u64> {
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum WantedFiles {
     None,
-    /// Those that are made on the remote hosts of `-S`.
+    /// The output files that are made on the remote hosts of `-S`.
     OfHosts,
     All,
 }

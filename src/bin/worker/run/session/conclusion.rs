@@ -38,7 +38,7 @@ impl Conclusion<'_> {
         stop: Stop,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        // Nobody resumes a job that is finished or has its result, so no output may be held back for a later run.
+        // A job that is finished or has its result is not resumed, so no output may be held back for a later run.
         if stop.verdict.is_some() || stop.has_result() {
             self.sink.finish();
         }

@@ -67,7 +67,7 @@ pub struct Facts {
 /// Why a job that this run has created is not worth keeping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deletion {
-    /// Its list was empty. The job stays if its queue has got a task from elsewhere.
+    /// The job's list was empty. The job stays if its queue has received a task from elsewhere.
     Empty,
     /// No worker could start with its command line, so the user will correct the line instead of resuming the job.
     Mistyped,

@@ -22,7 +22,7 @@ use work_queue::output::Report;
 /// How far the time of a file may lag behind the clock, in milliseconds.
 const CLOCK_TICK_MS: u64 = 20;
 
-/// The same for a file system that stores only whole seconds.
+/// How far the time of a file may lag behind the clock, in milliseconds, if its file system stores only whole seconds.
 const COARSE_CLOCK_TICK_MS: u64 = 2000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -31,7 +31,7 @@ pub struct Others {
 #[derive(Clone, Copy, Default)]
 pub struct Successes {
     all: u64,
-    /// Those for which another worker may have printed stdout.
+    /// The number of successes for which another worker may have printed stdout.
     printed: u64,
 }
 
