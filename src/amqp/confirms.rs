@@ -145,7 +145,7 @@ impl Connection {
         let mut is_routed = true;
         let mut alarm = None;
         // Wait for the confirm. Only an ack returns from here; leaving the loop means that publishing has failed.
-        let is_lost = loop {
+        let is_channel_closed = loop {
             match confirms.wait(&never::<()>(), &never(), deadline) {
                 ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
                     if confirm == Confirm::Ack {
@@ -170,7 +170,7 @@ impl Connection {
         }
 
         let close_reason = channel.close_reason();
-        if is_lost {
+        if is_channel_closed {
             return Err(close_reason.unwrap_or_else(|| unconfirmed(Kind::Lost, queue)));
         }
         Err(unconfirmed(Kind::NotAccepted, queue))
@@ -212,6 +212,8 @@ impl Confirms<'_> {
                 },
                 recv(self.replies) -> message => match self.convert_reply(message.ok()) {
                     Some(delivery) => return ConfirmsEvent::Reply(delivery),
+                    // The consumer has ended. If the broker cancelled it, the next iteration reports that. Any other
+                    // end means that the channel has closed.
                     None => !self.is_cancelled,
                 },
                 recv(inbox) -> item => return ConfirmsEvent::Inbox(item.ok()),

@@ -103,6 +103,7 @@ impl Connection {
             channel.is_background = false;
             return Ok(channel);
         }
+        // Only the first channel of a connection checks the expected queue.
         self.checks_queue = false;
 
         let guard = self.kill_switch.guard(RPC_TIMEOUT);

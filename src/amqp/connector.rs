@@ -149,7 +149,7 @@ impl Connector {
         let mut reported_kind = None;
 
         loop {
-            let (fault, retry_login) = match self.try_each_node(avoid) {
+            let (fault, may_retry_refusal) = match self.try_each_node(avoid) {
                 Ok(connection) => {
                     let route = &self.options.route;
                     let lacked_channels = route.lacks_channels();
@@ -170,10 +170,11 @@ impl Connector {
                 RetryFor::AtMost(limit) => limit.saturating_sub(started.elapsed()),
             };
 
+            // A refused login has its own backoff, and is retried for at most `LOGIN_RETRY_PERIOD`.
             let delay = if fault.is_transient() {
                 refused_since = None;
                 backoff.step()
-            } else if retry_login && fault.kind != Kind::Interrupted {
+            } else if may_retry_refusal && fault.kind != Kind::Interrupted {
                 let since: &mut Instant = refused_since.get_or_insert_with(Instant::now);
                 remaining = remaining.min(LOGIN_RETRY_PERIOD.saturating_sub(since.elapsed()));
                 login_backoff.step()

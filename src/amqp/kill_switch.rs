@@ -126,6 +126,7 @@ impl KillSwitch {
     /// Puts `timeout` on a blocking call, until the returned guard is dropped. After the user's interrupt, the call may
     /// continue for `grace` before the connection is aborted.
     pub(super) fn guard_with_grace(&self, timeout: Duration, grace: Duration) -> Guard<'_> {
+        // A supervising program, such as an ssh tunnel, detects network failures itself, so let it give up first.
         let timeout = if self.is_supervised && timeout >= RPC_TIMEOUT {
             SUPERVISED_TIMEOUT
         } else {
@@ -144,8 +145,9 @@ impl KillSwitch {
             written: self.wire.written.load(Ordering::Relaxed),
         });
 
+        // After an interrupt, the new call also gets only its grace period.
         if state.is_interrupted {
-            state.cancel(now);
+            state.on_interrupt(now);
         }
         // Wake the thread that watches the deadlines only if it might miss this one.
         let would_oversleep = state.wakes_at.is_none_or(|at| at > deadline);
@@ -166,7 +168,7 @@ impl KillSwitch {
 
     /// Aborts the connection if the deadline of a pending call has passed. Returns the time of the next check, or
     /// `None` if no call is pending.
-    fn check_deadlines(&self, now: Instant) -> Option<Instant> {
+    fn enforce_deadlines(&self, now: Instant) -> Option<Instant> {
         let mut state = self.state();
         let written = self.wire.written.load(Ordering::Relaxed);
 
@@ -202,21 +204,21 @@ fn run(
 ) {
     loop {
         let now = Instant::now();
-        let Some(until) = kill_switch
+        let Some(next_check) = kill_switch
             .upgrade()
-            .map(|kill_switch| kill_switch.check_deadlines(now))
+            .map(|kill_switch| kill_switch.enforce_deadlines(now))
         else {
             return;
         };
 
-        let timeout = until.map_or(Duration::MAX, |at| at.saturating_duration_since(now));
+        let timeout = next_check.map_or(Duration::MAX, |at| at.saturating_duration_since(now));
         select! {
             recv(wakeups) -> wakeup => if wakeup.is_err() {
                 return;
             },
             recv(when_interrupted) -> _ => {
                 if let Some(kill_switch) = kill_switch.upgrade() {
-                    kill_switch.state().cancel(Instant::now());
+                    kill_switch.state().on_interrupt(Instant::now());
                 }
                 when_interrupted = never();
             }
@@ -227,7 +229,7 @@ fn run(
 
 impl State {
     /// Records the user's interrupt, and leaves each pending call at most its `grace` period to finish.
-    fn cancel(&mut self, now: Instant) {
+    fn on_interrupt(&mut self, now: Instant) {
         self.is_interrupted = true;
         for call in &mut self.calls {
             call.deadline = call.deadline.min(now + call.grace);

@@ -177,7 +177,7 @@ impl Attempt<'_> {
         // byte per second.
         let guard = kill_switch.guard(self.remaining());
         let started = Instant::now();
-        let opened = self.open(socket, tls, &kill_switch);
+        let opened = self.open_client(socket, tls, &kill_switch);
         let round_trip = started.elapsed() / HANDSHAKE_ROUND_TRIPS;
         kill_switch.wire.round_trip.record(round_trip);
         drop(guard);
@@ -207,7 +207,9 @@ impl Attempt<'_> {
         })
     }
 
-    fn open(
+    /// Runs the TLS handshake, if any, and then lets amiquip log in. Returns amiquip's connection, and the receiver of
+    /// the broker's notices that it has blocked or unblocked the connection.
+    fn open_client(
         &self,
         socket: TcpStream,
         tls: Option<Session>,

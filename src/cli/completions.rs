@@ -5,16 +5,16 @@ use clap_complete::Shell;
 
 /// Generates the completion script of `command` for `shell`.
 pub(super) fn completions(shell: Shell, command: Command) -> String {
-    let runs_another = command
+    let takes_command_line = command
         .get_arguments()
         .any(|argument| argument.get_value_hint() == ValueHint::CommandWithArguments);
-    let mut command = command.mut_args(without_files);
+    let mut command = command.mut_args(without_file_completion);
 
     let name = command.get_name().to_owned();
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, &name, &mut script);
     let script = String::from_utf8_lossy(&script).into_owned();
-    if !runs_another {
+    if !takes_command_line {
         return script;
     }
 
@@ -23,10 +23,11 @@ pub(super) fn completions(shell: Shell, command: Command) -> String {
         |anchor: &str, code: &str| script.replacen(anchor, &format!("{anchor}{code}"), 1);
     match shell {
         Shell::Bash => insert_after("    COMPREPLY=()\n", include_str!("command.bash")),
-        Shell::Zsh => subcommand_first(&insert_after(
-            &format!("_{name}() {{\n"),
-            include_str!("command.zsh"),
-        )),
+        Shell::Zsh => {
+            let script = insert_after(&format!("_{name}() {{\n"), include_str!("command.zsh"));
+            // clap's script wrongly expects the subcommand as the second word, after COMMAND.
+            expect_subcommand_as_first_word(&script)
+        }
         Shell::Fish => script + &include_str!("command.fish").replace("NAME", &name),
         _ => script,
     }
@@ -34,7 +35,7 @@ pub(super) fn completions(shell: Shell, command: Command) -> String {
 
 /// Turns off the shell's default completion of file names for `argument` if it is an option whose value is not a path.
 /// Positional arguments keep that completion, because they are often paths.
-fn without_files(argument: Arg) -> Arg {
+fn without_file_completion(argument: Arg) -> Arg {
     let is_no_file = match argument.get_value_hint() {
         ValueHint::Unknown => {
             argument.get_possible_values().is_empty() && !argument.is_positional()
@@ -51,7 +52,7 @@ fn without_files(argument: Arg) -> Arg {
 
 /// Corrects clap's zsh completion script, which expects the subcommand as the second word, after the positional COMMAND
 /// argument. The subcommand is in fact the first word.
-fn subcommand_first(script: &str) -> String {
+fn expect_subcommand_as_first_word(script: &str) -> String {
     let lines = script.split_inclusive('\n');
     let script: String = lines
         .filter(|line| !line.starts_with("'::command -- "))

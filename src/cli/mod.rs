@@ -32,11 +32,13 @@ use std::process::ExitCode as ProcessExitCode;
 pub fn main<P: CommandLine>(
     run: impl FnOnce(&P, &mut Report) -> Result<ExitCode>,
 ) -> ProcessExitCode {
+    // If an argument contains a password, this first re-executes the process to hide it from `ps`.
     let arguments = arguments::take();
     let (args, note) = parse::parse::<P>(&arguments);
 
     if args.runs_commands() && is_pid_1() {
-        // If the child cannot be started, continue in this process, without an init process that reaps orphans.
+        // Act as an init process that reaps orphans, and run the program again as a child. If the child cannot be
+        // started, continue in this process.
         if let Ok(code) = supervise(&arguments) {
             return code.into();
         }

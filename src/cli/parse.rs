@@ -89,8 +89,8 @@ fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
     ))
 }
 
-/// Improves clap's usage `error`: removes the usage line, which would repeat all options, and suggests `--` where it is
-/// missing.
+/// Improves clap's usage `error`: removes the usage line, which would repeat all options, and replaces clap's advice
+/// about an unexpected word.
 fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[OsString]) -> Error {
     error.insert(ContextKind::Usage, ContextValue::None);
 
@@ -111,19 +111,10 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         Some(ContextValue::String(word)) => Some(word),
         _ => None,
     };
+
+    // Prefer the program's own tip. Otherwise a stray word is a mistyped subcommand, or a command that lacks its `--`.
     let own_tip = word.and_then(|word| P::tip(word, subcommand, arguments));
-
-    // Decide whether the unknown option is a typo of the "similar option" that clap suggests: it must be a prefix of
-    // the suggestion, or one edit away from it. Otherwise it may be an option of another program, for which clap's
-    // suggestion is mostly unrelated.
-    let is_typo = match (word, error.get(ContextKind::SuggestedArg)) {
-        (Some(word), Some(ContextValue::String(similar))) => {
-            similar.starts_with(word) || strsim::osa_distance(word, similar) == 1
-        }
-        _ => false,
-    };
-
-    let hides_similar = own_tip.is_some() || (subcommand == Some("run") && !is_typo);
+    let has_own_tip = own_tip.is_some();
     let tip = own_tip.or_else(|| match word {
         Some(word) if !word.starts_with(DASHES) && subcommand.is_none() => {
             Some(stray_word_tip(command, word))
@@ -131,16 +122,24 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => None,
     });
 
+    // Hide the "similar option" that clap suggests if the program has its own tip. After `run`, also hide it unless the
+    // word is a typo of it, because the word may be an option of another program.
+    let is_typo = match (word, error.get(ContextKind::SuggestedArg)) {
+        (Some(word), Some(ContextValue::String(similar))) => {
+            similar.starts_with(word) || strsim::osa_distance(word, similar) == 1
+        }
+        _ => false,
+    };
+    if has_own_tip || (subcommand == Some("run") && !is_typo) {
+        error.remove(ContextKind::SuggestedArg);
+    }
+
     // Replace or remove clap's own tip, which is to put `--` before the unknown word. Following that tip would make the
     // worker run a mistyped option as its command.
     let tip = tip.map_or(ContextValue::None, |text| {
         ContextValue::StyledStrs(vec![StyledStr::from(text)])
     });
     error.insert(ContextKind::Suggested, tip);
-
-    if hides_similar {
-        error.remove(ContextKind::SuggestedArg);
-    }
 
     error
 }

@@ -92,7 +92,7 @@ impl Writer {
         let route = connector.options.route.clone();
 
         let (wake, woken) = bounded(1);
-        let (report, closed) = bounded(1);
+        let (report_result, closed) = bounded(1);
         let thread_shared = Arc::clone(&shared);
         let queue = queue.clone();
         spawn("history", move || {
@@ -105,7 +105,7 @@ impl Writer {
             };
             let result = sink.run(&woken, on_refusal);
             drop(sink);
-            let _ = report.send(result);
+            let _ = report_result.send(result);
         })?;
 
         Ok(Self {
@@ -239,13 +239,16 @@ impl Sink {
             let refusal = fault.filter(|fault| !fault.is_transient() || fault.is_limit());
 
             if is_suspended || !keeps_connection {
+                // Disconnect until the next write.
                 self.connection = OptionalConnection::default();
             }
             // This wakes the caller of `resume_and_wait`, if there is one.
             drop(awaited_by);
 
-            let is_usual = keeps_connection && refusal.is_none();
-            interval = if is_usual { INTERVAL } else { SLOW_INTERVAL };
+            // Write less often if each write needs a new connection, or if the broker refuses the writes.
+            let slows_down = !keeps_connection || refusal.is_some();
+            interval = if slows_down { SLOW_INTERVAL } else { INTERVAL };
+
             if let Some(fault) = refusal {
                 if let Some(on_refusal) = on_refusal.take() {
                     on_refusal(&fault);
@@ -289,6 +292,7 @@ impl Sink {
                 .is_some_and(|connection| connection.is_alive());
             let connection = self.connection.get(&self.connector)?;
 
+            // `hide_latency` turns on pipelining if the broker is distant, and returns whether it is on.
             let declare = if connection.hide_latency() {
                 declare_stream_nowait
             } else {

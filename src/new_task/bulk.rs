@@ -61,6 +61,7 @@ fn send_list(
     let (mut parts, group_guard) = open(config, files, &when_interrupted, report)?;
 
     let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
+    // Make `--group` stop waiting for more lines, so that an incomplete group reaches the `--unsent` file too.
     drop(group_guard);
     let outcome = save_unsent(outcome, &mut parts, &signals);
 
@@ -80,6 +81,7 @@ fn send_list(
         elapsed: started.elapsed(),
     });
 
+    // Fail only after the summary: for an error in sending, in reading the list, or in writing to stdout.
     outcome?;
     parts.pending.check()?;
     let halt = parts.pending.is_halted().then_some(config.results.halt);

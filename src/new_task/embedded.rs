@@ -126,6 +126,7 @@ impl List {
         let config = &self.config;
         let size = self.input.size();
         let group_guard = self.input.group_guard();
+        // Put back the entries that were read ahead, so that they are sent first.
         let input = self.input.unread(self.read).filtered(filter);
         let chunks = input.read_in_background(Selection::default());
         let printer = Printer::open(&config.printer, report);
@@ -144,6 +145,7 @@ impl List {
 
         let outcome = send::open_history(&config.send, connector, &mut parts)
             .and_then(|()| send::publish(&config.send, &config.results, connector, &mut parts));
+        // Make `--group` stop waiting for more lines.
         drop(group_guard);
         parts.warn_about_input();
 

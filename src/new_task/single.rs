@@ -49,6 +49,7 @@ pub fn run(
         }
     }
 
+    // Fail if stdout could not be written.
     if let Err(fault) = report.result() {
         let text = format!("the task was sent and confirmed, but {fault}");
         return Err(Fault::new(fault.kind, text));

@@ -3,7 +3,7 @@
 use super::destination::Destination;
 use super::queue_type::QueueType;
 use super::request::{
-    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, refusal,
+    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, try_declare,
 };
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 use crate::amqp::QueueArguments;
@@ -65,14 +65,14 @@ fn ensure_dead_letter_queue(
         QueueType::Quorum => QueueType::Classic,
     };
 
-    for of_type in [queue_type, other_type] {
-        let what = match of_type {
-            QueueType::Classic if is_new => DeclareMode::Create(of_type.arguments()),
-            _ => DeclareMode::Declare(of_type.arguments()),
+    for tried_type in [queue_type, other_type] {
+        let mode = match tried_type {
+            QueueType::Classic if is_new => DeclareMode::Create(tried_type.arguments()),
+            _ => DeclareMode::Declare(tried_type.arguments()),
         };
-        let Some(refused) = refusal(request, name, what)? else {
+        let Some(refused) = try_declare(request, name, mode)? else {
             return Ok(KnownQueue {
-                is_newly_declared: is_new && of_type == QueueType::Quorum,
+                is_newly_declared: is_new && tried_type == QueueType::Quorum,
                 ..KnownQueue::unverified()
             });
         };

@@ -69,7 +69,7 @@ impl Index {
         let queue = self.object().name(work);
 
         // Declares the queue, and returns the broker's refusal if the queue has other arguments.
-        let mut conflict = |arguments: &QueueArguments| match connection
+        let mut try_declare = |arguments: &QueueArguments| match connection
             .channel()?
             .declare(&queue, arguments)
         {
@@ -79,7 +79,7 @@ impl Index {
         };
 
         let arguments = self.object().arguments(work);
-        let Some(fault) = conflict(&arguments)? else {
+        let Some(fault) = try_declare(&arguments)? else {
             return Ok(true);
         };
 
@@ -88,7 +88,7 @@ impl Index {
             mismatch(&fault).filter(|found| self == Self::Results && found.argument == "x-expires");
         match expiry.map(|found| found.current.parse()) {
             Some(Ok(expiry)) => {
-                Ok(conflict(&arguments.with_number("x-expires", expiry))?.is_none())
+                Ok(try_declare(&arguments.with_number("x-expires", expiry))?.is_none())
             }
             // With a long queue name, the broker's error text is cut off before the expiry's value, so assume a match.
             Some(Err(_)) => Ok(true),

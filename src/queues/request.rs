@@ -96,7 +96,7 @@ impl DeclareRequest {
 }
 
 /// Sends a declare request for `queue`. Returns the broker's refusal, or `None` if the request succeeded.
-pub(super) fn refusal(
+pub(super) fn try_declare(
     request: &mut Requester<'_>,
     queue: &str,
     what: DeclareMode,
@@ -110,7 +110,7 @@ pub(super) fn refusal(
 
 /// Whether the queue is missing.
 pub(super) fn is_new(request: &mut Requester<'_>, queue: &str) -> Result<bool, Stop> {
-    match refusal(request, queue, DeclareMode::Passive)? {
+    match try_declare(request, queue, DeclareMode::Passive)? {
         None => Ok(false),
         Some(fault) if reports_missing(&fault, queue) => Ok(true),
         Some(fault) => Err(Stop::Refused(fault)),

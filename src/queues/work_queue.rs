@@ -3,7 +3,7 @@
 use super::name::QueueName;
 use super::queue_type::QueueType;
 use super::request::{
-    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, refusal,
+    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, try_declare,
 };
 use crate::amqp::{BrokerVersion, Channel, Connection, QueueArguments};
 use crate::base::refusal::is_unexplained_mismatch;
@@ -69,13 +69,14 @@ impl WorkQueue {
             return Ok(KnownQueue::default());
         }
 
-        let what = match self.queue_type {
+        let mode = match self.queue_type {
             None | Some(QueueType::Classic) if is_new => DeclareMode::Create(self.arguments()),
             _ => DeclareMode::Declare(self.arguments()),
         };
 
-        let known = match refusal(request, name, what)? {
+        let known = match try_declare(request, name, mode)? {
             None => self.detect_type(request)?,
+            // The broker refused. If the reason is another type, and the user required none, adopt that type.
             Some(fault) => match self.other_type(&fault).as_deref() {
                 // With a long queue name, the broker's error text is cut off before the type, so try both types.
                 Some("") => match self.adopt(QueueType::Quorum.name(), request) {
@@ -105,7 +106,8 @@ impl WorkQueue {
 
         let classic = QueueType::Classic;
         let arguments = self.arguments().with_text("x-queue-type", classic.name());
-        let Some(fault) = refusal(request, self.name.as_str(), DeclareMode::Declare(arguments))?
+        let Some(fault) =
+            try_declare(request, self.name.as_str(), DeclareMode::Declare(arguments))?
         else {
             return Ok(KnownQueue::of(classic));
         };
@@ -146,7 +148,7 @@ impl WorkQueue {
 
         // Redeclaring with the actual type reveals whether the queue is durable.
         let arguments = self.arguments().with_text("x-queue-type", current);
-        let Some(fault) = refusal(request, name, DeclareMode::Declare(arguments))? else {
+        let Some(fault) = try_declare(request, name, DeclareMode::Declare(arguments))? else {
             return Ok(adopted);
         };
 

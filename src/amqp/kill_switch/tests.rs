@@ -42,13 +42,16 @@ fn later_calls_do_not_wake_the_thread() {
     let timeout = Duration::from_secs(30);
     let guard = kill_switch.guard(timeout);
     assert!(calls.try_recv().is_ok(), "the first call must wake it");
-    assert_eq!(kill_switch.check_deadlines(now), Some(now + CLOSE_TIMEOUT));
+    assert_eq!(
+        kill_switch.enforce_deadlines(now),
+        Some(now + CLOSE_TIMEOUT)
+    );
     drop(guard);
     drop(kill_switch.guard(CLOSE_TIMEOUT));
     let _guard = kill_switch.guard(timeout);
     assert!(calls.is_empty());
     // The first call's deadline passes without effect, and the last call's remains scheduled.
-    assert!(kill_switch.check_deadlines(now + timeout).is_some());
+    assert!(kill_switch.enforce_deadlines(now + timeout).is_some());
     assert!(!kill_switch.is_aborted());
 }
 
@@ -76,14 +79,14 @@ fn sending_gets_a_fixed_grace_period_after_cancellation() {
         let (kill_switch, _calls) = KillSwitch::new(connected().0);
         kill_switch.state().is_interrupted = is_interrupted_before;
         let _guard = kill_switch.guard_sending(MINUTE);
-        kill_switch.state().cancel(Instant::now());
-        kill_switch.check_deadlines(now + SEND_GRACE / 2);
+        kill_switch.state().on_interrupt(Instant::now());
+        kill_switch.enforce_deadlines(now + SEND_GRACE / 2);
         assert!(!kill_switch.is_aborted());
         kill_switch
             .wire
             .written
             .fetch_add(MIN_PROGRESS_BYTES, Ordering::Relaxed);
-        kill_switch.check_deadlines(now + MINUTE / 2);
+        kill_switch.enforce_deadlines(now + MINUTE / 2);
         assert!(kill_switch.is_aborted());
     }
 }
@@ -99,7 +102,10 @@ fn write_progress_extends_the_timeout_but_heartbeats_do_not() {
             .wire
             .written
             .fetch_add(30_000, Ordering::Relaxed);
-        assert_eq!(kill_switch.check_deadlines(now), Some(now + CLOSE_TIMEOUT));
+        assert_eq!(
+            kill_switch.enforce_deadlines(now),
+            Some(now + CLOSE_TIMEOUT)
+        );
         assert_eq!(kill_switch.state().calls[0].deadline, now + timeout);
         now += timeout;
     }
@@ -108,6 +114,6 @@ fn write_progress_extends_the_timeout_but_heartbeats_do_not() {
         .wire
         .written
         .fetch_add(30 * 8, Ordering::Relaxed);
-    kill_switch.check_deadlines(now);
+    kill_switch.enforce_deadlines(now);
     assert!(kill_switch.is_aborted());
 }

@@ -173,15 +173,18 @@ impl EarlyReplies {
                 // amiquip already has a locally generated copy of this reply, so drop the frame.
                 self.answered.remove(position);
             } else if self.muted.contains(&frame.channel) {
+                // amiquip takes this channel's consumer as cancelled already, so pass on only the channel's closing.
                 if frame.is(CHANNEL_CLOSE) || frame.is(CHANNEL_CLOSE_OK) {
                     self.ready.extend(complete);
                 }
             } else if self.is_pending && frame.channel == CHANNEL && self.held.len() < HELD_MAX {
+                // The channel was opened early, and amiquip does not know it yet.
                 self.held.extend(complete);
             } else {
                 self.ready.extend(complete);
             }
 
+            // A channel that the broker has closed gets no further replies.
             if frame.is(CHANNEL_CLOSE) {
                 self.answered
                     .retain(|(channel, _)| *channel != frame.channel);

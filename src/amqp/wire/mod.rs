@@ -126,6 +126,7 @@ impl GuardedStream {
             socket,
             inbound: FrameScanner::default(),
             outbound,
+            // When amiquip writes the protocol header itself, send only the part that is still unsent.
             replacement: Some(Replacement {
                 bytes: unsent.into(),
                 original_len: PROTOCOL_HEADER.len(),
@@ -230,6 +231,8 @@ impl Write for GuardedStream {
         replies.is_pipelined |=
             wants_pipelining && (replies.is_pending || self.inbound.is_between_frames());
 
+        // A replacement that is left from the previous call must be finished first. amiquip is then repeating that
+        // write.
         if self.replacement.is_none() {
             match self.outbound.next(buffer, self.inbound.frame_max()) {
                 Outgoing::Pass(len) => {

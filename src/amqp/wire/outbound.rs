@@ -80,6 +80,7 @@ impl Outbound {
     /// replaced. No inserted frame is larger than `frame_max`.
     pub(super) fn next(&mut self, bytes: &[u8], frame_max: u32) -> Outgoing {
         let max_len = bytes.len().min(LOOK_AHEAD);
+        // Skip the rest of a frame that the last write began, and then look for the first frame to replace.
         let mut offset = self.frame_remaining;
         let mut incomplete = self.incomplete;
 
@@ -89,10 +90,10 @@ impl Outbound {
             };
 
             let early_reply = self.early_replies.reply_to(frame);
-            let is_special =
+            let needs_own_write =
                 frame.is(CHANNEL_OPEN) || frame.is(CHANNEL_CLOSE_OK) || early_reply.is_some();
-            if offset > 0 && is_special {
-                // This frame may be replaced, so it must start a write of its own.
+            if offset > 0 && needs_own_write {
+                // This frame may be replaced, so write only the frames before it for now.
                 return Outgoing::Pass(offset);
             }
 
@@ -117,6 +118,7 @@ impl Outbound {
                 }
                 _ if frame.is(START_OK) => start_ok::rewrite(frame, &self.connection_name),
                 _ => early_reply.map(|reply| {
+                    // Give amiquip its reply at once. The request itself is sent unchanged.
                     self.early_replies.answer(frame.channel, reply);
                     bytes[..end].to_vec()
                 }),
@@ -162,7 +164,7 @@ fn incomplete_after(
         channel: frame.channel,
         missing,
     };
-    let with_body = |size: u64| match size {
+    let lacking_body = |size: u64| match size {
         0 => None,
         _ => Some(lacking(Missing::Body(size))),
     };
@@ -174,7 +176,7 @@ fn incomplete_after(
         }
         (CONTENT_HEADER, _) => {
             let size = frame.payload.get(BODY_SIZE)?.try_into().ok()?;
-            with_body(u64::from_be_bytes(size))
+            lacking_body(u64::from_be_bytes(size))
         }
         (
             BODY,
@@ -182,7 +184,7 @@ fn incomplete_after(
                 missing: Missing::Body(size),
                 ..
             }),
-        ) => with_body(size.saturating_sub((frame.len - HEADER_LEN - 1) as u64)),
+        ) => lacking_body(size.saturating_sub((frame.len - HEADER_LEN - 1) as u64)),
         _ => incomplete,
     }
 }

@@ -89,7 +89,9 @@ pub fn read_from(
 ) -> Result<(), Fault> {
     let channel = connection.channel()?;
     let end = end_offset(connection, &channel, name)?;
-    if end.is_none() || end < start {
+    let is_empty = end.is_none();
+    let starts_after_end = start > end;
+    if is_empty || starts_after_end {
         return Ok(());
     }
 
@@ -118,25 +120,25 @@ pub fn find_latest(
     is_wanted: impl Fn(&[u8]) -> bool,
 ) -> Result<Option<u64>, Fault> {
     let channel = connection.channel()?;
-    // Search backwards in growing windows. The offsets below `unread` have not been searched yet.
-    let mut unread = end_offset(connection, &channel, name)?.map_or(0, |end| end + 1);
+    // Search backwards in growing windows. The offsets below `searched_from` have not been searched yet.
+    let mut searched_from = end_offset(connection, &channel, name)?.map_or(0, |end| end + 1);
 
     let mut window = FIRST_WINDOW;
     let mut found = None;
-    while unread > 0 && found.is_none() {
-        let start = unread.saturating_sub(window);
+    while searched_from > 0 && found.is_none() {
+        let start = searched_from.saturating_sub(window);
         read_from(connection, name, Some(start), |offset, message| {
-            if offset < unread && is_wanted(message) {
+            if offset < searched_from && is_wanted(message) {
                 found = Some(offset);
             }
-            if offset + 1 < unread {
+            if offset + 1 < searched_from {
                 ControlFlow::Continue(())
             } else {
                 ControlFlow::Break(())
             }
         })?;
 
-        unread = start;
+        searched_from = start;
         window = window.saturating_mul(WINDOW_GROWTH);
     }
 

@@ -103,6 +103,8 @@ impl StreamRecord {
     /// has a later protocol version, or is a JSON record that did not come through the stream's own
     /// exchange.
     pub(super) fn decode(delivery: &Delivery, stream: &str) -> Option<Self> {
+        // The batch header selects the format. It is absent for a list of task IDs, `JSON_MARKER` for a JSON body, and
+        // otherwise the ID of a cancelled batch.
         let change = match delivery.properties.header(BATCH_HEADER).as_deref() {
             None => {
                 let text = String::from_utf8_lossy(&delivery.body);

@@ -48,8 +48,10 @@ fn try_append(
     let name = Auxiliary::Stream.name(work);
     let is_new = inspect(connection, &name)?.is_none();
     declare_stream(connection, Auxiliary::Stream, work)?;
+    // Set the flag from which workers learn that the stream exists.
     flag::announce(connection, work)?;
 
+    // Workers accept a privileged change only through the stream's own exchange, which has the stream's name.
     let mut exchange = "";
     if change.is_privileged() {
         connection.channel()?.bind(&name, &name)?;
@@ -65,7 +67,9 @@ fn try_append(
         change,
     };
     for (properties, body) in record.encode() {
-        if !connection.publish_through(exchange, &name, properties, &body, CONFIRM_TIMEOUT)? {
+        let is_routed =
+            connection.publish_through(exchange, &name, properties, &body, CONFIRM_TIMEOUT)?;
+        if !is_routed {
             let text = format!("the stream `{work}.cancelled` was deleted");
             return Err(Fault::new(Kind::Lost, text));
         }

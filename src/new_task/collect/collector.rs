@@ -144,10 +144,10 @@ impl<'a, 'r> Collector<'a, 'r> {
         let mut prefetch = PREFETCH;
         let mut consuming = self.consume(connection, &channel, prefetch)?;
         let mut delivered = 0;
-        let mut last_read = Instant::now();
+        let mut journal_read_at = Instant::now();
         // Whether all results had been collected when the journal (the broker's record of collected results) was last
         // read. If so, the loop exits after one more check for deliveries that were still in transit.
-        let mut is_finished = false;
+        let mut is_last_pass = false;
 
         loop {
             // Receive results. Block only if nothing awaits recording or acknowledgement, and more results are due.
@@ -156,7 +156,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             let limit = if is_idle { TICK } else { Duration::ZERO };
             match consuming.wait(&connector.options.when_interrupted, limit) {
                 ConsumerEvent::Delivery(delivery) => {
-                    is_finished = false;
+                    is_last_pass = false;
                     delivered += 1;
                     self.receive(delivery)?;
                     // Keep receiving until `PREFETCH` results await acknowledgement, so that many results can be
@@ -184,7 +184,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             if is_interrupted(&connector.options.when_interrupted) {
                 return Err(Fault::new(Kind::Interrupted, "interrupted"));
             }
-            if is_finished {
+            if is_last_pass {
                 break;
             }
             // Fail if `--wait-timeout` has expired.
@@ -194,9 +194,9 @@ impl<'a, 'r> Collector<'a, 'r> {
                 self.reporter.draw_collecting(self.state.progress());
             }
 
-            if is_complete || last_read + JOURNAL_POLL_INTERVAL <= now {
-                let is_drained = self.refresh(connection, &mut last_read)?;
-                is_finished = is_drained && self.state.is_complete() && self.is_settled();
+            if is_complete || journal_read_at + JOURNAL_POLL_INTERVAL <= now {
+                let is_drained = self.catch_up_with_journal(connection, &mut journal_read_at)?;
+                is_last_pass = is_drained && self.state.is_complete() && self.is_settled();
                 self.check_for_stall(connection, connector, now);
             }
 
@@ -219,15 +219,15 @@ impl<'a, 'r> Collector<'a, 'r> {
         Ok(())
     }
 
-    /// Rereads the journal, sets `last_read`, and catches up with what other collectors have done. Returns whether the
-    /// results queue has no message left to deliver.
-    fn refresh(
+    /// Rereads the journal, sets `journal_read_at`, and catches up with what other collectors have done. Returns
+    /// whether the results queue has no message left to deliver.
+    fn catch_up_with_journal(
         &mut self,
         connection: &mut Connection,
-        last_read: &mut Instant,
+        journal_read_at: &mut Instant,
     ) -> Result<bool, Fault> {
         let (ready, state) = journal::read(connection, &self.config.queue)?;
-        *last_read = Instant::now();
+        *journal_read_at = Instant::now();
 
         self.state.merge(&state);
         self.drop_collected();
@@ -319,7 +319,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         result.body.get_or_insert_default();
 
         let is_done = result.is_success();
-        if self.state.has(key, is_done) {
+        let is_already_collected = self.state.has(key, is_done);
+        if is_already_collected {
             self.printer.discard(token);
             return Ok(());
         }
@@ -327,6 +328,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             // This task failed earlier and has now succeeded, so its failure is dropped if not yet printed.
             self.printer.discard_held(key);
         } else if self.printer.merge_duplicate(key, token) {
+            // The same result is already held back for `--keep-order`.
             return Ok(());
         }
 

@@ -115,7 +115,8 @@ impl<R: Read> LineReader<R> {
         Ok(skipped as u64)
     }
 
-    /// Removes a line's byte order mark and carriage return. Returns the body and its terminator.
+    /// Removes a line's byte order mark and carriage return, and adds any warnings about the line to `chunk`. Returns
+    /// the body and its terminator.
     fn clean(
         &mut self,
         chunk: &mut Chunk,

@@ -275,6 +275,7 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
         ListSource::Csv { path, options } => {
             let file = open_list_file(path)?;
             let size = if file.metadata()?.is_file() {
+                // Check the whole file before any task is sent, which also yields its size.
                 csv::validate(&file, options)?
             } else {
                 0

@@ -239,14 +239,18 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
 
     // Limit the first line to the length of a job log's header, because another kind of file may
     // have lines of any length.
-    let most = (BOM.len() + HEADER.len() + 1) as u64;
-    input.by_ref().take(most).read_until(b'\n', &mut line)?;
+    let max_header_len = (BOM.len() + HEADER.len() + 1) as u64;
+    input
+        .by_ref()
+        .take(max_header_len)
+        .read_until(b'\n', &mut line)?;
     let text = strip_bom(&line).map_err(invalid_log)?;
     let has_header =
         text.trim_ascii_end() == HEADER.trim_ascii_end().as_bytes() && line.ends_with(b"\n");
     if !has_header {
         let is_empty = text.trim_ascii().is_empty() && input.fill_buf()?.is_empty();
         let is_partial_header = HEADER.as_bytes().starts_with(&line);
+        // A log that ends before its header is complete, as after a crash, counts as new.
         if is_empty || is_partial_header {
             return Ok((logged, end));
         }
@@ -265,6 +269,7 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
         }
 
         let Some((b'\n', text)) = line.split_last() else {
+            // The log has ended, perhaps with an incomplete line.
             break;
         };
         if text.trim_ascii().is_empty() {

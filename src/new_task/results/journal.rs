@@ -136,9 +136,10 @@ fn declare_queues(
     let must_exist = work.is_some_and(|work| work.declare == Declare::No);
     if let Some(work) = work {
         if !must_exist && inspect(connection, work.name.as_str())?.is_none() {
+            // Any existing results belong to an earlier job. If there are none, the loop below corrects `found`.
             found = Found::Leftovers;
-            let (_, made) = work.open(connection)?;
-            has_new_quorum_queue = made.queue_type != Some(QueueType::Classic);
+            let (_, known) = work.open(connection)?;
+            has_new_quorum_queue = known.queue_type != Some(QueueType::Classic);
         }
     }
 

@@ -62,6 +62,7 @@ pub fn close_history(parts: &mut Components<'_>, fault: Option<&Fault>) {
     }
 }
 
+/// Does the work of [`run`], except for opening and closing the history.
 pub fn publish(
     config: &SendConfig,
     results: &ResultsConfig,
@@ -99,6 +100,7 @@ pub fn publish(
             leave_for_collect(config, &awaited, queue, connector, parts);
             Ok(())
         }
+        // The results are stored (`--results`), so record that this sender adds no further tasks.
         Some(queue) => journal::close_run(&connector, queue, &awaited.closing_update()),
     };
 
@@ -148,6 +150,8 @@ fn prepare_results(
             Ok(awaited)
         }
         ResultMode::Wait if work.declare == Declare::Yes => {
+            // Use a temporary queue. If its name would be too long, the results come by direct reply-to instead, as
+            // they do with `--no-declare`.
             let queue = results.queue(work, &ResultsName::unique());
             Ok(AwaitedResults::new(queue.ok()))
         }
@@ -220,6 +224,8 @@ fn explain_unfinished(
 }
 
 fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connector) -> Config {
+    // How long to keep a channel on which the broker nacks messages. Replacing the channel loses the results that come
+    // by direct reply-to, which matters only with `--wait`.
     let keep_channel = match (results.waits(), connector.endpoints.len()) {
         (false, _) => Duration::ZERO,
         // With a single broker, never replace the publishing channel because of nacks. A new channel helps only after a

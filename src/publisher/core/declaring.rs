@@ -70,7 +70,7 @@ impl<P: Content> Core<P> {
     /// Takes the next step in declaring the queue of the destination `self.routes[index]`, which can need several
     /// requests to the broker. Each call reruns the whole declaring procedure against the stored replies. The first
     /// request that has no reply yet is queued for sending.
-    pub(super) fn ensure(&mut self, index: usize, now: Instant) {
+    pub(super) fn advance_declaration(&mut self, index: usize, now: Instant) {
         let care = self.care;
         let config = &self.config;
         let route = &mut self.routes[index];
@@ -106,9 +106,10 @@ impl<P: Content> Core<P> {
         };
 
         self.routes[index].replies.push(reply);
-        self.ensure(index, now);
+        self.advance_declaration(index, now);
     }
 
+    /// Lets messages be published to `self.routes[index]`, whose queue is now known to exist.
     fn on_declared(&mut self, index: usize, known: &KnownQueue, now: Instant) {
         let route = &mut self.routes[index];
         route.replies.clear();
@@ -121,6 +122,7 @@ impl<P: Content> Core<P> {
         for dependent in self.dependents(index) {
             let route = &mut self.routes[dependent];
             if route.is_undeclared() {
+                // Clear the failure of the earlier attempt to declare the queue, as a confirm would.
                 route.throttle.on_confirm();
             }
             if known.is_newly_declared {
@@ -192,6 +194,7 @@ impl<P: Content> Core<P> {
             // The error says that the work queue is missing, so declare it again. A request for any queue can get this
             // error, because the connection's first channel also checks that the work queue exists.
             self.routes[WORK_ROUTE].state = QueueState::Unknown;
+            // The stored error stands in for the reply to the passive declare, which saves that request.
             self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
         } else if is_mismatch && self.routes.lengthen_delay(index, config) {
             // The delay queue exists with other arguments, so `lengthen_delay` has switched to a queue with a slightly

@@ -89,6 +89,7 @@ impl<P: Content> Core<P> {
             payload,
         };
 
+        // No client can receive a result for an unreachable `reply_to` address, so the result counts as confirmed.
         if self.limits.is_unreachable(&entry.to) {
             return self.confirm(entry);
         }
@@ -224,6 +225,7 @@ impl<P: Content> Core<P> {
         if self.in_flight.is_empty() {
             self.connection.reset_unwritten();
         }
+        // The stall timer measures the wait of the oldest unconfirmed message, which may now be another message.
         if self.in_flight.first_tag() > first_tag_before {
             self.connection.restart_stall_timer(now);
         }
@@ -307,6 +309,7 @@ impl<P: Content> Core<P> {
                 };
             }
 
+            // A results queue gets no backoff: its next declaration shows whether the results are still wanted.
             if !is_result {
                 let reason = reason.to_owned();
                 route.throttle.on_refusal(Refusal::Unroutable(reason), now);

@@ -40,7 +40,7 @@ impl<P: Content> Core<P> {
         }
 
         while let Some(index) = self.next_to_declare(now) {
-            self.ensure(index, now);
+            self.advance_declaration(index, now);
             if let Some(action) = self.outbox.pop_front() {
                 return action;
             }

@@ -48,10 +48,10 @@ impl<P: Content> Core<P> {
         let is_size_error = self.limits.record_body_limit(fault);
         // The cause may be a queue declaration that was sent on this channel without waiting for the reply.
         let is_unproven = |route: &Route<P>| route.state == QueueState::Found;
-        let is_declaration = !is_size_error && self.routes.list.iter().any(is_unproven);
+        let blames_declaration = !is_size_error && self.routes.list.iter().any(is_unproven);
         // Whether the unconfirmed messages certainly did not reach their queues. That is known in two cases: they were
         // published after a failed declaration, or there is only one message and it made the broker close the channel.
-        let is_discarded = is_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
+        let is_discarded = blames_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
 
         let sent = if is_discarded {
             Sent::No
@@ -61,7 +61,7 @@ impl<P: Content> Core<P> {
         let entries = self.take_in_flight(sent);
 
         let is_too_large = |entry: &Entry<P>| self.limits.violation(&entry.payload).is_some();
-        if is_declaration {
+        if blames_declaration {
             self.routes.requeue(entries);
             self.reset_found_queues(fault);
         } else if is_size_error && entries.iter().any(is_too_large) {
@@ -69,7 +69,7 @@ impl<P: Content> Core<P> {
             self.refuse_too_large();
             self.clear_suspects();
         } else {
-            self.find_cause(entries, is_isolated, fault, now);
+            self.requeue_or_refuse(entries, is_isolated, fault, now);
         }
     }
 
@@ -100,42 +100,49 @@ impl<P: Content> Core<P> {
     /// Treats the connection as lost, and queues its unconfirmed messages to be published again on the next connection.
     /// Gives up if a timeout has expired.
     pub(super) fn abandon_connection(&mut self, fault: Fault, now: Instant) {
-        let failing_for = self.connection.on_lost(now);
+        let outage = self.connection.on_lost(now);
         self.limits.on_connection_lost();
         self.disconnected_since = Some(now);
 
-        // Whether the lost connection counts as evidence against one particular message, which must be the only
-        // unconfirmed message. Connections close for many reasons, so if `fault` could get that message refused, the
-        // message must also have been published alone on purpose, to test it.
-        let is_isolated = self.in_flight.len() == 1
-            && (self.is_suspect_in_flight() || blame(&fault) == Blame::Unrelated);
+        // A message can make the broker close the connection, but so can much else. The loss therefore counts against
+        // the only unconfirmed message in just two cases: the message was published alone to test it, or the fault
+        // blames no message, and so can delay the message but never get it refused.
+        let is_only_message = self.in_flight.len() == 1;
+        let was_under_test = self.is_suspect_in_flight();
+        let blames_no_message = blame(&fault) == Blame::Unrelated;
+        let is_isolated = is_only_message && (was_under_test || blames_no_message);
+
         let entries = self.take_in_flight(Sent::Perhaps);
         let republished = entries.len();
 
         for route in &mut self.routes.list {
             route.on_connection_lost();
         }
-        self.find_cause(entries, is_isolated, &fault, now);
+        self.requeue_or_refuse(entries, is_isolated, &fault, now);
         self.notify(Notice::Lost {
             fault: fault.clone(),
             republished,
         });
 
+        // The outage is zero at its first loss, so even a `retry_for` of zero allows one reconnect.
         let retry_for = self.config.retry_for;
         let is_retry_time_over =
-            retry_for.is_some_and(|limit| failing_for > limit.max(Duration::from_millis(1)));
+            retry_for.is_some_and(|limit| outage > limit.max(Duration::from_millis(1)));
+        // A message awaits its confirm if it was in flight, or if it is waiting because its queue refuses messages.
         let awaits_confirm = republished > 0 || self.is_refused();
+        let is_confirm_overdue = self.confirm_deadline().is_some_and(|at| at <= now);
+
         if is_retry_time_over {
             self.outbox.push_back(PublisherAction::GiveUp(fault));
-        } else if awaits_confirm && self.confirm_deadline().is_some_and(|at| at <= now) {
-            self.give_up(now);
+        } else if awaits_confirm && is_confirm_overdue {
+            self.give_up_on_confirms(now);
         }
     }
 
     /// Requeues `entries`, the messages that were unconfirmed when `fault` closed the channel or connection. If one of
     /// them may have caused the fault, they are published again one at a time to find it. A message that proves to be
     /// the cause is refused instead. `is_isolated` is whether the close can be attributed to a single message.
-    fn find_cause(
+    fn requeue_or_refuse(
         &mut self,
         mut entries: Vec<Entry<P>>,
         is_isolated: bool,
@@ -150,6 +157,7 @@ impl<P: Content> Core<P> {
         }
 
         if !is_isolated || entries.len() != 1 {
+            // The cause is unknown, so requeue the messages as suspects, which are published one at a time.
             return self.routes.suspect(entries);
         }
         let Some(mut entry) = entries.pop() else {

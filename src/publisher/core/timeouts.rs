@@ -49,7 +49,7 @@ impl<P: Content> Core<P> {
         if grace_end <= now {
             self.grace_until = None;
             if self.confirm_deadline().is_some_and(|at| at <= now) {
-                self.give_up(now);
+                self.give_up_on_confirms(now);
             } else {
                 self.reconnect_stalled(now);
             }
@@ -189,7 +189,7 @@ impl<P: Content> Core<P> {
     }
 
     /// Queues a `GiveUp` action, with an error that says that the broker has not confirmed any message in time.
-    pub(super) fn give_up(&mut self, now: Instant) {
+    pub(super) fn give_up_on_confirms(&mut self, now: Instant) {
         let Some(timeout) = self.effective_confirm_timeout() else {
             return;
         };

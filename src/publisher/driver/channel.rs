@@ -42,12 +42,12 @@ impl<C: Client> Driver<'_, C> {
         let is_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
         if is_usable {
             let is_failing = exit.is_err() || drained.is_err();
-            let before = connection.written();
+            let written_before = connection.written();
             let has_acked = matches!(self.ack_results(channel, None), Ok(true));
             if has_acked && is_failing {
                 // The connection will be dropped without a close handshake, so wait until the acknowledgements have
                 // been written.
-                await_write(connection, before);
+                await_write(connection, written_before);
             }
         }
 
@@ -57,8 +57,9 @@ impl<C: Client> Driver<'_, C> {
         }
         drained?;
 
+        // Returning drops the consumer, which cancels it and would wait for an unresponsive broker.
         if consumer.is_some() {
-            prepare_to_cancel(&mut exit, &mut confirms, connection);
+            explain_exit_and_abort_if_dead(&mut exit, &mut confirms, connection);
         }
 
         if matches!(exit, Ok(Exit::Done)) {
@@ -154,7 +155,7 @@ impl<C: Client> Driver<'_, C> {
         let inbox = self.client.inbox().unwrap_or(&nothing);
 
         match confirms.wait(inbox, self.when_interrupted(), now + timeout) {
-            ConfirmsEvent::Event(news) => self.handle_news(news),
+            ConfirmsEvent::Event(event) => self.handle_publish_event(event),
             ConfirmsEvent::Reply(delivery) => self.handle_result(delivery)?,
             // The broker cancelled the consumer of results without giving a reason. Switch to a new channel and consume
             // again. If the cause persists, such as a deleted queue, that attempt reports it.
@@ -176,10 +177,10 @@ impl<C: Client> Driver<'_, C> {
 
     fn drain_events(&mut self, confirms: &mut Confirms<'_>) -> Result<(), Fault> {
         for _ in 0..MAX_EVENTS_PER_TURN {
-            let Some(news) = confirms.try_event() else {
+            let Some(event) = confirms.try_event() else {
                 break;
             };
-            self.handle_news(news);
+            self.handle_publish_event(event);
         }
 
         for _ in 0..MAX_EVENTS_PER_TURN {
@@ -191,14 +192,14 @@ impl<C: Client> Driver<'_, C> {
         Ok(())
     }
 
-    fn handle_news(&mut self, notice: PublishEvent) {
-        self.core.handle(Input::Event(notice), Instant::now());
+    fn handle_publish_event(&mut self, event: PublishEvent) {
+        self.core.handle(Input::Event(event), Instant::now());
     }
 }
 
 /// Prepares for cancelling the consumer of results, after the channel's loop has ended with `exit`. Puts the reason why
 /// the consumer ended into `exit` if that has no reply from the broker, and aborts a connection that may be dead.
-fn prepare_to_cancel(
+fn explain_exit_and_abort_if_dead(
     exit: &mut Result<Exit, Fault>,
     confirms: &mut Confirms<'_>,
     connection: &mut Connection,

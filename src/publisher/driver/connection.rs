@@ -17,6 +17,7 @@ impl<C: Client> Driver<'_, C> {
     /// Returns the new connection, or `None` if the client finishes first.
     pub(super) fn await_connection(&mut self) -> Result<Option<Connection>, Fault> {
         let no_attempt = never();
+        // The progress reports of the thread that is connecting, if there is one.
         let mut connecting = None;
 
         loop {
@@ -33,6 +34,8 @@ impl<C: Client> Driver<'_, C> {
                     pause,
                     expected_queue,
                 } => {
+                    // Checking the work queue while connecting saves a round trip. But that check yields no counts,
+                    // and the first publish does not wait for it, which gets the connection blocked during an alarm.
                     let mut connector = self.connector.clone();
                     let checks_on_connect = !self.has_seen_alarm && !self.client.wants_counts();
                     connector.options.expected_queue = if checks_on_connect {
@@ -110,30 +113,30 @@ impl<C: Client> Driver<'_, C> {
 
     /// Publishes on `connection`, on one channel after another. Returns why the connection is no longer used.
     pub(super) fn run_connection(&mut self, connection: &mut Connection) -> Result<Exit, Fault> {
-        // Whether the next channel replaces the previous one, in which case it is opened at once.
-        let mut needs_channel = false;
+        let mut is_replacing_channel = false;
         loop {
             if self.is_interrupted() {
                 return Err(interrupted("interrupted"));
             }
 
-            if !needs_channel {
-                if let Some(exit) = self.without_channel(connection)? {
+            // A replacement channel is opened at once. For any other channel, the state machine chooses the time.
+            if !is_replacing_channel {
+                if let Some(exit) = self.run_until_channel_is_wanted(connection)? {
                     return Ok(exit);
                 }
             }
-            needs_channel = false;
+            is_replacing_channel = false;
 
             let channel = match connection.channel() {
                 Ok(channel) => channel,
-                Err(fault) => match self.channel_failed(connection, fault) {
+                Err(fault) => match self.report_channel_failure(connection, fault) {
                     Some(exit) => return Ok(exit),
                     None => continue,
                 },
             };
 
             let exit = self.run_channel(connection, &channel)?;
-            let fault = match exit {
+            match exit {
                 Exit::Done => {
                     // Everything is confirmed, so a failed close is harmless. Without the close,
                     // RabbitMQ logs a warning for each run. Closing the connection first saves the
@@ -142,29 +145,30 @@ impl<C: Client> Driver<'_, C> {
                     drop(channel);
                     return Ok(Exit::Done);
                 }
-                Exit::Broken(fault) => Some(with_close_reason(fault, channel)),
-                Exit::Replaced => {
-                    needs_channel = true;
-                    None
-                }
                 Exit::Abandoned | Exit::Blocked(_) => {
                     connection.abort();
                     return Ok(exit);
                 }
-            };
+                Exit::Replaced => {
+                    notify_results(self.client, ResultEvent::ChannelClosed)?;
+                    is_replacing_channel = true;
+                }
+                Exit::Broken(fault) => {
+                    let fault = with_close_reason(fault, channel);
+                    notify_results(self.client, ResultEvent::ChannelClosed)?;
 
-            notify_results(self.client, ResultEvent::ChannelClosed)?;
-            let Some(fault) = fault else {
-                continue;
-            };
+                    let needs_declaration = fault.kind == Kind::Queue;
+                    if let Some(exit) = self.report_channel_failure(connection, fault) {
+                        return Ok(exit);
+                    }
 
-            let needs_declaration = fault.kind == Kind::Queue;
-            if let Some(exit) = self.channel_failed(connection, fault) {
-                return Ok(exit);
-            }
-            if needs_declaration {
-                if let Some(exit) = self.reserve_channel(connection) {
-                    return Ok(exit);
+                    // A queue is missing or has other arguments. Open the channel for declaring it now, to find out
+                    // whether the broker has blocked this connection.
+                    if needs_declaration {
+                        if let Some(exit) = self.open_spare_channel(connection) {
+                            return Ok(exit);
+                        }
+                    }
                 }
             }
         }
@@ -176,7 +180,7 @@ impl<C: Client> Driver<'_, C> {
     /// Opening fails if the broker has blocked the connection. That can happen before the queue is declared, because
     /// the first message is published without waiting for the queue's check, and any publish during a resource alarm
     /// (low memory or disk) causes a block. A new connection is not blocked, and can declare the queue.
-    fn reserve_channel(&self, connection: &mut Connection) -> Option<Exit> {
+    fn open_spare_channel(&self, connection: &mut Connection) -> Option<Exit> {
         if self.core.is_blocked() {
             let text = "the broker has blocked the connection";
             return Some(Exit::Blocked(Fault::new(Kind::Lost, text)));
@@ -192,8 +196,9 @@ impl<C: Client> Driver<'_, C> {
         }
     }
 
-    /// Handles a channel that closed or failed to open. Returns `None` if the connection survives.
-    fn channel_failed(&mut self, connection: &Connection, fault: Fault) -> Option<Exit> {
+    /// Reports a channel that closed or failed to open to the state machine, unless a lost connection explains it.
+    /// Returns `None` if the connection survives.
+    fn report_channel_failure(&mut self, connection: &Connection, fault: Fault) -> Option<Exit> {
         let is_alive = connection.is_alive();
         // If the broker gave a reason for closing the channel, report it even if the connection closed right
         // afterwards.
@@ -212,7 +217,10 @@ impl<C: Client> Driver<'_, C> {
 
     /// Runs the event loop while the connection has no publishing channel. Returns `None` when it is time to open a
     /// channel, and otherwise why the connection has ended.
-    fn without_channel(&mut self, connection: &mut Connection) -> Result<Option<Exit>, Fault> {
+    fn run_until_channel_is_wanted(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<Option<Exit>, Fault> {
         loop {
             let now = Instant::now();
             let until = match self.next(Some(&mut *connection), None, now)? {

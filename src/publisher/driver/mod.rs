@@ -124,6 +124,7 @@ impl<'a, C: Client> Driver<'a, C> {
         flushed
     }
 
+    /// Publishes on one connection after another, until the client has finished or an error occurs.
     fn run_connections(&mut self) -> Result<(), Fault> {
         while let Some(mut connection) = self.await_connection()? {
             let exit = self.run_connection(&mut connection)?;
@@ -141,6 +142,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     self.core
                         .handle(Input::ConnectionLost(fault), Instant::now());
                 }
+                // The state machine gave up an abandoned connection itself, so it needs no report of the loss.
                 Exit::Abandoned | Exit::Replaced => connection.abort(),
             }
 
@@ -152,11 +154,11 @@ impl<'a, C: Client> Driver<'a, C> {
     }
 
     /// Carries out the state machine's actions, such as publishing, until there is an action that the calling loop must
-    /// handle, such as connecting or waiting. `open` is the publishing channel, if there is one.
+    /// handle, such as connecting or waiting. `channel` is the publishing channel, if there is one.
     fn next(
         &mut self,
         mut connection: Option<&mut Connection>,
-        open: Option<&Channel>,
+        channel: Option<&Channel>,
         now: Instant,
     ) -> Result<NextStep, Fault> {
         if let Some(connection) = &mut connection {
@@ -166,8 +168,9 @@ impl<'a, C: Client> Driver<'a, C> {
         }
 
         let mut burst = None;
-        let mut count = 0;
+        let mut published_count = 0;
         loop {
+            // Let the client hand over as many new messages as there is room for.
             self.client.feed(&mut self.core, now);
             match self.core.poll(now) {
                 PublisherAction::Publish {
@@ -175,7 +178,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     number,
                     payload,
                 } => {
-                    let Some(channel) = open else {
+                    let Some(channel) = channel else {
                         let text = "there is no channel to publish on";
                         return Ok(NextStep::Failed(Fault::new(Kind::Lost, text)));
                     };
@@ -189,8 +192,8 @@ impl<'a, C: Client> Driver<'a, C> {
                         return Ok(NextStep::Failed(fault));
                     }
 
-                    count += 1;
-                    if count == MAX_BURST {
+                    published_count += 1;
+                    if published_count == MAX_BURST {
                         return Ok(NextStep::Again);
                     }
                 }
@@ -230,7 +233,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     return Ok(NextStep::Again);
                 }
                 PublisherAction::Declare { queue, arguments } => {
-                    if let Some(channel) = open {
+                    if let Some(channel) = channel {
                         if let Err(fault) = channel.declare_nowait(&queue, &arguments) {
                             return Ok(NextStep::Failed(fault));
                         }

@@ -92,10 +92,11 @@ impl<C: Client> Driver<'_, C> {
         }
     }
 
-    /// Decides how to continue after the results queue could not be declared or consumed.
+    /// Decides how to continue after the results queue could not be declared or consumed. With `Exit::Replaced`, a new
+    /// channel tries again, using the source of results that the client then names.
     fn consumer_failed(&mut self, queue: &ResultsQueue, fault: Fault) -> Result<Exit, Fault> {
         if fault.limit() == Some(Limit::Queues) {
-            if !self.make_room() {
+            if !self.delete_optional_queue() {
                 notify_results(self.client, ResultEvent::QueueRefused(fault))?;
             }
             return Ok(Exit::Replaced);
@@ -123,7 +124,7 @@ impl<C: Client> Driver<'_, C> {
 
     /// Deletes an auxiliary queue that is not essential, so that the broker's limit on queues may allow another attempt.
     /// Returns whether a queue was deleted.
-    fn make_room(&mut self) -> bool {
+    fn delete_optional_queue(&mut self) -> bool {
         let writer = self.index();
         let mut warn = |text: String| self.warn_unindexed(&text);
 

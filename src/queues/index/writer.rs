@@ -245,6 +245,7 @@ fn append_with(
 ) -> Result<Lifetime, Fault> {
     let queue = index.object().name(work);
     let arguments = index.object().arguments(work);
+    // The error to return if neither publish finds the queue.
     let mut failure = Fault::new(Kind::Queue, "it was deleted");
 
     // Try twice, because `new_task --collect` may delete the index between the declare and the publish.
@@ -255,12 +256,15 @@ fn append_with(
             // The declare was refused, but publish anyway: appending to an existing index needs no permission on it.
             Err(fault) if fault.kind == Kind::Refused => failure = fault,
             Err(fault) if mismatch(&fault).is_some() && index.is_own(connection, work)? => {
+                // The index differs only by its expiry.
                 lifetime = Lifetime::Expiring;
             }
             Err(fault) => return Err(fault),
         }
 
-        if connection.publish(&queue, properties.clone(), entry.as_bytes(), TIMEOUT)? {
+        let is_routed =
+            connection.publish(&queue, properties.clone(), entry.as_bytes(), TIMEOUT)?;
+        if is_routed {
             return Ok(lifetime);
         }
     }

@@ -96,12 +96,14 @@ pub(super) fn run(
         fields,
     } = Cancellation::new(config, target, syntax, report)?;
     if tasks == Cancelled::Ids(Vec::new()) {
+        // There is nothing to store, but a missing queue is still an error.
         config.connect(report, |connection| config.existing_queue(&connection))?;
         report.json_event("cancel", || fields);
         report.note("no IDs were given, so nothing was cancelled");
         return Ok(());
     }
 
+    // Keep what the hints at the end need, because storing the cancellation consumes `tasks`.
     let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
     let may_have_meant_bodies =
         matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
@@ -110,6 +112,7 @@ pub(super) fn run(
         _ => Vec::new(),
     };
 
+    // An interrupted cancellation may have been stored, and covers all tasks that are sent in the current second.
     let survey = record(config, &Change::Cancel(tasks), report).inspect_err(|fault| {
         if fault.kind == Kind::Interrupted {
             sleep_until_next_second();

@@ -52,12 +52,14 @@ fn delete_with_lost_history(
         report.warn_always(&format!(
             "keeping stream `{history}`, which does not respond"
         ));
+        // Fail if nothing was found because the work queue does not exist.
         if queues.is_empty() {
             config.existing_queue(&connection)?;
         }
         return delete_all(config, &queues, connection, consent, report);
     };
 
+    // Without consent, `delete_all` ends with an error, so the stream must be listed first.
     if consent == Consent::Missing {
         emit(report, consent, "queue", history, None);
     }
@@ -157,6 +159,7 @@ fn delete_queues(
         let contents = noun.map(|noun| (deleted, noun));
         emit(report, consent, "queue", &queue.name, contents);
 
+        // A queue without a noun holds only bookkeeping, so late messages in it need no warning.
         let Some(noun) = noun else { continue };
         if deleted > expected {
             let late = counted((deleted - expected).into(), noun);

@@ -35,6 +35,7 @@ pub(super) fn record(
         },
         REPLY_TIMEOUT,
     );
+    // Before `final_at`, a crash of the broker could lose the change, and a cancellation would also cover new tasks.
     config.sleep_until(appended.final_at)?;
 
     match survey {

@@ -69,6 +69,7 @@ fn finish(
     on_unknown: OnUnknown,
     report: &mut Report,
 ) -> Result<(), Fault> {
+    // Warn about input lists that were not sent to their end, because an idle queue would suggest that all is done.
     let cut_short = &snapshot.delays.cut_short;
     if let Some(latest) = cut_short.last() {
         report.warn_always(&match cut_short.len() as u64 - 1 {

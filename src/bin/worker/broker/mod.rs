@@ -119,6 +119,7 @@ pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
     if let Some(text) = resources::lack_of_space(directory.path()) {
         report.warn(&text);
     }
+    // Release the lock on the directory.
     drop(directory);
 
     if !state.address.is_loopback() {
@@ -187,6 +188,8 @@ fn ensure_running(
     lifetime: Lifetime,
     report: &Report,
 ) -> Result<State> {
+    // The broker is wanted again, so withdraw an earlier `worker broker stop`, and any permission to stop when idle if
+    // the broker is to run until it is stopped.
     Flag::Stopped.clear(directory.path());
     if lifetime == Lifetime::UntilStopped {
         Flag::MayStop.clear(directory.path());
@@ -198,9 +201,10 @@ fn ensure_running(
     ));
     match directory.load()? {
         Some(state) if node::wait_until_ready(directory, &state, report)? => {
-            check_running(&state, listen, report)?;
+            check_running_broker(&state, listen, report)?;
             Ok(state)
         }
+        // The broker has never been started, or is not running now.
         saved => {
             directory.warn_about_others(report);
             let path = directory.path();
@@ -220,7 +224,11 @@ fn ensure_running(
 
 /// Fails if `listen` differs from the address of the running broker. Warns if RabbitMQ was replaced or removed since
 /// the broker started.
-fn check_running(state: &State, listen: Option<&Listen>, report: &Report) -> Result<(), Fault> {
+fn check_running_broker(
+    state: &State,
+    listen: Option<&Listen>,
+    report: &Report,
+) -> Result<(), Fault> {
     if let Some(listen) = listen {
         if listen.resolve(Some(&state.address), report.host())? != state.address {
             let text = format!(

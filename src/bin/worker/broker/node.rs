@@ -21,7 +21,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use std::{env, fs, mem, thread};
+use std::{env, fs, thread};
 use work_queue::base::private_broker::{self, PID_FILE};
 use work_queue::base::{Endpoint, Fault, Kind, rounded, spawn};
 use work_queue::output::Report;
@@ -188,7 +188,8 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
             Ok(()) => return Ok(true),
             Err(fault) if !fault.is_transient() => return Err(fault),
             Err(_) if Instant::now() < deadline => {
-                if tried_at.elapsed() >= SLOW_LOGIN && !mem::replace(&mut has_warned, true) {
+                if tried_at.elapsed() >= SLOW_LOGIN && !has_warned {
+                    has_warned = true;
                     let limit = rounded(START_TIMEOUT);
                     report.warn(&format!(
                         "the private broker does not respond; waiting for up to {limit}"
@@ -226,6 +227,7 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
             // Read the file in each iteration, because a broker that is just starting may not have written its process
             // ID yet.
             let text = fs::read_to_string(&pid_file).unwrap_or_default();
+            // Never accept 1: a signal to process group 1 would go to every process of the user.
             let id = text.trim().parse().ok().filter(|id| *id > 1);
             if !is_sent {
                 if let Some(group) = id.and_then(Pid::from_raw) {

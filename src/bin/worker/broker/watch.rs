@@ -126,7 +126,7 @@ impl Alarms {
 fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
     let mut restarts = 0;
     let mut restarted_at = Instant::now();
-    let mut last_error = None;
+    let mut restart_error = None;
     let mut alarms = Alarms {
         explained: None,
         seen_at: Instant::now(),
@@ -150,7 +150,7 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         }
 
         // The cause is the error of the last restart if that failed, and otherwise the exit of the broker.
-        let error: Option<anyhow::Error> = last_error.take();
+        let error: Option<anyhow::Error> = restart_error.take();
         let cause = error.as_ref().map_or_else(
             || failure::explain_exit(path, report.host()),
             |error| format!("{error:#}"),
@@ -166,10 +166,10 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         if restarts == 0 && !was_idle {
             report.warn_always(&format!("{cause}; starting it again"));
         }
-        last_error = restart(report).err();
+        restart_error = restart(report).err();
         restarts += 1;
         restarted_at = Instant::now();
-        if last_error.is_some() && restarts < MAX_RESTARTS {
+        if restart_error.is_some() && restarts < MAX_RESTARTS {
             sleep_until(restarted_at + RESTART_DELAY * restarts, interrupt).ok()?;
         }
     }

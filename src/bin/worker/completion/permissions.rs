@@ -25,6 +25,7 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
     // Require the queue to exist. Otherwise the worker would create it, and a mistyped name would look like a finished
     // job.
     let Err(fault) = channel.inspect(queue.as_str()) else {
+        // The queue exists and no probe was refused, so the channel is still open and can be reused.
         connection.spare = Some(channel);
         return Ok(());
     };

@@ -166,6 +166,7 @@ impl<'a> Outcomes<'a> {
             is_line_open,
             stderr,
         } = exited.unwrap_or_default();
+        // `ending` is `None` if the task has no final outcome yet.
         let ending = describe::ending(job, event);
         if is_line_open && !ending.is_some_and(Ending::is_success) {
             output.stdout.push(b"\n");

@@ -156,7 +156,7 @@ impl Recorder {
         match event {
             TaskEvent::Received => self.begin(job),
             TaskEvent::Done { elapsed, .. } => {
-                if let Some(run) = self.take_judged(job, *elapsed, &ExitStatus::Exit(0)) {
+                if let Some(run) = self.take_with_duration(job, *elapsed, &ExitStatus::Exit(0)) {
                     self.record_if_ended(run, Outcome::Done);
                 }
             }
@@ -165,10 +165,11 @@ impl Recorder {
                 status,
                 disposition,
             } => match (
-                self.take_judged(job, *elapsed, status),
+                self.take_with_duration(job, *elapsed, status),
                 self.ack,
                 disposition,
             ) {
+                // The record waits for the task's next event, because the broker may yet refuse the dead letter.
                 (Some(run), Ack::After, Disposition::DeadLetter | Disposition::Drop) => {
                     self.settling.push(run);
                 }
@@ -227,7 +228,7 @@ impl Recorder {
 
     /// Removes and returns the attempt of `job`, with its duration set to the `elapsed` time that the worker has
     /// measured. The recorder cannot time attempts itself, because the events of short tasks arrive in batches.
-    fn take_judged(
+    fn take_with_duration(
         &mut self,
         job: &DeliveredTask,
         elapsed: Duration,

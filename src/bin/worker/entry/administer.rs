@@ -86,10 +86,12 @@ fn on_job(
         let connector = config.connector.without_retries();
         let _ = run::note_next_step(job, common, &args.given, &connector, report);
     };
+    // `--watch` runs until it is interrupted, so its advice comes first.
     if matches!(action, AdminAction::Status(Refresh::Watch)) {
         next_step(report);
     }
 
+    // A change for all workers is also stored, for the workers that join the job later.
     if let AdminAction::Steer(Steering::Concurrency { slots, workers }) = &action {
         if workers.is_empty() {
             // An error is ignored, because it does not concern the workers that the user can see.
@@ -99,6 +101,7 @@ fn on_job(
 
     let is_status = matches!(action, AdminAction::Status(Refresh::Once));
     let is_wait = matches!(action, AdminAction::Wait(_));
+    // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
     if is_wait && run::note_if_done(job, &config.connector, report) {
         report.json_event("idle", || json!({ "queue": job.name.as_str(), "dead": 0 }));
         report.flush();
@@ -164,6 +167,7 @@ fn config(
 
     let queues = args.worker.job_queues(common)?;
     let mut config = Config::new(common.work_queue(), queues, connector, management.as_ref())?;
+    // Only on the private broker can a stream that does not respond be deleted by force.
     if matches!(action, AdminAction::Delete(_)) && broker::saved_url(report) == Some(common.url()) {
         config.delete_stream = Some(broker::delete_stream);
     }

@@ -130,7 +130,7 @@ impl Counter {
 
         let work = &self.work;
         let dead = &self.dead_letter_queues;
-        let (counts, counted) = connection.overlap(
+        let (work_counts, dead_result) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
                 // Do not check whether counts of zero are false, as they can be while the queue elects a leader node. A
@@ -141,7 +141,7 @@ impl Counter {
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
         );
 
-        match counts {
+        match work_counts {
             Ok(work) => snapshot.work = work,
             Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
             Err(fault) => return Err(fault),
@@ -150,7 +150,7 @@ impl Counter {
         if snapshot.remaining() > 0 {
             self.delays.on_tasks();
         }
-        counted.map(|()| snapshot)
+        dead_result.map(|()| snapshot)
     }
 }
 
@@ -164,6 +164,7 @@ fn count_workers(
     mut scope: Scope,
     snapshot: &mut Snapshot,
 ) -> Result<(), Fault> {
+    // An error on a live connection concerns only that queue, whose count is then unknown (`None`).
     let consumers = |counted: Result<Option<Declared>, Fault>| match counted {
         Ok(found) => Ok(Some(found.unwrap_or_default().consumers)),
         Err(_) if connection.is_alive() => Ok(None),
@@ -210,6 +211,7 @@ fn count_dead(
         }
     }
 
+    // A client that reads the dead letters holds some unacknowledged, and the broker does not count those as ready.
     snapshot.dead = if snapshot.dead_fault.is_none() && !snapshot.has_dead_reader {
         Count::Exactly(total)
     } else {

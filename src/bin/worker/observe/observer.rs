@@ -78,7 +78,7 @@ impl Observer {
     /// the broker is nearby, the steps run in this order and use one channel at a time. Otherwise they run
     /// concurrently.
     pub fn observe(&mut self, connection: &mut Connection, plan: Plan) -> Result<Snapshot, Fault> {
-        let overlaps = connection.hide_latency();
+        let is_concurrent = connection.hide_latency();
         let reads_senders = plan.reads_senders && self.may_read_history;
         let Self {
             work,
@@ -105,7 +105,7 @@ impl Observer {
                 Workers::Omitted => None,
             };
 
-            if overlaps {
+            if is_concurrent {
                 concurrently(read, ask)
             } else {
                 (read(), ask())
@@ -113,7 +113,7 @@ impl Observer {
         };
 
         let mut count = || counter.count(connection, plan);
-        let ((senders, survey), mut count_result) = if overlaps {
+        let ((senders, survey), mut count_result) = if is_concurrent {
             concurrently(read_and_ask, count)
         } else {
             (read_and_ask(), count())

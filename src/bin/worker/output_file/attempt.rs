@@ -145,6 +145,7 @@ impl<'a> Attempt<'a> {
     pub fn finish(self, command: CommandEnd, warnings: &mut Vec<Warning>) -> AttemptEnd {
         let after = self.target.survey();
 
+        // These describe a failed commit, for the result at the end.
         let mut reason = None;
         let mut in_the_way = None;
         if command == CommandEnd::Succeeded && !self.is_superseded() {
@@ -225,7 +226,7 @@ impl<'a> Attempt<'a> {
             target: self.target,
             directory: self.staging.directory(),
             files: if keeps_extras { &extras } else { &[] },
-            earlier_first: after
+            first_replaced_extra: after
                 .output
                 .and_then(|_| Stamp::read(&self.target.path, Role::Output)?.next),
         };
@@ -248,6 +249,7 @@ impl<'a> Attempt<'a> {
         tree::sync(parent(&self.target.path)).map_err(cannot_store)?;
 
         warnings.extend(self.changed_input(&result, after));
+        // Without a stamp, the new output may already count as outdated.
         if !is_stamped && self.judge_unforced() == Decision::Make {
             warnings.push(Warning::NeverUpToDate(self.target.path.clone()));
         }

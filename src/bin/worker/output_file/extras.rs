@@ -16,7 +16,7 @@ pub(super) struct Extras<'a> {
     pub directory: &'a Path,
     pub files: &'a [PathBuf],
     /// The first extra file of the output that this attempt replaces.
-    pub earlier_first: Option<OsString>,
+    pub first_replaced_extra: Option<OsString>,
 }
 
 impl Extras<'_> {
@@ -52,7 +52,7 @@ impl Extras<'_> {
     /// Gives the files their final names, and then lets `publish_output` do the same for the output. If any step fails,
     /// all files return to where they were.
     pub fn commit(&self, publish_output: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        if self.files.is_empty() && self.earlier_first.is_none() {
+        if self.files.is_empty() && self.first_replaced_extra.is_none() {
             return publish_output();
         }
 
@@ -97,7 +97,7 @@ impl Extras<'_> {
             .map(|file| self.destination(file))
             .collect();
         pending.extend(
-            self.earlier_first
+            self.first_replaced_extra
                 .iter()
                 .map(|name| self.destination(name.as_ref())),
         );

@@ -69,6 +69,7 @@ pub(super) enum Refusal {
 
 /// Decides whether the command must run.
 pub(super) fn judge(facts: Facts) -> Decision {
+    // `origin` is what the output's stamp says, so it is `None` for an output without a valid stamp.
     let is_directory = match facts.found {
         Found::Nothing => return Decision::Make,
         Found::EmptyDirectory if facts.origin.is_none() && !facts.is_input => {

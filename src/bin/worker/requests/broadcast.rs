@@ -181,16 +181,17 @@ impl<'a> Broadcast<'a> {
         loop {
             self.publish(channel)?;
             let confirm_timeout = self.confirm_timeout(connection);
-            if let Some(ending) = self.collect(&mut confirms, confirm_timeout)? {
-                if matches!(ending, BroadcastOutcome::Alarm(_)) {
+            if let Some(outcome) = self.collect(&mut confirms, confirm_timeout)? {
+                if matches!(outcome, BroadcastOutcome::Alarm(_)) {
                     self.headcount.set_routing(Routing::Nowhere);
                     // Drop the connection, because during an alarm it can neither cancel its
                     // consumer nor close its channel.
                     connection.abort();
                 }
-                return Ok(ending);
+                return Ok(outcome);
             }
 
+            // A confirm or a reply is missing. Workers may have exited, so count them again before repeating.
             self.recount(connection)?;
             if self.is_complete() || self.has_timed_out() {
                 if self.headcount.routing() == Routing::Unconfirmed {
@@ -250,6 +251,7 @@ impl<'a> Broadcast<'a> {
         confirms: &mut Confirms<'_>,
         confirm_timeout: Duration,
     ) -> Result<Option<BroadcastOutcome>, Fault> {
+        // The request has just been published and is not confirmed yet. A nack of an earlier copy stays on record.
         if self.headcount.routing() != Routing::Nacked {
             self.headcount.set_routing(Routing::Unconfirmed);
         }
@@ -261,6 +263,7 @@ impl<'a> Broadcast<'a> {
                     let Some(reply) = Reply::decode(&delivery.body) else {
                         continue;
                     };
+                    // A reply to an earlier round is kept, but does not count towards completing this round.
                     if delivery.properties.correlation_id() == Some(&self.round.id) {
                         self.count_reply(&reply.status);
                     }

@@ -266,7 +266,7 @@ impl HostSetup {
     /// Whether the broker URL that `--pass-url` gives to the tasks' commands needs a long connect timeout. It does if
     /// the commands connect through the ssh tunnel, because the tunnel stalls while this process's stdout is blocked.
     /// Returns `false` if the URL already sets a timeout, or if the broker has another node to try.
-    fn commands_must_wait(&self) -> bool {
+    fn commands_need_long_timeout(&self) -> bool {
         let needs_no_timeout =
             |node: &Endpoint| node.is_loopback() && node.options.connect_timeout.is_none();
         self.has_option("pass-url")
@@ -274,7 +274,7 @@ impl HostSetup {
     }
 
     fn url_for_hosts(&self, url: &str) -> String {
-        if !self.commands_must_wait() {
+        if !self.commands_need_long_timeout() {
             return url.to_owned();
         }
 
@@ -326,7 +326,7 @@ impl HostSetup {
         if self.cacert.is_some() {
             arguments.push("--cacert=/dev/stdin".into());
         }
-        if self.commands_must_wait() && !self.has_option("connect-timeout") {
+        if self.commands_need_long_timeout() && !self.has_option("connect-timeout") {
             // The long timeout that was added to the URL is meant only for the tasks' commands, so give the worker the
             // normal timeout explicitly.
             arguments

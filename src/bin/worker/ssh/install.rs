@@ -78,7 +78,8 @@ impl Installer {
     ) -> Result<()> {
         stdin.write_all(format!("{} {}\n", self.script, Uuid::now_v7()).as_bytes())?;
 
-        // Once taken, this host's turn to upload is held until this function returns.
+        // The first `missing` takes this host's turn to upload, and the next `missing` starts the upload. The turn is
+        // held until this function returns.
         let mut turn = None;
         loop {
             let line = read_line(stdout)?;

@@ -412,6 +412,7 @@ impl Launcher<'_> {
             Box::new(move |notice| drop(outbox.send(Input::Session(index, serial, notice))));
 
         let mut host = self.hosts[index].clone();
+        // If the slot count of the host's previous worker was changed while it ran, the new worker keeps that count.
         if let Some(slots) = self.changed_slots[index] {
             host.slots = slots;
             host.shares = 0;

@@ -66,6 +66,7 @@ impl Candidate {
         };
         let line = header.line;
 
+        // The rows above the chosen header are its title. A rival is either the first of those rows, or a later row.
         let doubtful_title = if self.has_evident_title() {
             None
         } else {

@@ -22,6 +22,7 @@ impl Header {
     /// the header has a name twice.
     pub fn read(rows: &mut Rows<impl Read>, options: &CsvOptions) -> io::Result<Self> {
         let mut row = Row::default();
+        // With both `--csv-columns` and `--csv-header`, the header is read only to skip it.
         let has_header = options.columns.is_none() || options.header_line.is_some();
         while has_header && row.is_blank() {
             if !rows.read(&mut row)? {

@@ -171,6 +171,7 @@ fn best_candidate(
     parse: impl Fn(u8) -> Candidate,
     warnings: &mut Vec<String>,
 ) -> io::Result<Candidate> {
+    // A candidate's score is its number of rows that are as wide as its header, or 0 if the header is not split.
     let mut others: Vec<Candidate> = SEPARATORS.iter().copied().map(&parse).collect();
     others.sort_by_key(|candidate| Reverse(candidate.score()));
     let best = others.remove(0);

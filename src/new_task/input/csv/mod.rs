@@ -133,8 +133,8 @@ impl CsvReader {
         if self.count == 0 {
             if let Some(header) = self.header.describe() {
                 self.warnings.push(format!(
-"{header}, but no row follows; if the file has no header, use --csv-columns NAMES"
-));
+                    "{header}, but no row follows; if the file has no header, use --csv-columns NAMES"
+                ));
             }
         }
         Ok(())
@@ -170,7 +170,7 @@ impl CsvReader {
     }
 
     /// Warns if the first data row has more fields than there are column names, or looks like a header itself.
-    fn check_first_row(&mut self) {
+    fn warn_about_first_row(&mut self) {
         let line = self.row.line;
         if self.header.surplus(&self.row) > 0 && !self.row.is_spaced {
             self.warnings.push(format!(
@@ -192,10 +192,12 @@ impl CsvReader {
     /// Warns if the current row is well-formed but may not be data, such as a row of totals. Each
     /// kind of warning is given only once.
     fn warn_if_suspicious(&mut self) {
-        if self.first_surplus.is_none() {
-            self.check_first_row();
+        let is_first_row = self.first_surplus.is_none();
+        if is_first_row {
+            self.warn_about_first_row();
         }
 
+        // A row's surplus is its number of empty fields beyond the header's last column.
         let surplus = self.header.surplus(&self.row);
         let first_surplus = *self.first_surplus.get_or_insert(surplus);
 

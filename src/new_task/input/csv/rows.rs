@@ -300,6 +300,7 @@ impl RowScanner {
         };
 
         self.text.push(byte);
+        // A byte order mark at the start of a row is not data. It shows that a file starts here.
         if self.text == BOM {
             self.clear();
             self.starts_file = true;

@@ -20,6 +20,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                 if !self.config.is_list {
                     self.parts.reporter.sent(&payload.task);
                 }
+                // The task's result cannot arrive if the channel or queue for it was lost before this confirm.
                 if let Some(id) = self.awaited.confirmed(number) {
                     self.report_unanswered(&[id])?;
                 }
@@ -35,6 +36,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                 self.parts.recorder.failed(&payload);
                 self.parts.reporter.failed(&payload.task, &fault);
 
+                // Stop if the refusal applies to every task, or if there is no other task.
                 if scope == Scope::Destination || !self.config.is_list {
                     return Err(fault);
                 }

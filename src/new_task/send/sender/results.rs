@@ -36,6 +36,7 @@ impl ResultSink for Sender<'_, '_> {
     fn on_event(&mut self, event: ResultEvent) -> Result<(), Fault> {
         match event {
             ResultEvent::Publishing(number) => self.awaited.published(number),
+            // Results in a queue outlive the channel, but results that come by direct reply-to do not.
             ResultEvent::ChannelClosed if self.awaited.queue().is_some() => {}
             ResultEvent::ChannelClosed => self.abandon_results()?,
             ResultEvent::QueueDeleted => {
@@ -54,6 +55,7 @@ impl ResultSink for Sender<'_, '_> {
                 if self.outage.should_report(&fault) {
                     self.parts.reporter.warn(&format!("{fault}; retrying"));
                 }
+                // Fail if `--wait-timeout` has expired.
                 wait_deadline(
                     self.last_progress,
                     self.results.wait_timeout,

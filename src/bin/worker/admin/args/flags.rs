@@ -74,10 +74,9 @@ impl AdminFlags {
         } else if self.drop_dead {
             AdminAction::DropDead(selection, consent(self.yes))
         } else if self.cancel.is_empty() {
-            AdminAction::Cancel(
-                CancelTarget::Batch(self.cancel_batch.clone()?),
-                CancelSyntax::Flag,
-            )
+            // `--cancel-batch` is the last of the flags. Without it, no action was asked for.
+            let batch = self.cancel_batch.clone()?;
+            AdminAction::Cancel(CancelTarget::Batch(batch), CancelSyntax::Flag)
         } else {
             AdminAction::Cancel(CancelTarget::Ids(self.cancel.clone()), CancelSyntax::Flag)
         })

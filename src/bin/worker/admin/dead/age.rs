@@ -30,6 +30,8 @@ pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<Str
     ages.inspect_err(unknown).ok()?
 }
 
+/// Describes how long ago the dead letters failed, reading for at most `READ_TIME`. Returns `None` if reading could
+/// lose a dead letter, or if their number is no longer `count`.
 fn read_ages(config: &Config, count: u64, report: &Report) -> Result<Option<String>, Fault> {
     let all = Selection::default();
     let session = Session::open(config, &config.dead_letters, report)?;

@@ -47,11 +47,11 @@ pub fn list_bodies(
 
     let mut copies = Copies::default();
     let mut empty = 0;
-    let mut unfit = 0;
-    let mut incomplete = 0;
+    let mut left_out = 0;
+    let mut with_options = 0;
     while let Some(mut batch) = letters.next_batch()? {
         batch.retain(|Letter { task, .. }| !copies.record(task).is_repeat);
-        incomplete += batch
+        with_options += batch
             .iter()
             .filter(|letter| has_options(&letter.task))
             .count() as u64;
@@ -65,7 +65,7 @@ pub fn list_bodies(
                 list.push(terminator.byte());
                 empty += u64::from(item.is_empty());
             } else {
-                unfit += 1;
+                left_out += 1;
             }
         }
 
@@ -75,10 +75,10 @@ pub fn list_bodies(
     }
     letters.finish(report)?;
 
-    if incomplete > 0 && !report.is_terminal() {
+    if with_options > 0 && !report.is_terminal() {
         report.warn_always(&format!(
             "the list lacks the headers or priority of {}; `dead replay` keeps them",
-            counted(incomplete, "dead letter")
+            counted(with_options, "dead letter")
         ));
     }
     if empty > 0 {
@@ -88,7 +88,7 @@ pub fn list_bodies(
         ));
     }
 
-    if unfit == 0 {
+    if left_out == 0 {
         return Ok(());
     }
     let cause_and_remedy = match terminator {
@@ -99,7 +99,7 @@ pub fn list_bodies(
     };
     let text = format!(
         "left out {} with {cause_and_remedy}",
-        counted(unfit, "task")
+        counted(left_out, "task")
     );
     Err(Fault::new(Kind::Other, text))
 }

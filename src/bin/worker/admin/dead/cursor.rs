@@ -56,7 +56,7 @@ impl<'a> Marker<'a> {
             channel.consume(connection, queue.as_str(), ConsumeOptions::new(1.into()))?;
 
         let deadline = Instant::now() + DELIVERY_TIMEOUT;
-        let mut is_empty = false;
+        let mut was_counted_empty = false;
         while Instant::now() < deadline {
             if let Some(delivery) = receive(&mut consumer, queue)? {
                 return Ok(Some(Self {
@@ -67,7 +67,7 @@ impl<'a> Marker<'a> {
                 }));
             }
 
-            if is_empty {
+            if was_counted_empty {
                 for late in consumer.cancel()? {
                     channel.requeue(late.token)?;
                 }
@@ -76,7 +76,7 @@ impl<'a> Marker<'a> {
 
             // Even if the count is 0, try once more to receive: the broker may have sent this consumer the last message
             // just before counting. That message would have arrived by the time the count does.
-            is_empty = count(channel, queue)?.ready == 0;
+            was_counted_empty = count(channel, queue)?.ready == 0;
         }
 
         let text = format!("queue `{queue}` does not deliver its dead letters");
@@ -178,6 +178,8 @@ impl<'a> Cursor<'a> {
         &mut self,
         on_progress: impl FnMut(u32),
     ) -> Result<Vec<Delivery>, Fault> {
+        // The marker is a consumer that holds one message, to show other commands that the queue is being read. Each
+        // batch starts with that message. If it was already returned, none is left.
         let Some(first) = self
             .marker
             .as_mut()
@@ -186,18 +188,19 @@ impl<'a> Cursor<'a> {
             return Ok(Vec::new());
         };
         if self.unfetched == 0 {
+            // The last message stays with the marker, and `close` acknowledges or requeues it.
             return Ok(vec![first]);
         }
 
-        let first_token = first.token;
+        // `close` requeues messages in groups, one for each consumer. So `first`, which the marker received, is a group
+        // by itself, and `fetch_after` adds another group for the rest of the batch.
         self.groups.push(Group {
-            last: first_token,
+            last: first.token,
             unsettled: 1,
         });
         let batch = self.fetch_after(first, on_progress)?;
 
-        // Start a new marker (a consumer that holds one message, to show other commands that the queue is being read)
-        // on the next message. If no message is left, the old marker stays until the cursor is closed.
+        // Start a new marker on the next message. If none is left, the old marker stays until the cursor is closed.
         if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
             self.unfetched -= 1;
             if let Some(mut old) = self.marker.replace(next) {
@@ -307,6 +310,7 @@ impl<'a> Cursor<'a> {
         }
 
         marker.consumer.cancel()?;
+        // The acknowledgement of the marker's message was put off until its consumer was cancelled.
         if marker.is_acknowledged {
             self.acknowledge(vec![marker.token])?;
         } else if is_marker_last {

@@ -29,6 +29,7 @@ pub fn discard(
     let mut letters = session.letters(selection, purpose, report)?;
 
     while let Some(batch) = letters.next_batch()? {
+        // Without consent, the batches are read only so that `letters` counts the selected dead letters.
         if consent == Consent::Missing {
             continue;
         }

@@ -94,7 +94,7 @@ impl<'a> Letters<'a> {
         }
 
         let mut selected = Vec::new();
-        let mut kept = Vec::new();
+        let mut to_requeue = Vec::new();
         for letter in batch.into_iter().map(Letter::from) {
             let is_match = self.scope.selection.matches(&letter.task);
             let is_too_new = is_match
@@ -109,18 +109,19 @@ impl<'a> Letters<'a> {
             self.selected += u32::from(is_selected);
 
             let origin = letter.task.properties.header(headers::QUEUE);
+            // Several work queues may share one dead-letter queue.
             let is_foreign = origin.is_some_and(|origin| origin != self.scope.work.as_str());
             self.foreign += u32::from(is_selected && is_foreign);
 
             if !is_selected || self.scope.purpose == Purpose::Look {
-                kept.push(letter.token);
+                to_requeue.push(letter.token);
             }
             if is_selected {
                 selected.push(letter);
             }
         }
 
-        cursor.keep(&kept);
+        cursor.keep(&to_requeue);
         Ok(Some(selected))
     }
 

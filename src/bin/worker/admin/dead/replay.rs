@@ -50,6 +50,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         fault: None,
     };
 
+    // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
     let mut core = Core::new(publisher_config(session.work_queue()), Instant::now());
     core.prepare(&Destination::Work);
     let (mut core, ended) = Driver::new(session.connector().clone(), core, &mut replay).run();

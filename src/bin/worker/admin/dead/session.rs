@@ -59,6 +59,7 @@ impl<'a> Session<'a> {
         let work = &config.queue.name;
         let connector = config.connector_with_grace(SIGNAL_GRACE)?;
 
+        // The session has a channel only if the dead-letter queue exists. Without a channel, it has no dead letters.
         let first_step = |mut connection: Connection| {
             connection.hide_latency();
             if inspect(&mut connection, queue.as_str())?.is_some() {
@@ -186,25 +187,26 @@ impl<'a> Session<'a> {
         Ok(readers(&self.connection, queue, counts) > 0)
     }
 
+    /// Waits until no other client reads the queue, and opens a cursor. The turn has no cursor if the queue is empty.
     fn take_turn<'s>(&'s self, channel: &'s Channel, report: &Report) -> Result<Turn<'s>, Fault> {
         let queue = self.queue.as_str();
         let started = Instant::now();
         let mut has_waited = false;
-        let mut was_empty = false;
+        let mut was_counted_empty = false;
 
         loop {
             let counts = channel.count(queue)?;
             let is_free = readers(&self.connection, queue, counts) == 0;
             // Trust that the queue is empty only if two counts in a row say so.
             if is_free && counts.ready == 0 {
-                if was_empty {
+                if was_counted_empty {
                     return Ok(Turn::default());
                 }
-                was_empty = true;
+                was_counted_empty = true;
                 self.config.sleep_until(Instant::now() + RECOUNT_DELAY)?;
                 continue;
             }
-            was_empty = false;
+            was_counted_empty = false;
 
             // Start reading if no other client is. If another command turns out to have started at the same moment, the
             // filter below drops the cursor, which requeues the letter that it has received.

@@ -101,7 +101,7 @@ pub(super) fn find_queues(
 ) -> Result<Vec<Found>, Fault> {
     let work = &config.queue.name;
     let dead = work.dead_letters();
-    let open = || OwnerCheck::open(config, &dead, report);
+    let open_check = || OwnerCheck::open(config, &dead, report);
 
     // Count all queues before reading the dead letters, which may take long. A message that arrives meanwhile then
     // exceeds these counts, and stops the deletion.
@@ -111,21 +111,25 @@ pub(super) fn find_queues(
             // If the broker is far away, save time by opening the check of the dead letters during the count.
             let opens_ahead = connection.hide_latency()
                 && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_)));
-            if opens_ahead { Some(open()) } else { None }
+            if opens_ahead {
+                Some(open_check())
+            } else {
+                None
+            }
         },
     );
     let existing = existing?;
 
-    let verdicts = connection.batch(&existing, |connection, (candidate, _)| {
+    let ownership = connection.batch(&existing, |connection, (candidate, _)| {
         candidate.is_own(work, connection)
     });
     let mut has_only_own_letters = || {
-        let check = early_check.take().unwrap_or_else(open)?;
+        let check = early_check.take().unwrap_or_else(open_check)?;
         check.has_only_own_letters(report)
     };
 
     let mut queues = Vec::new();
-    for ((candidate, counts), is_own) in existing.into_iter().zip(verdicts) {
+    for ((candidate, counts), is_own) in existing.into_iter().zip(ownership) {
         let has_letters = candidate.contents == Contents::DeadLetters;
         if is_own? && (!has_letters || has_only_own_letters()?) {
             queues.push(Found {

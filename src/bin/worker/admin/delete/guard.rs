@@ -80,7 +80,7 @@ impl<'a> Guard<'a> {
             // A queue that has grown is in use. Even a delay queue grows only when a sender or a
             // worker publishes to it.
             if counts.ready > queue.counts.ready {
-                return Err(self.is_growing(&queue.name));
+                return Err(self.refusal_for_growth(&queue.name));
             }
             seen = counts.ready;
         }
@@ -105,7 +105,7 @@ impl<'a> Guard<'a> {
                 .declare(&name, &delay.arguments(self.work))
                 .is_ok()
             {
-                return Err(self.is_growing(&name));
+                return Err(self.refusal_for_growth(&name));
             }
         }
         Ok(())
@@ -128,7 +128,7 @@ impl<'a> Guard<'a> {
             return Err(self.refusal(&format!("it has {workers}; see `{hint}`")));
         }
         if u64::from(counts.ready) > self.tasks {
-            return Err(self.is_growing(self.work.as_str()));
+            return Err(self.refusal_for_growth(self.work.as_str()));
         }
         Ok(counts.ready)
     }
@@ -141,7 +141,7 @@ impl<'a> Guard<'a> {
         Err(self.refusal(&format!("a client consumes from queue `{name}`")))
     }
 
-    fn is_growing(&self, queue: &str) -> Fault {
+    fn refusal_for_growth(&self, queue: &str) -> Fault {
         let queue = escape(queue.as_bytes());
         self.refusal(&format!(
             "messages are arriving in queue `{queue}`; stop their sender and try again"

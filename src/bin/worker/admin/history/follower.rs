@@ -75,13 +75,14 @@ impl Follower {
             return None;
         }
 
+        // `Balance` compares the number of sent tasks with that of the previous read, to see whether it still changes.
         let (totals, _) = accounts.account(&[]);
         let sent = totals.sent;
         let sent_before = self.sent.replace(sent).unwrap_or(sent);
         let balance = Balance::new(accounts, Some(snapshot), sent_before);
 
-        let late = accounts.late_successes(&snapshot.workers);
-        let done = balance.totals.done.saturating_add(late);
+        let not_yet_recorded = accounts.late_successes(&snapshot.workers);
+        let done = balance.totals.done.saturating_add(not_yet_recorded);
         let failed = accounts.failed_attempts(&snapshot.workers);
 
         // The number of failed attempts is exact only if no record is missing, even when every task has an outcome.

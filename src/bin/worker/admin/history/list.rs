@@ -112,6 +112,7 @@ pub fn list(config: &Config, filter: &Filter, report: &mut Report) -> Result<(),
 /// own.
 fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
     let escaped = |text: &str| escape(text.as_bytes());
+    let is_body_cut = attempt.size.is_some();
     let mut parts = vec![format!(
         "{} {:>6} {:<6} #{} {} {} {}{}",
         format_rfc3339_seconds(time(attempt.start_ms)),
@@ -125,7 +126,7 @@ fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
             escaped(&attempt.id)
         },
         line(attempt.body.as_bytes()),
-        if attempt.size.is_some() { "…" } else { "" },
+        if is_body_cut { "…" } else { "" },
     )];
 
     let error = attempt.error.as_deref();

@@ -245,7 +245,8 @@ fn table(found: &[Found]) -> Vec<String> {
         ]
     });
     let mut rows = columns::render(columns, rows, width).into_iter();
-    let mut lines: Vec<_> = rows.next().into_iter().collect();
+    let header = rows.next();
+    let mut lines: Vec<_> = header.into_iter().collect();
 
     // If several tasks share an ID, the user can tell them apart only by the paths of their log files.
     let ids: HashSet<_> = found.iter().map(|task| &task.id).collect();
@@ -277,6 +278,7 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
     let Some(path) = found.log.clone() else {
         return print_stored_stderr(found, &name, config.instead_of_log.as_deref(), report);
     };
+    // With JSON, the caller's event names the log file, whose contents are not printed.
     if report.is_json() {
         return Ok(());
     }

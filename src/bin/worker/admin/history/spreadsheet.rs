@@ -103,7 +103,8 @@ fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     let optional = |value: Option<&str>| text(value.unwrap_or_default().as_bytes());
     let number = |value: Option<i32>| value.map(|value| value.to_string()).unwrap_or_default();
 
-    let cut = if attempt.size.is_some() { "…" } else { "" };
+    let is_body_cut = attempt.size.is_some();
+    let ellipsis = if is_body_cut { "…" } else { "" };
     let seconds = attempt
         .duration_us
         .map(|us| format!("{:.3}", us as f64 / 1e6));
@@ -112,7 +113,7 @@ fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     let stderr = attempt.stderr.as_deref().unwrap_or_default();
 
     StringRecord::from(vec![
-        text(attempt.body.as_bytes()) + cut,
+        text(attempt.body.as_bytes()) + ellipsis,
         attempt.outcome.as_ref().to_owned(),
         attempt.attempt.to_string(),
         seconds.unwrap_or_default(),

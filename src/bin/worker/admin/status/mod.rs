@@ -46,6 +46,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
 
         let view = tracker.view(&snapshot);
         let is_live = refresh == Refresh::Watch && terminal_size().is_some() && !report.is_json();
+        // A background process must not draw over the shell. Back in the foreground, it starts on a fresh screen.
         if is_live && is_in_background(io::stdout()) {
             is_on_screen = false;
             return Ok(());

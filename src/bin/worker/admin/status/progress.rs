@@ -48,6 +48,7 @@ impl ProgressDisplay {
         }
 
         let notes = report.for_thread(Verbosity::Verbose);
+        // Dropping the display drops `interrupt`, which ends the thread.
         let (interrupt, when_interrupted) = interrupt_handle();
         config.connector.options.when_interrupted = when_interrupted;
         config.connector.retry_for = RetryFor::Forever;
@@ -148,6 +149,7 @@ fn rows(
             .into_iter()
             .map(WorkerRow::with_alias);
         let table = worker_table(workers.collect(), layout, room, Style::new());
+        // The table starts with a blank line.
         rows.extend(table.into_iter().skip(1));
     }
 

@@ -21,14 +21,15 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     // With `--watch`, there is room for only one log path. It is shown for the oldest task, which
     // is the most likely to be stuck.
     let is_live = matches!(layout, Layout::Live { .. });
-    let live_logs = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
+    let live_log_rows = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
-    let max_tasks = max_rows - live_logs;
+    let max_tasks = max_rows - live_log_rows;
     if running > max_tasks as u64 {
         // Leave one row for the number of hidden tasks.
         tasks.truncate(max_tasks - 1);
     }
 
+    // Try the table with the ID column and at its natural width first.
     let mut rows = render(&tasks, Column::Text(0), usize::MAX);
     let width = layout.width();
     let has_id_column = rows.iter().all(|row| measure_text_width(row) <= width);
@@ -45,7 +46,7 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
         if !has_id_column && !is_live && !task.id.is_empty() {
             lines.push(detail("ID", &task.id));
         }
-        if !is_live || index < live_logs {
+        if !is_live || index < live_log_rows {
             lines.extend(task.log.as_ref().map(|log| detail("log", log)));
         }
     }

@@ -55,6 +55,7 @@ impl<'a> Tracker<'a> {
                 },
                 |connection| self.follower.read(connection, &snapshot),
             );
+            // The senders count only if the history, from which they come, could be read.
             snapshot.senders = match senders {
                 Some(senders) if recorded.is_some() => senders,
                 _ => Senders::default(),

@@ -185,7 +185,7 @@ impl Completion {
     fn start_round(&mut self, now: Instant) {
         self.round_started = now;
         if self.settling.is_confirmation_due(now) && !self.is_worker_busy {
-            self.look(Depth::Search);
+            self.ask_for_status(Depth::Search);
         } else if is_due(self.latest.announcement, WATCH_INTERVAL, now) {
             self.announce(Stage::Announce);
         } else {
@@ -197,7 +197,7 @@ impl Completion {
     /// the survey instead, since its result includes the counts.
     fn count(&mut self) {
         if self.was_queue_empty && !self.is_worker_busy && !self.asks_busy_first() {
-            return self.look(Depth::Survey);
+            return self.ask_for_status(Depth::Survey);
         }
         self.count_known(Stage::Count);
     }
@@ -237,7 +237,7 @@ impl Completion {
         self.ask(stage, question);
     }
 
-    fn look(&mut self, depth: Depth) {
+    fn ask_for_status(&mut self, depth: Depth) {
         let is_likely_finished = take(&mut self.expects_end) && !self.settling.awaits_senders();
         let depth = if is_likely_finished {
             Depth::Search
@@ -267,9 +267,9 @@ impl Completion {
         match self.stage {
             Stage::AskBusy if is_any_busy => {
                 self.expects_end = true;
-                self.on_tasks();
+                self.end_unfinished_round();
             }
-            Stage::AskBusy => self.look(Depth::Survey),
+            Stage::AskBusy => self.ask_for_status(Depth::Survey),
             _ => self.count(),
         }
     }
@@ -283,7 +283,8 @@ impl Completion {
         self.track_marker(&seen);
         self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
 
-        // A snapshot with the workers' replies is judged. After a recount that finds no task, wait for the final check.
+        // Only a `Look` has the workers' replies, so only a `Look` is judged. A recount that finds no task leads to the
+        // final check at `until`. All other snapshots go on to the second `match`.
         match self.stage {
             Stage::Look(depth) => return self.judge(during, depth, seen),
             Stage::Recount(until)
@@ -299,11 +300,11 @@ impl Completion {
         // The snapshot was only a count of the queues, so decide whether to ask the workers next.
         match self.role {
             Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
-                self.look(Depth::Survey);
+                self.ask_for_status(Depth::Survey);
             }
-            _ if !self.was_queue_empty || self.is_worker_busy => self.on_tasks(),
+            _ if !self.was_queue_empty || self.is_worker_busy => self.end_unfinished_round(),
             _ if self.asks_busy_first() => self.announce(Stage::AskBusy),
-            _ => self.look(Depth::Survey),
+            _ => self.ask_for_status(Depth::Survey),
         }
         Ok(())
     }
@@ -326,12 +327,14 @@ impl Completion {
     }
 
     /// Ends a round of checks that has found unfinished tasks without having to ask all workers for their status.
-    fn on_tasks(&mut self) {
+    fn end_unfinished_round(&mut self) {
         self.settling.record_tasks();
         self.visibility.on_tasks();
         self.end_round(None);
     }
 
+    /// Decides from `seen`, a snapshot with the workers' replies, whether the job is finished, and queues the next
+    /// steps. Fails if the snapshot shows that the end of the job cannot be detected.
     fn judge(
         &mut self,
         during: &Range<Instant>,
@@ -359,7 +362,7 @@ impl Completion {
 
         match state {
             JobState::Unfinished => self.end_round(None),
-            JobState::NeedsSearch => self.look(Depth::Search),
+            JobState::NeedsSearch => self.ask_for_status(Depth::Search),
             // The final check is near and delay queues exist, so count the queues once more shortly before it.
             JobState::Settling { until }
                 if !seen.delays.found.is_empty() && until <= now + WATCH_INTERVAL =>

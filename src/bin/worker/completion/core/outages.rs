@@ -267,7 +267,7 @@ impl Outages {
         // reconnected without a retry that was due after the count.
         let is_near_count =
             |time: Instant| time < count.at + MAX_COUNT_AGE && count.at < time + MAX_COUNT_AGE;
-        let was_there = |worker: &Witness| {
+        let was_present_at_count = |worker: &Witness| {
             count.at < worker.seen_at + MAX_COUNT_AGE && worker.seen_at < outage.end
         };
 
@@ -293,7 +293,7 @@ impl Outages {
                 }
                 // This worker was connected before the outage and has not replied since. It may have left retries in
                 // the delay queue, so the queue is not known to have been empty.
-                None if id != OWN && was_there(worker) => {
+                None if id != OWN && was_present_at_count(worker) => {
                     return false;
                 }
                 _ => {}

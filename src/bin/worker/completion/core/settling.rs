@@ -131,7 +131,7 @@ impl Counters {
     }
 
     /// Whether these counters equal the `earlier` counters, except that workers may have left.
-    fn follow(&self, earlier: &Self) -> bool {
+    fn is_unchanged_since(&self, earlier: &Self) -> bool {
         let is_same = |(id, count)| earlier.deliveries.get(id) == Some(count);
         self.deliveries.iter().all(is_same)
             && (self.delay_queues, self.dead) == (earlier.delay_queues, earlier.dead)
@@ -210,6 +210,7 @@ impl Settling {
         } else {
             None
         };
+        // Each entry is the time until which one cause may keep tasks invisible.
         let hidden_until = [
             self.hidden_until(seen.lost_node, now),
             held_until,
@@ -228,7 +229,7 @@ impl Settling {
         let was_active = self
             .idle
             .as_ref()
-            .is_some_and(|idle| !counters.follow(&idle.counters));
+            .is_some_and(|idle| !counters.is_unchanged_since(&idle.counters));
         if was_active {
             self.idle = None;
         }

@@ -31,29 +31,33 @@ pub(super) struct Warnings {
 }
 
 impl Warnings {
-    /// Returns the warnings for the snapshot `now` that have not been printed yet.
-    pub fn update(&mut self, queue: &QueueName, now: &Snapshot, role: &Role) -> Vec<Step> {
+    /// Returns the warnings for `snapshot` that have not been printed yet.
+    pub fn update(&mut self, queue: &QueueName, snapshot: &Snapshot, role: &Role) -> Vec<Step> {
         let hint = match role {
             Role::Wait(_) => HINT,
             Role::Watcher { .. } => "",
         };
-        let (mut warnings, mut about_silent) = warnings_for(queue, now, role.on_unknown(), hint);
-        self.apply_second_time_rules(now, &mut warnings);
+        let (mut warnings, mut about_silent) =
+            warnings_for(queue, snapshot, role.on_unknown(), hint);
+        self.warn_only_on_second_sighting(snapshot, &mut warnings);
+        // Once all problems are gone, a problem that comes back is worth a new warning.
         if warnings.is_empty() && about_silent.is_empty() {
             self.printed.clear();
         }
 
-        let (silent_before, workers_before) =
-            replace(&mut self.previous, (now.silent, now.workers.len()));
-        let has_silent_consumer_left = now.silent < silent_before
-            && now.lost_node.is_none()
-            && now.workers.len() <= workers_before;
-        if has_silent_consumer_left && now.stats.is_none() {
+        let (silent_before, workers_before) = replace(
+            &mut self.previous,
+            (snapshot.silent, snapshot.workers.len()),
+        );
+        let has_silent_consumer_left = snapshot.silent < silent_before
+            && snapshot.lost_node.is_none()
+            && snapshot.workers.len() <= workers_before;
+        if has_silent_consumer_left && snapshot.stats.is_none() {
             let text = "a consumer that did not reply has stopped consuming; if it still runs \
                         tasks, only `worker wait --management` sees them";
             about_silent.push(text.to_owned());
         }
-        warnings.extend(now.lost_sender.iter().map(|name| {
+        warnings.extend(snapshot.lost_sender.iter().map(|name| {
             format!(
                 "new_task {name} has stopped reporting its progress before the end of its input; \
                      it may not have sent all its tasks"
@@ -63,9 +67,9 @@ impl Warnings {
         // The warning that all workers are backing off has a different text in each snapshot, so `printed` cannot
         // filter the repeats. Add it only when the backoff begins.
         if !self.was_backing_off {
-            warnings.extend(now.describe_backoff());
+            warnings.extend(snapshot.describe_backoff());
         }
-        self.was_backing_off = now.is_backing_off();
+        self.was_backing_off = snapshot.is_backing_off();
 
         // Keep only the new warnings, and remember them as printed.
         warnings.retain(|warning| self.printed.insert(warning.clone()));
@@ -85,7 +89,7 @@ impl Warnings {
     }
 
     /// Leaves in `warnings` the conditions that are often false alarms only if the previous snapshot had them too.
-    fn apply_second_time_rules(&mut self, now: &Snapshot, warnings: &mut Vec<String>) {
+    fn warn_only_on_second_sighting(&mut self, now: &Snapshot, warnings: &mut Vec<String>) {
         // The history stream can be unreadable once while it is being created.
         let misses_senders = matches!(now.senders, Senders::Unknown(_));
         if misses_senders && !self.missed_senders {

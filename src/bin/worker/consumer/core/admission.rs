@@ -151,7 +151,7 @@ impl Worker {
 
     /// If a task must run alone because it may be killing its workers, stops consuming and returns all other waiting
     /// tasks to the queue.
-    pub(super) fn vacate_if_needed(&mut self) {
+    pub(super) fn vacate_for_lone_task(&mut self) {
         let vacated_at = self.admission.vacated_at.take();
         if !self.has_lone_task() {
             return;

@@ -93,6 +93,8 @@ impl Worker {
         held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
 
         let task = &held.job.task;
+        // A task without a token was delivered on a lost connection, so the broker redelivers it even if it still runs
+        // here.
         let may_be_original =
             |other: &Held| other.token.is_none() && is_same_task(&other.job.task, task);
         if !self.stop.allows_starts() {
@@ -100,6 +102,7 @@ impl Worker {
         } else if self.tasks.iter(IN_SLOT).any(may_be_original) {
             self.put(Stage::Duplicate, held);
         } else if self.recently_finished.take(self.now, task) {
+            // The task has finished here, but its acknowledgement was lost. `take` matches each such task only once.
             self.report_task(&held, TaskEvent::Skipped);
             let text = "already done; acknowledged without running it again";
             self.report(Event::Note(format!("{text}: {}", task.line())));

@@ -285,8 +285,9 @@ impl Worker {
     }
 
     pub(super) fn on_connection_lost(&mut self, fault: Fault) {
-        // If the connection broke silently, the broker may keep its unacknowledged tasks out of the queue for a while,
-        // which the worker must remember before it exits. A broker that closed the connection itself has requeued them.
+        // A fault without a reply from the broker means that the connection broke silently. The broker may then keep
+        // the unacknowledged tasks out of the queue for a while, which the worker must remember before it exits. A
+        // broker that closed the connection itself has requeued them.
         if self.settings.ack == Ack::After && fault.reply().is_none() && self.has_consumed() {
             let all_tasks = self.tasks.iter(Stage::VARIANTS);
             let delivered = all_tasks.filter(|held| held.token.is_some());

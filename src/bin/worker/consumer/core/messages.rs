@@ -52,6 +52,8 @@ pub(super) fn next(
             .fold(without_deferrals(copy), with_failure_on)
     };
 
+    // `reply` is set only once any copy of the task is confirmed, so the result is the last message. `is_reduced` means
+    // that the broker has refused the message in its full form.
     match (&settlement.reply, settlement.disposition) {
         (Some(to), _) => (to.clone(), result(settings, task, settlement, now)),
         (_, Disposition::Retry(delay)) => (
@@ -76,6 +78,7 @@ pub(super) fn next(
             delay.map_or(Destination::Work, Destination::Delay),
             deferred(task, now),
         ),
+        // This is `Requeue`. The remaining dispositions publish no copy.
         _ => (Destination::Work, with_failed_attempt(task)),
     }
 }
@@ -92,8 +95,8 @@ fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: System
     let report = &settlement.report;
     let mut body = Bytes::new();
     let mut headers = vec![("task-id", task.id().into()), (HOST, settings.host.clone())];
-    let word = settlement.disposition.result_label();
-    headers.extend(word.map(|word| ("task-outcome", word.to_owned())));
+    let label = settlement.disposition.result_label();
+    headers.extend(label.map(|label| ("task-outcome", label.to_owned())));
     if settlement.disposition != Disposition::Done {
         headers.push((ERROR, report.reason.clone()));
     }
@@ -114,6 +117,7 @@ fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: System
         }
     }
 
+    // If the broker has refused the full result, it is sent again without the command's output.
     if settlement.is_reduced {
         properties = without_body(properties);
         headers.push((TRUNCATED, "true".to_owned()));

@@ -168,6 +168,8 @@ impl Worker {
         self.now = now.instant;
         self.wall = now.wall;
 
+        // These inputs report that an earlier action has failed, so a clean exit that is still queued must be decided
+        // again.
         if matches!(input, Input::NotAcknowledged(_) | Input::OutputLost(_)) {
             self.retract_exit();
         }
@@ -277,9 +279,9 @@ impl Worker {
             self.release_unstarted();
         }
 
-        self.expire();
+        self.handle_overdue_tasks();
         self.start_tasks();
-        self.vacate_if_needed();
+        self.vacate_for_lone_task();
         self.flush_batches();
 
         // `is_suspended` is checked a second time because `start_tasks` may have just started the open circuit
@@ -289,6 +291,7 @@ impl Worker {
             self.release_prefetched();
             return self.check_for_exit();
         }
+        // The consumer stays cancelled while a task must run alone.
         if self.has_lone_task() {
             return;
         }
@@ -337,7 +340,7 @@ impl Worker {
     }
 
     /// Handles every task that has been in its current `Stage` for longer than the timeout of that stage.
-    fn expire(&mut self) {
+    fn handle_overdue_tasks(&mut self) {
         while let Some(stage) = self.overdue_stage() {
             match stage {
                 Stage::ResultPending => self.send_results(),

@@ -9,6 +9,7 @@ const OUTPUT_CUT: &str = "the output is too large for a result and is truncated,
     counts this task as failed";
 
 impl Worker {
+    /// Handles the end of the command in `slot`, and decides whether that counts as an attempt.
     pub(super) fn on_finished(&mut self, slot: usize, outcome: Outcome) {
         let Some(held) = self.tasks.take_from_slot(slot) else {
             return;
@@ -91,6 +92,7 @@ impl Worker {
         }
         self.apply_health_decisions();
 
+        // Update the count for `--max-tasks`, from which this task was deducted when it started.
         if disposition.ends_attempt() && !outcome.is_up_to_date {
             self.budget.on_finish();
         } else {

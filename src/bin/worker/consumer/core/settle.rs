@@ -34,7 +34,7 @@ impl Worker {
         match disposition {
             Disposition::Done | Disposition::Drop | Disposition::Cancel => {
                 self.finished_inputs.add(&held.job.task);
-                self.queue_result(held);
+                self.queue_result_or_finish(held);
             }
             // The task's connection is lost, so the broker redelivers it anyway. Publishing a copy would duplicate the
             // task.
@@ -45,7 +45,7 @@ impl Worker {
 
     /// Queues the task's result for publishing, if the task will not run again and its sender requested a result.
     /// Otherwise goes on to acknowledge the task.
-    fn queue_result(&mut self, mut held: Held) {
+    fn queue_result_or_finish(&mut self, mut held: Held) {
         let settlement = &mut held.settlement;
         let reply_to = held.job.task.properties.reply_to().unwrap_or_default();
         if !reply_to.is_empty() && settlement.disposition.result_label().is_some() {
@@ -104,7 +104,7 @@ impl Worker {
                 if let Some(delay) = disposition.delay() {
                     self.exit.on_retry(queue, &held.job.task, self.now + delay);
                 }
-                self.queue_result(held);
+                self.queue_result_or_finish(held);
             }
             PublishOutcome::Refused(fault) => match disposition {
                 Disposition::CountRedelivery | Disposition::Release => {
@@ -113,6 +113,8 @@ impl Worker {
                 Disposition::Defer { .. } => self.on_deferral_refused(held, &fault),
                 _ => self.on_failed_task_refused(held, &fault),
             },
+            // The copy is undecided or withdrawn. It would only have counted a redelivery, so the original runs without
+            // that count.
             _ if disposition == Disposition::CountRedelivery => {
                 if held.token.is_some() {
                     let text = "the broker does not accept the copies that count redeliveries";

@@ -53,15 +53,19 @@ impl Worker {
                     if self.place_first(stages, placement).is_break() {
                         return;
                     }
+                    // The task has either left, or is marked as placed here and skips this arm in the next iteration.
                     continue;
                 }
                 // A cancelled task is discarded even if `--rate` allows no start, because discarding it starts nothing.
                 Ok(_) | Err(Blocker::RateLimit) if is_cancelled => {}
+                // Under `--rate`, this starts persistent commands in advance. The task waits until one of them is
+                // ready.
                 Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
                 Ok(_) => {}
                 // A task whose `--output` file is up to date starts no command, so it needs no permit from `--rate`.
                 Err(Blocker::RateLimit) if self.settings.has_outputs => match need {
                     None => return self.check_output(stages),
+                    // A slot is still checking the file.
                     Some(Need::Unknown) => return,
                     Some(Need::Turn) => return self.request_permit(),
                     Some(Need::Nothing) => {}

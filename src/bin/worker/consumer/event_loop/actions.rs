@@ -34,7 +34,7 @@ impl EventLoop<'_> {
         mut subscription: Option<&mut Subscription>,
     ) -> Result<Option<Transition>, Fault> {
         loop {
-            self.obey_ledger();
+            self.apply_run_instructions();
             if let Some(subscription) = subscription.as_deref_mut() {
                 self.acknowledge_recorded(subscription)?;
             }
@@ -193,7 +193,7 @@ impl EventLoop<'_> {
 
     fn cancel_consumer(&mut self, subscription: &mut Subscription) -> Result<(), Fault> {
         // Monitoring is updated first, so that it shows a shutdown even if the broker is slow to confirm the cancel.
-        self.refresh();
+        self.show_state();
 
         for delivery in subscription.cancel()? {
             self.on_delivery(delivery);

@@ -60,10 +60,11 @@ impl EventLoop<'_> {
         let mut progress = never();
 
         loop {
-            self.tick_fleet();
+            self.handle_control_timers();
             while let Some(transition) = self.execute_without_consumer() {
                 match transition {
                     Transition::Connect => match self.reconnector.exhausted() {
+                        // `--retry-for` has expired.
                         Some(fault) => self.input(Input::Failed(fault)),
                         None => attempt_timer = after(Duration::ZERO),
                     },
@@ -74,7 +75,7 @@ impl EventLoop<'_> {
                 }
             }
 
-            self.refresh();
+            self.show_state();
             select! {
                 recv(attempt_timer) -> _ => match self.reconnector.start() {
                     Ok(receiver) => progress = receiver,
@@ -114,6 +115,7 @@ impl EventLoop<'_> {
 
         self.input(Input::HoldTime(hold_time(connection)));
         self.input(Input::Connected);
+        // Only an exit matters here, because the code below starts the consumer anyway.
         if let Some(Transition::Exit(exit)) = self.execute_without_consumer() {
             return Ok(exit);
         }
@@ -124,15 +126,16 @@ impl EventLoop<'_> {
             connect_time: route.connect_time(),
         }));
         if self.core.has_seen_outage() {
-            self.read_index(connection);
+            self.read_delay_index(connection);
         }
 
         let mut connection = QueueConnection::new(connection, &self.config.queue, self.queue_type);
         let mut channel = self.open_channel(&mut connection)?;
         self.fleet_threads
             .set_connection(connection.amqp(), self.queue_type);
+        // Start to listen for control requests, cancellations and pauses.
         self.steer(Notice::Connected);
-        self.look_for_takers();
+        self.check_for_takeover();
 
         loop {
             match self.run_consumer(&mut connection, &channel)? {
@@ -154,7 +157,7 @@ impl EventLoop<'_> {
     /// Tells the worker's state machine which delay queues (where retries wait) exist just after a broker outage, since
     /// only those can hold tasks from before the outage. Call this before the worker can create more of them. An error
     /// is ignored, because its only effect is that `worker wait` takes longer.
-    fn read_index(&mut self, connection: &mut Connection) {
+    fn read_delay_index(&mut self, connection: &mut Connection) {
         if let Ok(entries) = Index::Delays.read(connection, &self.config.queue.name) {
             let delays = entries.iter().flatten().flat_map(|entry| entry.parse());
             self.input(Input::Indexed(delays.collect()));
@@ -185,6 +188,8 @@ impl EventLoop<'_> {
         let mut subscription = if self.core.may_consume() {
             let started =
                 connection.subscribe(channel, self.core.prefetch(), self.config.core.ack)?;
+            // `None` means that the broker has refused the consumer timeout and closed the channel, so a new channel is
+            // needed.
             let Some(subscription) = started else {
                 return Ok(Transition::Consume(ConsumeOn::New));
             };
@@ -205,7 +210,7 @@ impl EventLoop<'_> {
             self.update_visibility();
             self.execute_fleet_actions();
             self.update_queue_length(&subscription)?;
-            self.refresh();
+            self.show_state();
 
             self.offer_ready_tasks();
             let event = subscription.wait(self.inbox, self.timeout());
@@ -216,7 +221,7 @@ impl EventLoop<'_> {
             self.on_consumer_event(&mut subscription, event)?;
             self.receive_deliveries(&mut subscription, MAX_DELIVERY_BATCH)?;
             self.drain_inbox();
-            self.tick_fleet();
+            self.handle_control_timers();
         }
     }
 

@@ -129,7 +129,7 @@ impl EventLoop<'_> {
     /// If the broker connection was lost while the commands were suspended, checks whether the queue has other workers,
     /// which may have taken over the suspended tasks. Such workers can exist even if `-S` names only this host, because
     /// they may have been started separately.
-    pub(super) fn look_for_takers(&self) {
+    pub(super) fn check_for_takeover(&self) {
         if self.held_suspension().is_some() {
             self.peers.check();
         }

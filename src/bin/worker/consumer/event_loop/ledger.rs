@@ -11,7 +11,7 @@ use work_queue::base::Fault;
 impl EventLoop<'_> {
     /// Passes pending instructions from the `worker run`, such as a halt, to the worker's state machine. Call this
     /// before each action, so that no task starts after an outcome that halts the job.
-    pub(super) fn obey_ledger(&mut self) {
+    pub(super) fn apply_run_instructions(&mut self) {
         while let Some(input) = self.outcomes.as_mut().and_then(Outcomes::next_input) {
             if let (Input::FinishedInputs(batches, _), Some(recorder)) =
                 (&input, &mut self.recorder)
@@ -72,7 +72,7 @@ impl EventLoop<'_> {
     /// job skips recorded inputs even if they were not acknowledged.
     pub(super) fn acknowledge_last(&mut self, subscription: &mut Subscription) {
         loop {
-            self.obey_ledger();
+            self.apply_run_instructions();
             let is_connected = self.acknowledge_recorded(subscription).is_ok();
             if !is_connected || !self.outcomes.as_ref().is_some_and(Outcomes::awaits_receipt) {
                 return;

@@ -187,7 +187,7 @@ impl EventLoop<'_> {
     }
 
     /// Shows the current state on the terminal and to monitoring.
-    pub(super) fn refresh(&mut self) {
+    pub(super) fn show_state(&mut self) {
         let snapshot = Snapshot {
             state: self.core.state(),
             reason: self.core.state_reason().to_owned(),

@@ -21,12 +21,14 @@ const HURRIED_HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl EventLoop<'_> {
     pub(super) fn shut_down(mut self, exit: Exit) -> Result<ExitCode, Fault> {
-        self.refresh();
+        self.show_state();
         self.reporter.hide_progress();
         self.close_history(exit.reason);
 
         let mut fault = exit.fault;
         let mut has_doubtful_results = false;
+        // The kind says how serious a problem is. `Other` is harmless, `NotAccepted` casts doubt on results that were
+        // already accepted, and any other kind makes the worker fail.
         for problem in self.close_persistent_commands() {
             match problem.kind {
                 Kind::Other => self.reporter.warn(&problem.to_string()),
@@ -86,7 +88,7 @@ impl EventLoop<'_> {
         }
 
         if self.config.core.exit.until_done.is_some() && fault.is_none() {
-            fault = self.judge_job(reason);
+            fault = self.until_done_fault(reason);
         }
         if fault.is_none() && reason == StopReason::Interrupted {
             return Ok(ExitCode::INTERRUPTED);
@@ -117,7 +119,7 @@ impl EventLoop<'_> {
 
     /// Returns the error with which a worker with `--until-done` exits, if any. It is an error to stop before the job
     /// is known to be finished. With `--fail`, it is also an error if the finished job has dead letters.
-    fn judge_job(&self, reason: StopReason) -> Option<Fault> {
+    fn until_done_fault(&self, reason: StopReason) -> Option<Fault> {
         let queue = &self.config.queue.name;
         if reason != StopReason::Done {
             let text =

@@ -43,7 +43,7 @@ impl EventLoop<'_> {
 
     /// Lets `Fleet` (the state machine for control requests) handle its timers. Usually no timer is set, and the clock
     /// is then not even read.
-    pub(super) fn tick_fleet(&mut self) {
+    pub(super) fn handle_control_timers(&mut self) {
         if self.fleet.wakes_at().is_some() {
             self.steer(Notice::Time);
         }

@@ -123,8 +123,8 @@ impl Listener {
         self.schedule.has_duties() || self.topology.has_deletions()
     }
 
-    fn accept(&mut self, order: ListenerRequest) {
-        match order {
+    fn accept(&mut self, request: ListenerRequest) {
+        match request {
             ListenerRequest::Connection {
                 connection,
                 queue_type,
@@ -314,6 +314,7 @@ impl Listener {
         Ok(())
     }
 
+    /// Carries out `duty`. Every duty except `Probe` starts a consumer, which is added to `consumers`.
     fn perform<'a>(
         &mut self,
         duty: Duty,
@@ -329,7 +330,8 @@ impl Listener {
             Duty::PausedMark => self.topology.join(Auxiliary::Paused, connection, channel),
             Duty::UnlistedMark => self.topology.join(Auxiliary::Unlisted, connection, channel),
         };
-        let consumer = consumer.map_err(|fault| self.failed(duty, fault, started, connection))?;
+        let consumer =
+            consumer.map_err(|fault| self.record_failure(duty, fault, started, connection))?;
 
         consumers.insert(duty, consumer);
         self.schedule.succeeded(duty);
@@ -348,7 +350,7 @@ impl Listener {
             if connection.is_alive() {
                 self.report(StreamEvent::Unknown);
             }
-            self.failed(Duty::Probe, fault, started, connection)
+            self.record_failure(Duty::Probe, fault, started, connection)
         })?;
 
         self.schedule.succeeded(Duty::Probe);
@@ -364,7 +366,7 @@ impl Listener {
         Ok(())
     }
 
-    fn failed(
+    fn record_failure(
         &mut self,
         duty: Duty,
         fault: Fault,

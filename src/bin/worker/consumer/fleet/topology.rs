@@ -79,11 +79,14 @@ impl Topology {
         channel: &'a Channel,
     ) -> Result<Consuming<'a>, Fault> {
         let name = list.name(&self.queue);
-        let may_be_elsewhere = self.check_node(&name)?;
+        // This fails if the queue exists on a cluster node that is down.
+        let may_be_elsewhere = self.may_be_on_other_node(&name)?;
 
-        let mut join = || {
+        let mut declare_and_consume = || {
             let arguments = list.arguments(&self.queue);
             if matches!(list, Auxiliary::Paused) {
+                // The broker does not delete this queue with its last consumer, so remember it for
+                // `schedule_deletions`.
                 channel.declare(&name, &arguments)?;
                 self.declared.insert(name.clone());
             } else {
@@ -93,21 +96,21 @@ impl Topology {
         };
 
         if may_be_elsewhere {
-            // The queue may be on another cluster node. If that node has frozen since `check_node`, the call would hang
-            // forever without a timeout. The worker would then send no more replies until it reconnects, and
-            // `worker wait` would consider it lost.
-            channel.with_usual_timeout(join)
+            // The queue exists, so the broker normally replies at once. If the queue's node has frozen since the check
+            // above, the channel's own long timeout would keep this worker from replying to requests, and `worker wait`
+            // would consider it lost. So use the usual, shorter timeout.
+            channel.with_usual_timeout(declare_and_consume)
         } else {
-            // No timeout applies here, because creating a queue may have to wait until the cluster has given up on a
-            // frozen node.
-            join()
+            // Keep the channel's long timeout, because creating a queue may have to wait until the cluster has given up
+            // on a frozen node.
+            declare_and_consume()
         }
     }
 
     /// Returns whether `queue` already exists and may be on another node of a cluster. Fails if the queue's node is
     /// down. The check uses a separate connection, because a call about a queue on a dead node would hang the
     /// listener's channel.
-    fn check_node(&self, queue: &str) -> Result<bool, Fault> {
+    fn may_be_on_other_node(&self, queue: &str) -> Result<bool, Fault> {
         if !self.may_be_clustered {
             return Ok(false);
         }

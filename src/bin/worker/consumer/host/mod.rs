@@ -36,6 +36,7 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
     Ok(first)
 }
 
+/// Polls the host's load and memory, and tells the worker when to pause and when to resume.
 fn check_forever(limits: &HostLimits, root: &Path, outbox: &Outbox) {
     let mut calm_polls = 0;
     let mut lacked_memory = false;

@@ -83,6 +83,7 @@ impl RateLimiter {
         };
         spawn("rate limit", move || {
             pacer.run(&connector);
+            // This disconnects `exited`, which shows that the thread has ended.
             drop(alive);
         })?;
 
@@ -142,6 +143,7 @@ impl Pacer {
         let mut backoff = Backoff::default();
         let mut limit_retries = 10;
         while self.stop.try_recv() == Err(TryRecvError::Empty) {
+            // `serve` grants the permits, and returns `Ok` only when the worker stops.
             let Err(fault) =
                 connector.connect_with(None, |connection| self.serve(connection), |_| {})
             else {
@@ -194,6 +196,8 @@ impl Pacer {
         let lock = Lock::open(connection, &self.queue)?;
         self.outbox.send(Incoming::RateOutage(None));
 
+        // A ticket is a place in the line for the lock. The end of one turn may already take the ticket for the next
+        // turn.
         let mut next_ticket = None;
         while self.has_request || self.requests.recv().is_ok() {
             self.has_request = true;
@@ -205,6 +209,7 @@ impl Pacer {
 
             let asked_at = Instant::now();
             let is_acquired = ticket.acquire(&self.stop)?;
+            // `acquire` waits for the lock, and gives up only if the worker stops.
             if !is_acquired {
                 break;
             }

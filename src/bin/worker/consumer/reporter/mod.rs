@@ -85,6 +85,7 @@ impl<'a> Reporter<'a> {
     }
 
     pub fn event(&mut self, event: Event) {
+        // `last_outage_warning` is `Some` only during an outage, when a repeated warning is not printed again.
         match event {
             Event::Task(job, event) => self.task(&job, &event),
             Event::Consuming { .. } => self.last_outage_warning = None,
@@ -159,7 +160,7 @@ impl<'a> Reporter<'a> {
 
         match (event, job.slot) {
             (TaskEvent::Received, Some(slot)) => {
-                self.check_passing(job);
+                self.warn_if_argument_expected(job);
                 let body = &job.task.body;
                 let expected = self.settings.dot.map(|dot| simulated_duration(dot, body));
                 self.bars.started(slot, body, expected);
@@ -174,7 +175,7 @@ impl<'a> Reporter<'a> {
 
     /// Warns once if this worker passes a task to its command on stdin, although the task comes from a `worker run`
     /// that passes its inputs as arguments.
-    fn check_passing(&mut self, job: &DeliveredTask) {
+    fn warn_if_argument_expected(&mut self, job: &DeliveredTask) {
         let passing = || job.task.properties.header(headers::RUN);
         if self.settings.defaults_to_stdin
             && !self.settings.is_embedded

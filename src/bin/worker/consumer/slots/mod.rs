@@ -77,6 +77,8 @@ impl Slots {
         let watchdog = watchdog.ok();
 
         let mut shared = Shared::new(command, output, outbox);
+        // In these modes an exit with 0 is recorded for good, so the worker must detect a stop signal that has cut the
+        // command short.
         if shared.output.is_for_run() || shared.command.output().is_some() {
             shared.witness = watchdog.as_ref().map(Watchdog::witness);
         }

@@ -78,6 +78,7 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
                 Ok(run) if run.output.size() >= LARGE_OUTPUT => SHORT_READ_DELAY,
                 _ => READ_DELAY,
             };
+            // This reports the result, and takes the next prefetched task if one is ready.
             next = slot.complete(run);
         }
     }
@@ -132,6 +133,7 @@ fn run(
     let body = &job.task.body[..];
     let mut capture = slot.capture(job);
 
+    // The worker retains the pipe's read end, so that it can count afterwards how much of the body was left unread.
     let stdin = if command.reads_body() && !body.is_empty() {
         Stdin::RetainedPipe
     } else {
@@ -143,10 +145,11 @@ fn run(
     };
     let started = Instant::now();
 
+    // `exchange` returns once the command has exited.
     let (written, deadline) = exchange(slot, &mut child, body, buffer, &mut capture, read_delay);
     let unread = child.unread_input();
 
-    slot.await_stop_signal(&child, started.elapsed());
+    slot.allow_stop_signal_to_arrive(&child, started.elapsed());
     let status = child.reap(slot.control());
     read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
@@ -157,11 +160,14 @@ fn run(
         run.outcome.status = ExitStatus::Exit(0);
     }
 
+    // A command that has neither read stdin nor got the body as an argument has never seen its task. That stops the
+    // worker if a forgotten option has left a placeholder unfilled. Otherwise a success is only marked, so that the
+    // user gets a note.
     let has_read_stdin = unread < written;
     if has_read_stdin {
         slot.record_stdin_read();
     } else if written > 0 && !command.has_body_in_arguments() {
-        check_command_line(slot, job.task.item(), &run.outcome)?;
+        fail_on_unfilled_placeholder(slot, job.task.item(), &run.outcome)?;
         run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
     }
     Ok(run)
@@ -197,7 +203,7 @@ fn exchange(
         // Read the output, or postpone that until `read_at`. While `read_at` is `None`, new output ends the poll below.
         let now = Instant::now();
         if read_at.is_none_or(|at| at <= now) {
-            read_at = if slot.awaits_announcement() {
+            read_at = if slot.awaits_start_line() {
                 Some(now + SHORT_READ_DELAY)
             } else if let Err(reason) = capture.make_room() {
                 if !has_warned {
@@ -218,7 +224,7 @@ fn exchange(
         child.poll(interest, deadline.due().into_iter().chain(read_at).min());
     }
 
-    if slot.awaits_announcement() {
+    if slot.awaits_start_line() {
         capture.buffer_all();
     }
     capture.end_live_output();
@@ -231,7 +237,11 @@ fn exchange(
 
 /// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`, so that its placeholders
 /// were not filled. The error stops the worker, which would otherwise use up all other tasks in the same way.
-fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(), CannotRun> {
+fn fail_on_unfilled_placeholder(
+    slot: &Slot,
+    body: &[u8],
+    outcome: &Outcome,
+) -> Result<(), CannotRun> {
     if slot.command_has_read_stdin() || slot.control().is_interrupted() {
         return Ok(());
     }
@@ -273,6 +283,7 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
 /// `exec > >(tee log)`.
 fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
     let has_warned = slot.has_warned(LATE_OUTPUT);
+    // Only `worker run` waits long, and only until the warning about late output has been printed.
     let waits_long = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
     let limit = if waits_long {
         LATE_OUTPUT_TIMEOUT

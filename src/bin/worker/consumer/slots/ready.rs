@@ -129,6 +129,8 @@ impl ReadyQueue {
             None
         };
 
+        // If the slot continues with another task, the event loop collects the result later from `continued`. Otherwise
+        // the result is sent at once.
         match (run, &next) {
             (Ok(run), Some(job)) => {
                 // Assign the task while the lock is held, because the event loop may cancel it as soon as the lock is
@@ -146,6 +148,7 @@ impl ReadyQueue {
         }
 
         state.finished += 1;
+        // Wake the event loop once half of the offered tasks have finished, so that it refills this queue in time.
         let is_half_done = state.finished > state.jobs.len();
         if !state.should_wake && (is_half_done || holds_file || !may_continue) {
             state.should_wake = true;

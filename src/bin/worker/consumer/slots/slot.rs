@@ -204,7 +204,7 @@ impl Slot {
 
     /// Whether the command's output must be held back, because the worker has not yet printed the line that says that
     /// the task has started.
-    pub fn awaits_announcement(&self) -> bool {
+    pub fn awaits_start_line(&self) -> bool {
         self.shared.output.relays_stdout() && self.shared.ready.has_unannounced()
     }
 
@@ -217,7 +217,7 @@ impl Slot {
 
     /// Waits briefly for a stop signal that may have ended `child` and may still be on its way to the worker. `child`
     /// has exited after running for `elapsed`. Call this before reaping it.
-    pub fn await_stop_signal(&self, child: &Child, elapsed: Duration) {
+    pub fn allow_stop_signal_to_arrive(&self, child: &Child, elapsed: Duration) {
         if let (Some(witness), Some(handler)) = (&self.shared.witness, child.term_handler()) {
             witness.await_signal_after(handler, elapsed);
         }

@@ -105,6 +105,7 @@ impl Accounts {
         };
         self.oldest_ms.get_or_insert(header.time_ms);
 
+        // The state of the writer (a worker or a sender) is taken out of the map, and put back at the end.
         let mut writer = self.writers.remove(&header.writer).unwrap_or(WriterState {
             header: header.clone(),
             first_ms: header.time_ms,

@@ -115,6 +115,7 @@ impl Reader {
                             ControlFlow::Break(())
                         };
                     }
+                    // The first read does not start at the stream's first message, so older records are missing.
                     None if offset > 0 => self.accounts.mark_trimmed(),
                     _ => {}
                 }

@@ -42,6 +42,7 @@ pub fn recent_senders(
     read_recent(connection, &stream, SENDER_TIMEOUT, |message| {
         let first_line = message.split(|byte| *byte == b'\n').next();
         let header = first_line.and_then(Header::decode);
+        // Only a sender's header has a batch.
         let Some(header) = header.filter(|header| header.batch.is_some()) else {
             return;
         };

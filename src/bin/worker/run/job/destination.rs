@@ -77,6 +77,7 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     match &output.to {
         Destination::File(path) => {
             let is_stdout = output.to == Destination::of_stdout();
+            // This run may already have written to its own stdout, so for that file the size at startup counts too.
             let was_emptied = is_empty(path.to_path().metadata()) || (*WAS_EMPTY && is_stdout);
             if !was_emptied {
                 return;

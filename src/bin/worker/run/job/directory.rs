@@ -17,7 +17,7 @@ use work_queue::cli::{CONCEALED, Common, GivenOption};
 /// Replaces this process with a new instance of this program in the working directory of `job`, so that the job's
 /// commands inherit the right `PWD`. The new arguments are `call` (such as `run --resume=NAME`), then the `given`
 /// options, then the command in `words`, if any. Returns only on failure.
-pub fn restart_in_directory(
+pub fn exec_in_directory(
     job: &Job,
     call: &[OsString],
     given: &[GivenOption],
@@ -92,6 +92,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
         move_workdir(&mut recorded, &job.record.directory(), &directory);
         directory
     } else if workdir.is_absolute() && workdir.is_dir() {
+        // `--workdir` still applies to the hosts. It also exists on this machine, so it replaces the lost directory.
         workdir
     } else {
         working_directory()?

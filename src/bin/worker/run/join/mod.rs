@@ -10,8 +10,8 @@ mod watch;
 pub(super) use watch::{DEPARTURE_TIME, is_same_work};
 
 use super::job::broker::{Broker, admin_config};
-use super::job::directory::restart_in_directory;
-use super::job::lookup::{announce, find_job, no_job, reach_job};
+use super::job::directory::exec_in_directory;
+use super::job::lookup::{announce, find_job, no_job, options_to_reach};
 use super::job::progress::added_workers::AddedWorkers;
 use super::job::record::word::display;
 use super::job::store::Job;
@@ -60,12 +60,14 @@ pub fn join(
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
+    // Both settings affect the whole process, and must precede any thread or message.
     keep_hangup_ignored();
     terms::use_for_job(report);
 
     let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
+    // `name` may be `last`. If so, print which job that is, and use the job's own name below.
     announce(name, &job, report);
-    let common = &reach_job(&job, reach, common, given, report)?;
+    let common = &options_to_reach(&job, reach, common, given, report)?;
 
     let name = &job.name;
     if job.record.has_succeeded() {
@@ -74,18 +76,19 @@ pub fn join(
     }
     if !job.is_running() {
         let broker = Broker::offline(common, given, report)?;
-        return Err(is_not_running(&job, &broker).into());
+        return Err(not_running_fault(&job, &broker).into());
     }
     if !working_directory().is_ok_and(|directory| job.record.continues_in(&directory)) {
         let call = [GivenOption::with_value("job", name.as_str()).word];
-        return Err(restart_in_directory(&job, &call, given, &[], common).into());
+        return Err(exec_in_directory(&job, &call, given, &[], common).into());
     }
 
+    // Fail if this shell lacks a variable or an exported function that the job's command uses.
     job.record.needs.check(name)?;
     work_on(&job, &Broker::open(common, given, report)?, given, report)
 }
 
-fn is_not_running(job: &Job, broker: &Broker) -> Fault {
+fn not_running_fault(job: &Job, broker: &Broker) -> Fault {
     let line = broker.next_line(job, job.record.sent.is_none());
     let text = format!("job {} is not running; to resume it:", job.name);
     Fault::new(Kind::NotAccepted, text).with_commands(vec![line])
@@ -164,6 +167,7 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
 
+    // `worker concurrency` may have changed the number of slots since the job started.
     if let Some(slots) = AddedWorkers::of(job).slots() {
         work.override_with(&[Name::Concurrency.with_value(slots.to_string())]);
     }

@@ -43,6 +43,7 @@ impl Conclusion<'_> {
             self.sink.finish();
         }
 
+        // A success does not count if its output file was written to a disk that this machine does not share.
         self.sink.revoke_misplaced();
         // Take these totals before `gather_facts` adds the outcomes of other workers.
         let own = self.sink.totals();
@@ -54,6 +55,7 @@ impl Conclusion<'_> {
             deletion,
         } = ending::decide(&facts);
 
+        // A new job in which nothing has run is removed, unless its queues cannot be deleted.
         if let Some(deletion) = deletion {
             let are_deleted = self.delete_queues(deletion, report).unwrap_or(false);
             if are_deleted {
@@ -98,6 +100,7 @@ impl Conclusion<'_> {
     }
 
     fn figures(&self, stop: &Stop, report: &Report) -> Result<Figures, Fault> {
+        // Without `config`, the run has not used the broker, because every input had already succeeded.
         let Some(config) = &self.config else {
             return Ok(self.figures_with(Leftovers::default(), Progress::Exhausted));
         };

@@ -243,6 +243,8 @@ impl Feed {
         let job = job.clone();
         let report = report.for_thread(Verbosity::Normal);
 
+        // The sender calls the filter with each chunk of records that it reads. The filter removes the inputs that need
+        // not run, numbers the rest, and stores their digests for a later `--resume`.
         let mut is_holding = false;
         let filter = move |records: &mut VecDeque<ListRecord>, lookahead| {
             partial_files.leave_out(records, &report);

@@ -62,7 +62,7 @@ impl LaterList {
         let config = admin_config(&connector, &self.job.name)?;
 
         let (has_workers, leftovers) = with_connection(&connector, report, |connection| {
-            self.arrive(request, &broker, &config, connection, report)
+            self.move_to_broker(request, &broker, &config, connection, report)
         })?;
         self.announce(report);
 
@@ -170,7 +170,7 @@ impl LaterList {
 
     /// Moves the job to `broker`, and declares its queue if the queue is missing. Returns whether workers were
     /// connected, and the counts of the queue if it existed.
-    fn arrive(
+    fn move_to_broker(
         &mut self,
         request: &RunRequest,
         broker: &Broker,

@@ -157,6 +157,8 @@ impl<'a> Session<'a> {
     ) -> Result<LedgerSink, Fault> {
         let sink = LedgerSink::open(&self.job, options, joblog, &self.signals.first, report)?;
 
+        // The first use of `--resume COMMAND` on a job suggests that the line will be repeated. For a new job,
+        // `keeps_ledger` shows that it has this form.
         let is_first_call = match origin {
             Origin::New => self.job.record.keeps_ledger,
             Origin::Later { is_first_call } => *is_first_call,
@@ -284,6 +286,7 @@ impl<'a> Session<'a> {
         connector: &Connector,
         report: &Report,
     ) -> Result<QueueState, Fault> {
+        // The workers have found the job finished. That is final unless the list may still bring tasks.
         if has_workers_verdict {
             return match sending {
                 Some(sending) => self.await_tasks(sending, connector, report),

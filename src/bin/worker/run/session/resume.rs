@@ -7,7 +7,7 @@ use crate::admin::{self, AdminAction, Selection};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::destination;
-use crate::run::job::directory::{relocate, restart_in_directory};
+use crate::run::job::directory::{exec_in_directory, relocate};
 use crate::run::job::lookup::choice::{self, Choice};
 use crate::run::job::lookup::select_job;
 use crate::run::job::progress::other_jobs;
@@ -43,13 +43,16 @@ pub fn resume(
 
     let (mut job, lock) = take_over(choice, &broker, report)?;
     let given = relocate(&mut job, &request.given)?;
+
+    // The commands must run in the job's directory. From elsewhere, this process replaces itself with
+    // `worker run --resume=NAME` in that directory, and continues here only if that fails.
     if !is_in_directory(&job, &broker)? {
         drop(lock);
         let call = [
             "run".into(),
             Name::Resume.with_value(job.name.as_str()).word,
         ];
-        return Err(restart_in_directory(&job, &call, &given, &request.words, common).into());
+        return Err(exec_in_directory(&job, &call, &given, &request.words, common).into());
     }
 
     warn_about_changes(&job, report)?;
@@ -165,6 +168,8 @@ fn take_options(
     let mut work = job.record.work();
     work.override_with(given);
 
+    // A new command brings its own needs (the variables and functions that it uses). Otherwise this shell must meet
+    // those of the old command.
     let mut correction = None;
     if request.has_command() {
         work.replace_command(&request.words).map_err(unusable)?;

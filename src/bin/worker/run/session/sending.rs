@@ -87,6 +87,7 @@ impl Sending {
             let (published, result) = list.send(target, filter, &connector, &mut report, on_end);
             review.finish(&job);
             if result.is_ok() {
+                // Only now is it known which running tasks of the previous list are not in this list.
                 carry_over::cancel(sink.unlisted_tasks(), &job, &connector, &report);
             }
 

@@ -376,6 +376,8 @@ impl OutcomeSink for LedgerSink {
         }
 
         let mut state = self.state();
+        // An output file from a remote host must be visible here. If it is, the directory is shared, so the files that
+        // other hosts have failed to deliver are misplaced, and their successes are revoked.
         let arrival = state.check_file(outcome);
         if arrival == Some(Arrival::Misplaced) {
             return Receipt::Rejected;
@@ -385,6 +387,7 @@ impl OutcomeSink for LedgerSink {
         if arrival == Some(Arrival::Here) {
             state.update(State::revoke_misplaced);
         }
+        // If the outcome could not be stored, the worker must not acknowledge the task.
         if state.is_closed {
             return Receipt::Pending;
         }

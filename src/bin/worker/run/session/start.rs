@@ -129,6 +129,7 @@ impl NewJob<'_> {
 
         let earlier = broker.store.jobs();
         let (job, lock) = self.create_job(request, &broker, &connector, &earlier, report)?;
+        // From here on, another call with this command line finds the job and its lock.
         if let Some(line_lock) = self.line_lock {
             line_lock.release();
         }

@@ -40,6 +40,7 @@ pub fn run(
         consumer::run_job(worker, sink, report)
     };
 
+    // If this run has lost its own workers, those that were added with `--job` may still finish the job.
     let lacks_workers = match &end {
         Ok(end) => *end == JobEnd::Stopped,
         Err(error) => matches!(kind_of(error), Kind::NoHost | Kind::Relayed(_)),

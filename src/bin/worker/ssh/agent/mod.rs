@@ -61,6 +61,7 @@ pub fn serve_launcher() -> Result<()> {
     writeln!(launcher, "{READY}")?;
     let assignment = read_assignment()?;
 
+    // An earlier ssh session of the same job may have left a worker on this machine, which must be gone first.
     predecessor::end(&assignment, &mut launcher);
     let start::Started {
         mut worker,
@@ -230,6 +231,8 @@ impl Agent {
             }
         }
 
+        // `worker -S` is gone, or the lease has been expired for too long. This terminates the worker and exits the
+        // process.
         self.abandon(stops);
     }
 
@@ -275,6 +278,7 @@ impl Agent {
     /// [`Self::serve_requests`] handles the loss of the connection.
     fn relay_output(&self, worker: &mut Child) -> Result<ExitStatus> {
         let mut next_ping = Instant::now() + PING_INTERVAL;
+        // `wait` returns at new output or at the timeout. It returns false once the worker has closed its output pipes.
         while self
             .upstream
             .wait(next_ping.saturating_duration_since(Instant::now()))?

@@ -16,6 +16,7 @@ impl Launcher<'_> {
         let host = self.hosts[index].label();
         let transcript = &mut connection.transcript;
 
+        // `Event::Ping` tells the supervisor only that the host is alive.
         let event = match frame {
             Frame::Ping => Event::Ping,
             Frame::Heartbeat { outage, .. } => outage.map_or(Event::Ping, Event::Suspended),
@@ -26,6 +27,8 @@ impl Launcher<'_> {
             }
             Frame::Tunnel(Packet::Open(id, node)) => {
                 let dial = self.job.dialer(node);
+                // The keeper process gets a copy of the socket, so that the broker does not requeue the host's tasks
+                // early if this process dies.
                 let keeper = self.keeper.clone().zip(connection.session.pid());
                 connection.tunnel.open(id, move || {
                     let socket = dial()?;
@@ -43,7 +46,7 @@ impl Launcher<'_> {
             Frame::Started { pid, machine } => {
                 self.output
                     .detail(host, &format!("its worker runs as process {pid}"));
-                self.check_machine(index, machine.clone());
+                self.warn_if_same_machine(index, machine.clone());
                 self.fates[index] = match self.fates[index] {
                     HostFate::LeftOut | HostFate::Worked => HostFate::Worked,
                     HostFate::Lost | HostFate::Returned => HostFate::Returned,
@@ -106,7 +109,7 @@ impl Launcher<'_> {
     }
 
     /// Warns if two host names in `-S` lead to the same machine, whose tasks would then share slot numbers.
-    fn check_machine(&mut self, index: usize, machine: String) {
+    fn warn_if_same_machine(&mut self, index: usize, machine: String) {
         let first = *self.machines.entry(machine).or_insert(index);
         if first != index && self.job.has_option("process-slot-var") {
             let [first, second] = [first, index].map(|index| self.hosts[index].label());

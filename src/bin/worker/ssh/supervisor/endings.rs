@@ -37,6 +37,7 @@ impl Supervisor {
         self.was_asked_to_stop |= reason == Reason::Requested;
         self.hosts[index].trouble = None;
         self.hosts[index].has_left_idle = reason == Reason::NoTasks;
+        // A worker that has left for any other reason is not restarted, and so counts as retired.
         if reason != Reason::NoTasks {
             self.retired_at = self.now;
         }
@@ -152,6 +153,7 @@ impl Supervisor {
         let host = &mut self.hosts[index];
         host.was_lost |= was_running;
         host.is_silent = false;
+        // The job waits for one attempt to restart a lost worker. A failure without a worker uses up that attempt.
         if was_running {
             host.trouble = Some(Trouble {
                 code: None,
@@ -162,7 +164,7 @@ impl Supervisor {
             trouble.has_retry = false;
         }
 
-        if !is_ending && (host.was_lost || failure.may_pass) {
+        if !is_ending && (host.was_lost || failure.may_be_temporary) {
             // Wait until the lost worker's tasks are requeued. A worker that started sooner might find the queue empty,
             // and exit.
             let earliest = if was_running {
@@ -174,7 +176,7 @@ impl Supervisor {
             host.phase = Phase::Waiting { until };
         }
 
-        let was_announced = mem::replace(&mut host.is_named, true);
+        let was_announced = mem::replace(&mut host.is_failure_announced, true);
         if !was_announced {
             let (change, text) = match (was_running, is_ending) {
                 (true, false) => (

@@ -39,7 +39,7 @@ pub struct Link {
 pub struct Failure {
     reason: String,
     /// Whether the cause may be temporary, so that another attempt to start a worker on the host may succeed.
-    pub may_pass: bool,
+    pub may_be_temporary: bool,
 }
 
 impl Failure {
@@ -53,14 +53,14 @@ impl Failure {
     pub fn transient(reason: String) -> Self {
         Self {
             reason,
-            may_pass: true,
+            may_be_temporary: true,
         }
     }
 
     pub fn permanent(reason: String) -> Self {
         Self {
             reason,
-            may_pass: false,
+            may_be_temporary: false,
         }
     }
 }

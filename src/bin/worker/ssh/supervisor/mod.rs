@@ -100,7 +100,7 @@ struct HostState {
     printed_at: Duration,
     backoff: Backoff,
     /// Whether the user has been told of the current failure of this host.
-    is_named: bool,
+    is_failure_announced: bool,
     was_lost: bool,
     /// Whether the user has been told that this host is silent.
     is_silent: bool,
@@ -142,7 +142,7 @@ impl Supervisor {
             heard_at: Duration::ZERO,
             printed_at: Duration::ZERO,
             backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
-            is_named: false,
+            is_failure_announced: false,
             was_lost: false,
             is_silent: false,
             has_left_idle: false,
@@ -193,7 +193,7 @@ impl Supervisor {
         match event {
             Event::Ping => {}
             Event::Connecting(allowance) => host.heard_at += allowance,
-            Event::Suspended(outage) => self.on_return(outage),
+            Event::Suspended(outage) => self.postpone_takeovers(outage),
             Event::PredecessorGone => {
                 host.absence.end();
                 host.absence.on_lost(self.now);
@@ -207,6 +207,7 @@ impl Supervisor {
                 host.started_at = self.now;
             }
             Event::NotStarted(failure) => {
+                // Leave `Running` first, so that the worker is not treated as lost: it has taken no task.
                 host.phase = Phase::Connecting;
                 self.on_broken_session(index, &failure);
             }
@@ -308,8 +309,8 @@ impl Supervisor {
             self.active_at = self.now;
         }
 
-        if host.is_named && self.now >= host.started_at + RECOVERY_TIME {
-            host.is_named = false;
+        if host.is_failure_announced && self.now >= host.started_at + RECOVERY_TIME {
+            host.is_failure_announced = false;
             host.backoff.reset();
             self.act(
                 index,
@@ -340,7 +341,7 @@ impl Supervisor {
             Phase::Running => true,
             Phase::Over => false,
             _ if has_retry && !self.was_asked_to_stop && may_retry => true,
-            _ if host.is_named => host.was_lost && self.result.is_none() && may_retry,
+            _ if host.is_failure_announced => host.was_lost && self.result.is_none() && may_retry,
             _ => self.result.is_none() || self.settings.has_max_tasks,
         }
     }
@@ -349,9 +350,11 @@ impl Supervisor {
     fn skip_idle_hosts(&mut self) {
         for index in 0..self.hosts.len() {
             let HostState {
-                phase, is_named, ..
+                phase,
+                is_failure_announced,
+                ..
             } = self.hosts[index];
-            if phase == Phase::Connecting && !is_named {
+            if phase == Phase::Connecting && !is_failure_announced {
                 let text = "not started: the job ended while it was connecting";
                 self.act(index, SupervisorAction::Note(text.to_owned()));
             }

@@ -37,7 +37,8 @@ impl Supervisor {
     /// host with a running worker, while the job is not ending.
     pub(super) fn check_silence(&mut self, index: usize) {
         let silence = self.silence(index);
-        if silence > NOTICE_TIME && !std::mem::replace(&mut self.hosts[index].is_silent, true) {
+        if silence > NOTICE_TIME && !self.hosts[index].is_silent {
+            self.hosts[index].is_silent = true;
             let text = format!("silent for {}; {}", rounded(NOTICE_TIME), self.outlook());
             self.act(index, SupervisorAction::Announce(Change::Silent, text));
         }
@@ -98,7 +99,7 @@ impl Supervisor {
 
     /// Postpones giving up silent hosts, after one host has returned from an `outage` of this length. The others may
     /// have had the same outage, and need time to return too.
-    pub(super) fn on_return(&mut self, outage: Duration) {
+    pub(super) fn postpone_takeovers(&mut self, outage: Duration) {
         let until = self.now + outage.min(MAX_RETRANSMISSION_TIME) + RETURN_TIME;
         self.takeover.not_before = self.takeover.not_before.max(until);
     }
@@ -114,7 +115,7 @@ impl Supervisor {
         }
 
         if std::mem::take(&mut host.is_silent) {
-            self.on_return(silence);
+            self.postpone_takeovers(silence);
             let text = format!("back after {}", rounded(silence));
             self.act(index, SupervisorAction::Announce(Change::Returned, text));
         }

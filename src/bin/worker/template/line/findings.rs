@@ -113,6 +113,7 @@ impl Word {
     /// Records that the shell evaluates this word as arithmetic, so that the placeholders in it must be filled with
     /// numbers.
     pub fn require_numbers(&self, found: &mut Findings) {
+        // Arithmetic reads variables by their bare names, so the placeholders that those variables hold count too.
         let names = self.text.split(|byte| !is_name(*byte));
         // Skip names that start with a digit. In arithmetic, `1` is a number and not the parameter `$1`.
         let names = names.filter(|name| name.first().is_some_and(|byte| !byte.is_ascii_digit()));

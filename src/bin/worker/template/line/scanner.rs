@@ -102,6 +102,8 @@ impl<'a> Scanner<'a> {
 
     /// Scans a list of shell commands, up to the end of the text or the closing parenthesis, as `end` says.
     pub fn commands(&mut self, end: End) -> Scan {
+        // `open` is the stack of unclosed `(` and `case`. `documents` has the here-documents that the current line has
+        // announced, whose text follows the next newline.
         let mut open = Vec::new();
         let mut documents = Vec::new();
 

@@ -33,13 +33,14 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
     for word in prefix {
         assign(word, found);
     }
-    examine_test(command, found);
+    examine_numeric_comparisons(command, found);
 
     let Some((program, arguments)) = command.split_first() else {
         return;
     };
 
     // The line's main program is the first at the lowest depth of `$(…)`, not counting setup commands such as `cd`.
+    // A name that contains a placeholder (`MARK`) does not count either, because it depends on the task.
     let is_outer = found
         .program
         .as_ref()
@@ -56,6 +57,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             None
         }
         b"set" => {
+            // Any argument may become any positional parameter.
             for value in arguments {
                 for name in POSITIONAL {
                     remember(&[*name], value, found);
@@ -72,15 +74,17 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
         b"declare" | b"typeset" | b"local" | b"readonly" | b"export" | b"unset" => {
             examine_declaration(arguments, found)
         }
+        // The strings list the options that take a value.
         b"read" => examine_read(arguments, "-d -i -n -N -p -t -u", found),
         b"mapfile" | b"readarray" => examine_read(arguments, "-d -n -O -s -u", found),
+        // In these commands, `-v` takes the name of a variable.
         b"printf" | b"test" | b"[" | b"[[" => examine_option_v(program, arguments, found),
         _ => examine_program(words, command, found),
     };
     found.evaluator = found.evaluator.or(evaluator);
 
-    follow_parameters(program, arguments, found);
-    mark_places(program, arguments, found);
+    track_input_in_positional_parameters(program, arguments, found);
+    mark_placeholders_as_program_or_option(program, arguments, found);
 }
 
 /// Records what the variable of a `for` or `select` loop may hold.
@@ -156,7 +160,11 @@ fn examine_program(words: &[Word], command: &[Word], found: &mut Findings) -> Op
 }
 
 /// Records which placeholders begin the program's name, and which begin an argument that it may take for an option.
-fn mark_places(program: &Word, arguments: &[Word], found: &mut Findings) {
+fn mark_placeholders_as_program_or_option(
+    program: &Word,
+    arguments: &[Word],
+    found: &mut Findings,
+) {
     if !is_one_of(program, "for case [ [[") {
         let options = arguments.iter().take_while(|word| word.text != b"--");
         for index in options.filter_map(|word| word.leading) {
@@ -185,7 +193,7 @@ pub(super) fn reads_script(words: &[Word]) -> bool {
 
 /// Records which positional parameters may hold the task's input after this command, if it calls a shell function or is
 /// `shift`.
-fn follow_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
+fn track_input_in_positional_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
     if found.functions.contains(&program.text) {
         for (at, _) in arguments
             .iter()
@@ -335,7 +343,7 @@ fn remember(name: &[u8], word: &Word, found: &mut Findings) {
 
 /// Records that the operands of `-eq` and the like within `[[ … ]]` must be numbers. `found.is_in_test` remembers an
 /// open `[[` between calls, because the scanner splits a test into several commands at `&&`, `||` and parentheses.
-fn examine_test(command: &[Word], found: &mut Findings) {
+fn examine_numeric_comparisons(command: &[Word], found: &mut Findings) {
     found.is_in_test |= command.first().is_some_and(|word| word.text == b"[[");
     for words in command.windows(3) {
         if found.is_in_test && is_one_of(&words[1], COMPARISONS) {

@@ -134,6 +134,8 @@ impl<'a> Scanner<'a> {
 
     /// Scans the variable, command substitution or arithmetic that follows a `$`.
     fn dollar(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        // Arithmetic yields a number, so it returns early. Any other substitution may yield the task's input, which
+        // `end_substitution` detects by a rise in the count of uses.
         let uses_before = self.found.uses;
         if self.eat("((") {
             word.text.push(b'$');

@@ -80,6 +80,7 @@ impl EmptyCheck {
             return None;
         }
         if has_pending_retry {
+            // A retry will return to the queue, so give up the check and consume again.
             return Some(Decision::Consume);
         }
 

@@ -262,12 +262,14 @@ impl Breaker {
         self.checks.is_any_done = true;
         self.checks.is_stranded = false;
 
+        // Tasks succeed elsewhere, so this host is to blame. The breaker opens, and `gap` is the time until its next
+        // trial task.
         if fleet == Fleet::HasHealthyPeer {
-            let gap = self.pace.beside_healthy_peer();
+            let gap = self.pace.next_gap_beside_healthy_peer();
             return self.open(now + gap, &format!(" here, but not on another {WORKER}"));
         }
 
-        let gap = self.pace.shared_by(probing_peers + 1);
+        let gap = self.pace.next_gap_shared_by(probing_peers + 1);
         // No other worker is healthy, so the breaker closes, unless an outage or departed workers may explain that.
         let reason_to_close = match self.mode {
             BreakerMode::Outage(limit) if self.streak.suggests_outage() => {

@@ -32,7 +32,8 @@ impl MissingProgram {
     pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
         self.unread = 0;
         // A shell exits with 126 or 127 if it cannot run a program. Any other end of a command that has started shows
-        // that no program is missing.
+        // for good that no program is missing. A command that has not started, or whose task is to blame, proves
+        // nothing either way.
         match outcome.status {
             ExitStatus::Exit(126 | 127) if !blames_task => {}
             ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {

@@ -342,7 +342,7 @@ impl HostHealth {
     pub fn needs_placement(&self, task: &Task) -> bool {
         self.rules.mode != BreakerMode::Off
             && self.can_copy
-            && (self.is_last_attempt(task) || self.would_stay_the_probe(task))
+            && (self.is_last_attempt(task) || self.would_be_every_probe(task))
     }
 
     /// Decides whether `task` runs here, on another worker or later.
@@ -350,7 +350,7 @@ impl HostHealth {
         // A priority task that has failed here is delayed, or it would be every trial task of the open circuit breaker.
         let is_early = |since| now.instant < since + PRIORITY_DEFERRAL;
         if self.breaker.awaits_probe_since().is_some_and(is_early)
-            && self.would_stay_the_probe(task)
+            && self.would_be_every_probe(task)
         {
             return Placement::Later(PRIORITY_DEFERRAL);
         }
@@ -369,8 +369,8 @@ impl HostHealth {
         let wait = if self.is_awaited(task) {
             Wait::Briefly
         } else {
-            let is_patient = self.done == 0 && !self.rules.exits_when_empty;
-            Wait::of(self.rules.mode, is_patient)
+            let waits_without_limit = self.done == 0 && !self.rules.exits_when_empty;
+            Wait::of(self.rules.mode, waits_without_limit)
         };
 
         last_attempt::place(task, &own, &self.peers, wait, now)
@@ -383,7 +383,7 @@ impl HostHealth {
             && headers::attempt(task) > u64::from(self.rules.policy.retries)
     }
 
-    fn would_stay_the_probe(&self, task: &Task) -> bool {
+    fn would_be_every_probe(&self, task: &Task) -> bool {
         self.breaker.is_open()
             && task.properties.priority() > Some(0)
             && headers::has_failed_on(task, Place::Worker(&self.rules.worker_id))

@@ -30,14 +30,14 @@ impl Default for Pace {
 }
 
 impl Pace {
-    pub fn beside_healthy_peer(&mut self) -> Duration {
+    pub fn next_gap_beside_healthy_peer(&mut self) -> Duration {
         self.steep.step()
     }
 
     /// Returns how long this worker waits before its next trial task, if `workers` workers have an open circuit
     /// breaker. The wait grows with their number, so that together they run trial tasks as often as a single worker
     /// would.
-    pub fn shared_by(&mut self, workers: usize) -> Duration {
+    pub fn next_gap_shared_by(&mut self, workers: usize) -> Duration {
         let mut gap = Duration::ZERO;
         for _ in 0..workers {
             gap += self.gentle;
@@ -56,7 +56,7 @@ mod tests {
         let mut pace = Pace::default();
         let mut elapsed = Duration::ZERO;
         let times = std::iter::repeat_with(|| {
-            elapsed += pace.shared_by(workers);
+            elapsed += pace.next_gap_shared_by(workers);
             elapsed
         });
         times.take_while(|at| at.as_secs() < seconds).count()
@@ -75,6 +75,6 @@ mod tests {
 
     #[test]
     fn no_gap_exceeds_30_seconds() {
-        assert_eq!(Pace::default().shared_by(100_000), MAX_GAP);
+        assert_eq!(Pace::default().next_gap_shared_by(100_000), MAX_GAP);
     }
 }

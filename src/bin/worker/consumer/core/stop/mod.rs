@@ -249,7 +249,7 @@ impl Worker {
             self.on_escalation_due();
         }
 
-        self.expire();
+        self.handle_overdue_tasks();
         self.send_results();
         self.start_tasks();
 
@@ -333,6 +333,7 @@ impl Worker {
         }
     }
 
+    /// Requeues the tasks that the worker still holds, and queues the final action, `Exit`.
     fn exit(&mut self) {
         let is_forced = self.stop.is_forced();
 

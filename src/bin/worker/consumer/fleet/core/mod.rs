@@ -112,7 +112,7 @@ impl Fleet {
                 self.on_stream(event);
             }
             Notice::Stream { .. } => {}
-            Notice::Failed(fault) => self.check_limit(&fault),
+            Notice::Failed(fault) => self.free_resources_if_limited(&fault),
             Notice::NoThread(fault) => {
                 self.leave_stream();
                 self.warn_unreadable(&fault);
@@ -148,7 +148,7 @@ impl Fleet {
 
     /// If `fault` says that the broker's limit on connections, channels or queues is reached, makes all workers give up
     /// the ones that they can do without.
-    fn check_limit(&mut self, fault: &Fault) {
+    fn free_resources_if_limited(&mut self, fault: &Fault) {
         let Some(resource) = fault.limit() else {
             return;
         };

@@ -9,6 +9,8 @@ use crate::requests::{Reply, Target, WorkerRequest, WorkerStatus};
 use work_queue::base::Limit;
 
 impl Fleet {
+    /// Applies a control request, and queues its reply if the sender has given an address. The arms that return early
+    /// send no reply, or arrange their own.
     pub(super) fn on_request(&mut self, request: WorkerRequest, reply_to: Option<ReplyAddress>) {
         let outcome = match request {
             WorkerRequest::Status => Outcome::Applied,

@@ -15,6 +15,7 @@ const UNREADABLE: &str = "cannot read which tasks are cancelled or whether the q
 #[derive(Default)]
 pub(super) struct Stream {
     pub state: StreamState,
+    /// Whether a thread is reading the stream.
     pub has_follower: bool,
     /// A number that increases whenever the worker stops or restarts reading the stream. The threads attach it to their
     /// events, so that events from an earlier reading can be ignored.
@@ -79,6 +80,8 @@ impl Fleet {
         }
     }
 
+    /// Applies news about the stream of cancellations and pauses, either from a check whether the stream exists or from
+    /// the thread that reads it.
     pub(super) fn on_stream(&mut self, event: StreamEvent) {
         let reading = StreamState::reading(self.now);
         match event {
@@ -91,6 +94,7 @@ impl Fleet {
             StreamEvent::Exists | StreamEvent::Unknown if self.stream.state.is_known_to_exist() => {
             }
             StreamEvent::Unknown => self.set_stream(StreamState::Absent),
+            // Start a reading thread only if none is running yet.
             StreamEvent::Exists if self.stream.has_follower => self.set_stream(reading),
             StreamEvent::Exists => self.restart_stream(reading),
             StreamEvent::StreamRecord(record) => self.on_record(record),
@@ -145,7 +149,7 @@ impl Fleet {
             self.refuse_refreshes();
         }
 
-        self.check_limit(fault);
+        self.free_resources_if_limited(fault);
     }
 
     pub(super) fn warn_unreadable(&mut self, fault: &Fault) {

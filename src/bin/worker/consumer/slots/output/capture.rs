@@ -144,6 +144,7 @@ impl<'a> Capture<'a> {
         self.stderr.is_buffered = true;
     }
 
+    /// Handles a piece of the command's stdout: logs it, adds it to the task's result, and passes it on.
     pub fn stdout(&mut self, bytes: &[u8]) {
         self.write_log(bytes);
 

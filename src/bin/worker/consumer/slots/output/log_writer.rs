@@ -91,7 +91,8 @@ impl Directory {
                 // Close the file explicitly, because NFS reports a full disk only on `close`, and a drop would ignore
                 // that error.
                 nix::unistd::close(log.file)?;
-                // A complete log clears `is_failing`, unless it is empty and so proves nothing about the disk.
+                // `is_failing` survives only an empty log, which proves nothing about the disk. Any other complete log
+                // clears it.
                 self.is_failing.fetch_and(log.is_empty, Ordering::Relaxed);
             }
             (Operation::Remove, Some(log)) => {

@@ -132,6 +132,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         result
     }
 
+    /// Sends the request to `program`, and returns its reply. Replies are positional if they have no ID (`--lines`),
+    /// which needs extra checks that a line really is the reply.
     fn request(&mut self, program: &mut Program, stall: StallDetector) -> Result<Reply, Problem> {
         if self.decoder.is_positional() && program.replies() == 0 {
             // Before the first request, check whether the program prints a line at startup. Once the request is
@@ -154,7 +156,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         if !program.child().is_connected() || !self.unwritten.is_empty() {
             return Err(Problem::Disconnected);
         }
-        if !self.slot.control().try_release() {
+        // From here on, a cancellation of this task no longer kills the program.
+        if !self.slot.control().try_finish_task() {
             return Err(Problem::Interrupted);
         }
 
@@ -210,7 +213,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             stall.postpone(pause);
 
             if is_unread {
-                // Restart the timeout.
+                // The timeout restarts in every iteration until the command has read the request.
                 deadline = Deadline::for_task(limits, self.slot.control());
                 is_unread = !self.was_read(program);
             }
@@ -234,6 +237,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 // slots, it would otherwise stay in the buffer until the task ends.
                 self.capture.flush_stderr();
             }
+            // Besides printing warnings, `check` detects a command that has read the task and waits for more input
+            // without replying.
             let has_skipped_reply = stall.check(self.slot, program.child());
             if has_skipped_reply {
                 if self.slot.is_draining() && program.replies() == 0 {
@@ -311,6 +316,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
 
         let succeeded = exit.status == ExitStatus::Exit(0);
         let refused = |reason: &str| Conclusion::Failed(ExitStatus::Refused(reason.to_owned()));
+        // Some problems decide the result by themselves. For the others, it depends on how the program has ended.
         match problem {
             Problem::Failed(status) => return Conclusion::Failed(status),
             _ if self.slot.control().is_interrupted() => {

@@ -34,6 +34,8 @@ pub(super) enum Wait {
     TimedOut,
 }
 
+/// Waits until `program` is blocked on its stdin, and reads its output meanwhile. A new request for the slot interrupts
+/// the wait.
 pub(super) fn wait_until_ready(
     program: &mut Program,
     slot: &Slot,

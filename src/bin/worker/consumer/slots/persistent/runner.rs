@@ -30,7 +30,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The worker stops if this many processes in a row write an unexpected line to stdout after their first reply.
-const MAX_EARLY_SHIFTS: u8 = 3;
+const MAX_EARLY_EXTRA_LINES: u8 = 3;
 
 const BROKEN_PROTOCOL: &str = "COMMAND writes more than one line for a task, or writes a line \
     before it has read its first task; \
@@ -59,7 +59,7 @@ pub(in crate::consumer::slots) fn serve(
         restart_at: Instant::now(),
         unread_since: None,
         slowest_reply: Duration::ZERO,
-        early_shifts: 0,
+        early_extra_lines: 0,
         hides_readiness: false,
         second_replies: Rc::default(),
         accepted: AcceptedReplies::default(),
@@ -95,7 +95,7 @@ struct Runner<'a> {
     /// The duration of the slowest task so far. The first task of a process does not count, as it includes loading.
     slowest_reply: Duration,
     /// How many processes in a row wrote an unexpected line to stdout after exactly one reply.
-    early_shifts: u8,
+    early_extra_lines: u8,
     /// Whether the command's readiness cannot be detected: a new process of it was not seen to wait for a task within
     /// the time limit. If so, the slot does not wait for later processes to become ready.
     hides_readiness: bool,
@@ -218,7 +218,7 @@ impl Runner<'_> {
         capture: &mut Capture<'_>,
     ) -> Result<ExitStatus, CannotRun> {
         loop {
-            if self.early_shifts >= MAX_EARLY_SHIFTS {
+            if self.early_extra_lines >= MAX_EARLY_EXTRA_LINES {
                 return Err(broken_protocol());
             }
             self.wait_for_restart(|| self.slot.control().is_interrupted());
@@ -227,10 +227,11 @@ impl Runner<'_> {
                 Some(reason) => Err(reason),
                 None => codec::encode(self.protocol, &job.task),
             };
-            // A task that cannot be sent ends here, so `try_release` marks it as finished, unless it was interrupted.
+            // A task that cannot be sent ends here, so it is marked as finished. That fails only if the task was
+            // interrupted.
             let is_interrupted = match encoded {
                 Ok(_) => self.slot.control().is_interrupted(),
-                Err(_) => !self.slot.control().try_release(),
+                Err(_) => !self.slot.control().try_finish_task(),
             };
             if is_interrupted {
                 self.retire(self.idle_output());
@@ -258,6 +259,7 @@ impl Runner<'_> {
                 exchange.run(program, StallDetector::new(self.slowest_reply));
             self.program = program;
 
+            // The arms that do not return send the task again, to a new process.
             match conclusion {
                 Conclusion::Replied(reply) => {
                     self.record_reply(earlier_replies, started.elapsed());
@@ -309,7 +311,7 @@ impl Runner<'_> {
             self.slot.record_reply();
         } else {
             self.slowest_reply = self.slowest_reply.max(elapsed);
-            self.early_shifts = 0;
+            self.early_extra_lines = 0;
         }
 
         // Check whether the command has threads only after replies 1, 2, 4, 8 and so on. The check is repeated because
@@ -329,7 +331,7 @@ impl Runner<'_> {
         earlier_replies: u64,
     ) -> Result<ExitStatus, CannotRun> {
         if earlier_replies > 0 {
-            let fault = self.record_shift(earlier_replies);
+            let fault = self.record_extra_line(earlier_replies);
             self.warn(&fault);
         } else if stray == Stray::Early || !self.slot.command_has_replied() {
             return Err(broken_protocol());
@@ -344,9 +346,9 @@ impl Runner<'_> {
 
     /// Records that a process wrote an extra line after `replies` accepted replies, and returns the warning for the
     /// user. Any of those replies may have been the extra line, so all their results are in doubt.
-    fn record_shift(&mut self, replies: u64) -> Fault {
+    fn record_extra_line(&mut self, replies: u64) -> Fault {
         if replies == 1 {
-            self.early_shifts += 1;
+            self.early_extra_lines += 1;
         }
         self.accepted.suspect_all(self.slot);
 
@@ -416,7 +418,7 @@ impl Runner<'_> {
         if replies == 0 || self.slot.control().is_stopping() || exit.status.is_stop() {
             Ok(())
         } else if output.has_stray_line {
-            Err(self.record_shift(replies))
+            Err(self.record_extra_line(replies))
         } else if exit.was_killed {
             let limit = humantime::format_duration(self.slot.command().kill_after());
             let text = format!(

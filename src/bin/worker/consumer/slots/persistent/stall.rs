@@ -76,7 +76,8 @@ impl StallDetector {
         if now < self.next_check {
             return false;
         }
-        // A command that has never replied may buffer its replies. Check it often, or it would delay a stop.
+        // Checks become rarer with time only for a command that has replied before. Any other command may buffer its
+        // replies, and would delay a stop unless it is checked often.
         self.next_check = now + MIN_CHECK_INTERVAL;
         if slot.command_has_replied() {
             self.next_check = self.next_check.max(now + (now - self.sent_at) / 16);

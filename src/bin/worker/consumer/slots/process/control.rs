@@ -73,7 +73,7 @@ impl Control {
 
     /// Marks the current task as finished, so that a late cancellation does not kill the persistent command. Returns
     /// false, and changes nothing, if the task was already interrupted.
-    pub fn try_release(&self) -> bool {
+    pub fn try_finish_task(&self) -> bool {
         let mut state = lock(&self.state);
         if state.pending_signal().is_some() {
             return false;

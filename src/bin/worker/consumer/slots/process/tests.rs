@@ -32,12 +32,12 @@ fn a_task_is_either_released_or_interrupted() {
     let control = Control::new(None, super::suspension::Suspension::new(drop).into());
     let task = Arc::new(task("x"));
     control.assign(&task);
-    assert!(control.try_release());
+    assert!(control.try_finish_task());
     control.signal_task(&task, Signal::TERM);
     assert!(!control.is_interrupted());
     control.assign(&task);
     control.signal_task(&task, Signal::TERM);
-    assert!(!control.try_release());
+    assert!(!control.try_finish_task());
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Distinguishes a stop signal that was sent to all processes from a stop signal that only the worker received.
 //!
-//! A scheduler at its time limit, or a machine that shuts down, signals the commands too. Their handlers may exit with
-//! 0 although their work is cut short. The watchdog (the worker's helper process) has a Unix session of its own, like
-//! each command, so it receives a stop signal only if the signal was sent to all processes.
+//! A machine that shuts down signals the commands too, and so does Slurm if it has `SignalChildrenProcesses=yes`. The
+//! commands' handlers may exit with 0 although their work is cut short. The watchdog (the worker's helper process) has
+//! a Unix session of its own, like each command, so it receives a stop signal only if the signal was sent to all
+//! processes.
 
 use nix::sys::signal::SigSet;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

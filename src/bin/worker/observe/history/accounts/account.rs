@@ -55,6 +55,7 @@ impl Accounts {
             let mut sent = attempted.unwrap_or(0);
             if self.covers_batch_of(sender) {
                 sent = sent.max(batch.confirmed);
+                // Only a sender's last message has its final counts.
                 if header.last {
                     unconfirmed = unconfirmed.saturating_add(batch.published.saturating_sub(sent));
                 } else {
@@ -96,12 +97,12 @@ impl Accounts {
         }
         gaps.sort();
 
+        // A gap concerns either the outcomes or the sent tasks. A list that was cut short still has an exact count.
+        let leaves_sent_exact = |gap: &Gap| gap.hides_outcomes() || matches!(gap, Gap::CutShort(_));
         totals.knows_all_sent = totals.sent > 0
             && !is_trimmed
             && self.unreadable == 0
-            && gaps
-                .iter()
-                .all(|gap| gap.hides_outcomes() || matches!(gap, Gap::CutShort(_)));
+            && gaps.iter().all(leaves_sent_exact);
         (totals, gaps)
     }
 
@@ -176,8 +177,9 @@ impl Accounts {
                 continue;
             }
 
-            let is_open = !header.last && header.batch.is_none();
-            if is_open && !workers.iter().any(|worker| worker.id == *id) {
+            // Only a sender's header has a batch.
+            let is_unfinished_worker = !header.last && header.batch.is_none();
+            if is_unfinished_worker && !workers.iter().any(|worker| worker.id == *id) {
                 gaps.push(Gap::WorkerGone(name(&header.host, header.pid)));
             }
             if *lost > 0 {

@@ -99,12 +99,14 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
         return Err(Fault::new(Kind::Other, text));
     }
 
+    // The history is deleted with the queues, so first copy the outcomes that only the history has into the ledger.
     if extent == Extent::Queues && current.record.end.is_none() {
         complete_ledger(&current, connector, report)?;
     }
 
     let config = deletion_config(connector, job, report)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
+    // Delete the queues, which may be gone already. Then either record that, or remove the job's files too.
     match admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent) {
         Err(fault) if !has_no_queue(&fault) => return Err(fault),
         _ if extent == Extent::Queues => current.advance(Transition::QueuesDeleted)?,

@@ -39,7 +39,9 @@ pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut 
             Extent::WholeJob
         };
 
-        if delete(job, extent, &connector, report).is_err_and(|fault| fault.is_transient()) {
+        // After a transient error, such as a lost connection, the remaining deletions would fail too.
+        let deleted = delete(job, extent, &connector, report);
+        if deleted.is_err_and(|fault| fault.is_transient()) {
             return;
         }
     }
@@ -93,8 +95,12 @@ fn delete(
     };
 
     let has_queues = !job.record.queues.is_pruned;
-    if has_queues && !admin::delete_if_empty(&deletion_config(connector, &job, report)?, report)? {
-        return Ok(());
+    if has_queues {
+        let config = deletion_config(connector, &job, report)?;
+        let are_deleted = admin::delete_if_empty(&config, report)?;
+        if !are_deleted {
+            return Ok(());
+        }
     }
 
     match extent {

@@ -66,6 +66,8 @@ pub(super) fn read_text(from: &mut impl BufRead) -> io::Result<Option<String>> {
     Ok(String::from_utf8(line).ok().filter(|_| is_whole))
 }
 
+/// Parses a line of the form `held POSITION SIZE ENDING [STDERR_SIZE]`, `list INPUTS`, `listed FIRST END` or
+/// `ENDING FIRST END`.
 fn parse(line: &str) -> Option<(Entry, Size)> {
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["held", position, total, ending, ref stderr @ ..] if stderr.len() < 2 => {

@@ -47,9 +47,12 @@ pub(super) fn read(
 
     if let Some(mut spool) = open(&directory.join(SPOOL))? {
         for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
+            // Remove the input from `successes`, so that it is not restored again below.
+            let has_succeeded = successes.get(position);
+            successes.set(position, false);
+
             // An input with stored output but no logged success gets the ending `None` (unknown). Its task either was
             // not acknowledged and runs again, or was dropped, and the old files do not say which.
-            let has_succeeded = successes.set(position, false);
             let ending = has_succeeded.then_some(Ending::Done);
             spool.seek(SeekFrom::Start(offset))?;
             restore(
@@ -60,7 +63,7 @@ pub(super) fn read(
         }
     }
 
-    // The loop above has removed the successes with stored output, so those that remain have nothing to print.
+    // The remaining successes have no output to print.
     successes.iter_from(0).try_for_each(|(position, _)| {
         restore(&Entry::settled(position, Ending::Done), 0, &mut io::empty())
     })

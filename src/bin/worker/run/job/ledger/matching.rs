@@ -324,6 +324,7 @@ impl Groups {
         let mut found = Vec::new();
         let mut taken = 0;
 
+        // Every line of `body` ends with the same byte, so the last byte shows which.
         let terminator = body.last();
         for line in body.split_inclusive(|byte| Some(byte) == terminator) {
             let Some((position, digest)) = self.expected.front().copied() else {

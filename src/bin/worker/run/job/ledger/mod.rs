@@ -388,6 +388,7 @@ impl Ledger {
             std::iter::once(Entry::NewList(inputs)).chain(listed)
         });
 
+        // `NewList` already marks the inputs that the latest list omits, so they need an entry only if they failed.
         let states = self.states.iter_from(0);
         let mut states = states
             .filter(|(_, state)| state.has_failed || !state.is_unlisted)

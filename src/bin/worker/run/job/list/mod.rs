@@ -267,6 +267,7 @@ fn figures(
     };
 
     let mut ledger = job.read_ledger()?;
+    // Add the outcomes of other workers from the job's history. This changes the ledger only in memory.
     if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
         let config = admin_config(connector, &job.name)?;
         let others = Others::read(job, &config, report).unwrap_or_default();

@@ -115,6 +115,7 @@ pub fn latest(
 
     for job in broker.store.jobs() {
         let has_ended = job.record.end.is_some();
+        // Jobs come latest first. Once a finished job has been seen, older jobs that have ended are of no interest.
         if !job.record.belongs_to(&directory) || (has_ended && finished_since.is_some()) {
             continue;
         }
@@ -135,6 +136,7 @@ pub fn latest(
         }
 
         // This job has nothing to resume. Remember why, in case an older job is chosen.
+        // Only a job whose whole list was sent (`sent`) can have finished.
         match job.record.sent {
             _ if leftovers.is_none() && !has_ended => {
                 skipped.push((job.name.clone(), "its queue is gone"));

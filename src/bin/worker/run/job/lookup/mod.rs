@@ -54,7 +54,7 @@ pub fn locate_job(
 ) -> Result<(Job, Reach, Common), Fault> {
     let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
     announce(name, &job, report);
-    let common = reach_job(&job, reach, common, given, report)?;
+    let common = options_to_reach(&job, reach, common, given, report)?;
     Ok((job, reach, common))
 }
 
@@ -92,7 +92,7 @@ pub fn no_job(name: &QueueName) -> Fault {
 }
 
 /// Returns a copy of `common` that selects the queue and the broker of `job`. Starts no broker.
-pub fn reach_job(
+pub fn options_to_reach(
     job: &Job,
     reach: Reach,
     common: &Common,

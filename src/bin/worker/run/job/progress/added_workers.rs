@@ -1,5 +1,6 @@
 //! The files through which a job's run and its added workers (`worker --job`) inform each other. They are in a
-//! subdirectory of the job's state directory, because only the run may write the ledger and the record.
+//! subdirectory of the job's state directory, because only the run may write the ledger and the record. The subdirectory
+//! is named `added-BATCH`, after the job's batch ID, and each file is created when it is needed.
 
 use crate::run::job::store::Job;
 use crate::sink::StoredFile;

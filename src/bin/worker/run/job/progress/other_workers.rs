@@ -102,6 +102,7 @@ impl Others {
                 if header.run {
                     return;
                 }
+                // This worker has passed the input on stdin, although the job's command takes it as an argument.
                 if header.stdin && has_arguments && ending == Ending::Done {
                     others.stdin_hosts.insert(header.host.clone());
                 }
@@ -112,6 +113,7 @@ impl Others {
                 let old = others.inputs.get(position);
                 others.inputs.set(position, Some(better(old)));
             } else if !record.keeps_ledger || is_added_since(attempt, record) {
+                // The task is not an input of the latest list, and counts as added from outside.
                 let old = others.added.get(&attempt.task_number()).copied();
                 others.added.insert(attempt.task_number(), better(old));
             }
@@ -165,6 +167,7 @@ impl Others {
 
         let mut successes = Successes::default();
         for (position, ending) in self.inputs.iter_from(0) {
+            // For a position beyond the end of the list, `Ledger::position` returns another number.
             let is_in_list = ledger.position(Some(position)) == position;
             let is_new = is_in_list && !ledger.is_finished(position);
             if let Some(ending) = ending.filter(|_| is_new) {

@@ -52,6 +52,7 @@ impl Needs {
         // Keep only the variables that the command would get from this environment. The worker sets `TASK_*` and
         // `WORKER_SLOT` itself, and remote hosts get only the variables named with `--env`.
         let hosts = within(&work.options, &[Scope::Hosts]);
+        // The host `:` is this machine.
         let is_local = hosts.iter().all(|host| host.value() == ":");
         let is_passed = |name: &str| {
             let mut options = work.options.iter();

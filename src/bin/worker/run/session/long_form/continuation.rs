@@ -41,6 +41,7 @@ impl Call<'_> {
             Some(taken.ok_or_else(|| messages::is_running(&gathered.jobs[index], &self))?)
         };
         self.line.consults_others = consulted.len() > 1;
+        // The line lock keeps out other calls with this command line. If only one job counts, that job's lock suffices.
         if !self.line.consults_others {
             if let Some(line_lock) = self.line_lock.take() {
                 line_lock.release();
@@ -68,6 +69,8 @@ impl Call<'_> {
 
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);
+
+        // The review warns about skipped inputs whose files have changed, and about inputs that run again.
         let fingerprints = Fingerprints::load_for(&job, &jobs);
         let changes = Changes::since(fingerprints, &self.line, &job, self.broker);
         let review = Review::new(repeats, changes, report);
@@ -94,7 +97,7 @@ impl Call<'_> {
             return Ok(ExitCode::DONE);
         }
 
-        self.check_line(&job, step, report)?;
+        self.check_line_and_choose_joblog(&job, step, report)?;
         self.check_variables(&job, &jobs, feed.skipped(), report);
         self.check_older_jobs(&jobs, verdicts.has_latest_repeated, feed.skipped(), report);
 
@@ -116,7 +119,12 @@ impl Call<'_> {
     /// Makes the last checks before `job` is continued. If the user has named the job, reports how this command line
     /// differs from the recorded one. Also warns if the job's earlier successes may be wrong, and chooses the
     /// `--joblog` file.
-    fn check_line(&mut self, job: &Job, step: Step, report: &Report) -> Result<(), Fault> {
+    fn check_line_and_choose_joblog(
+        &mut self,
+        job: &Job,
+        step: Step,
+        report: &Report,
+    ) -> Result<(), Fault> {
         if self.name.is_some() {
             line::compare_lines(job, &self.line, step == Step::Send, report)?;
         }

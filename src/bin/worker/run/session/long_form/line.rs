@@ -34,7 +34,7 @@ pub fn select(
     lookup::announce(name, &job, report);
     let common = match reach {
         Reach::OtherMachine => common.clone(),
-        _ => lookup::reach_job(&job, reach, common, &request.given, report)?,
+        _ => lookup::options_to_reach(&job, reach, common, &request.given, report)?,
     };
     Ok((Some(job.name), common))
 }

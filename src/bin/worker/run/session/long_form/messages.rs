@@ -83,6 +83,8 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
     let add_name = format!("add {}", name.as_option("-q"));
     let advice = format!("to skip what job {name} has done, interrupt this run and");
 
+    // One explanation is for an input that `job` had under the same name, and one for an input that it had under
+    // another spelling, such as `./a` for `a`.
     let same_spelling = match similarity {
         Similarity::Spelling | Similarity::EarlierRelease => None,
         Similarity::StartedOver if is_continued => Some(

@@ -162,6 +162,7 @@ impl Call<'_> {
         similar: &[(usize, Similarity)],
         continued: Option<usize>,
     ) -> Repeats {
+        // An input may name the same file as before through another path, such as the directory's name before a move.
         let typed = self.line.workdir().unwrap_or(self.line.directory());
         let mut spellings = Spellings::new(typed, self.line.commands_place().latest());
         for &(index, similarity) in similar {

@@ -121,6 +121,7 @@ impl Changes {
 
     /// Remembers the skipped input `record` for the warning if a file that it names has changed since it succeeded.
     fn check_skipped(&mut self, record: &ListRecord) {
+        // In a long list, only a sample of the skipped inputs is checked.
         if !self.skipped.takes(record.number) {
             return;
         }

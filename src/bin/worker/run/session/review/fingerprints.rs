@@ -1,5 +1,13 @@
-//! The fingerprints that a job keeps of the files that its successful inputs name. `docs/formats.md` describes their
-//! file. Only warnings depend on it, so errors are ignored and the file is never synced.
+//! The fingerprints that a job keeps of the files that its successful inputs name. Only warnings depend on their
+//! file, so errors are ignored and the file is never synced.
+//!
+//! Each entry of the file is two little-endian 64-bit numbers, and the last entry for a name counts:
+//!
+//! 1. The start of the SHA-256 of a file's name, as an input or one of its first eight columns spells it.
+//! 2. 0 if there was no such file, 2 if it was not a regular file, and 4 if the input was sent and its success has not
+//!    been seen. Otherwise the start of the SHA-256 of three little-endian 64-bit numbers: the file's size, and the
+//!    seconds and nanoseconds of its modification time. The lowest bit is not part of that value. It is 1 if a warning
+//!    has reported the file since its last success.
 //!
 //! A fingerprint belongs to a file name, not to an input. If the commands of several inputs write to one file that they
 //! all name, the last success therefore renews the fingerprint for all of them.
