@@ -255,8 +255,8 @@ impl<'a> Reporter<'a> {
 
     /// Prints a message that explains why no result is arriving.
     pub fn stall(&self, stall: Stall) {
-        const CONSEQUENCE: &str = "they have expired (--ttl) or were purged (worker purge), and \
-                                   only Ctrl+C or --wait-timeout ends this wait";
+        const CONSEQUENCE: &str = "they have expired (--ttl) or were purged (worker purge) and will have no result; \
+            stop waiting with Ctrl+C or --wait-timeout";
 
         let name = &self.config.queue.name;
         match stall {

@@ -16,7 +16,7 @@ pub fn version_warning(version: BrokerVersion, queue: &QueueName) -> Option<Stri
     let problem = if ((3, 0)..OLDEST_SUPPORTED).contains(&version) {
         "is too old: retries and delays need 3.10 or later"
     } else if version == ASCII_ONLY && !queue.as_str().is_ascii() {
-        "breaks connections that look for a queue whose name is not ASCII; use another name"
+        "cannot handle a queue whose name is not ASCII; use another name"
     } else {
         return None;
     };

@@ -92,7 +92,7 @@ fn messages(
             ConsumerEvent::Cancelled => break,
             ConsumerEvent::Ended(fault) => return Err(fault),
             ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {
-                let text = "the broker did not deliver the state of the results";
+                let text = "the broker did not deliver the list of results that are expected";
                 return Err(Fault::new(Kind::Lost, text));
             }
         };

@@ -188,7 +188,7 @@ fn the_history_is_read_once_its_replica_has_started() {
     assert!(!impatient.stderr.contains("waiting"), "{impatient}");
 
     let mut history = start(&node, &admin, "worker history");
-    history.message("waiting for the broker to start");
+    history.message("waiting for the broker to load");
     has_replica.store(true, Ordering::SeqCst);
     history.ended().expect(0);
 }
@@ -202,7 +202,7 @@ fn a_run_says_that_it_cannot_read_the_history() {
     user.worker(&other).expect(0);
 
     let jobs = user.worker("jobs --retry-for 1s").expect(0);
-    jobs.says("waiting for the broker to start the stream that holds the history")
+    jobs.says("waiting for the broker to load the history")
         .says("cannot read the job's history")
         .says("rabbitmq-streams add_replica");
 

@@ -151,7 +151,9 @@ fn a_home_without_space_or_locks_is_named_with_the_remedy() {
     env::spawn(owner.adopt(compile)).ended().expect(0);
     let mut command = Command::new(owner.path("without_flock"));
     command.args([env!("CARGO_BIN_EXE_worker"), "run", "echo", ":::", "a"]);
-    let without_locks = env::spawn(owner.adopt(command)).ended().says("no flock");
+    let without_locks = env::spawn(owner.adopt(command))
+        .ended()
+        .says("does not support file locks");
 
     let full = owner.with_mounts("mount -t tmpfs -o size=40000k none state", "run echo ::: a");
     let full = full.map(|ended| ended.says("has 40 MB"));

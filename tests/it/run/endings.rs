@@ -2,6 +2,7 @@ use super::User;
 use crate::env::{self, Running};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
+#[cfg(target_os = "linux")]
 use std::time::{Duration, Instant};
 
 /// Waits for the file `go`. Its handler exits with 0, as if the work were done.
@@ -245,7 +246,7 @@ fn the_log_of_an_earlier_call_does_not_block_the_line() {
     fs::remove_dir_all(user.path("trial")).unwrap();
     user.again("", "a b")
         .expect(0)
-        .says("going on without the job log");
+        .says("continuing without the --joblog");
     for (log, inputs) in [("mon", "c"), ("tue", "d"), ("mon", "e")] {
         user.again(&format!("--joblog {log}"), inputs).expect(0);
     }

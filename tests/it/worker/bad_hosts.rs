@@ -16,7 +16,7 @@ fn the_last_attempt_waits_for_a_busy_peer() {
         healthy.event("received");
         let mut failing = worker_with(broker, queue, &QUICK_RETRIES, &sh("exit 1"));
         admin.publish(&["good"]);
-        failing.message("keeping the last attempt for another worker");
+        failing.message("leaving the last attempt to another worker");
 
         gate.open();
         assert_eq!(healthy.event_of("done", "good")["attempt"], 4);
@@ -53,7 +53,7 @@ fn a_worker_that_never_succeeded_makes_the_last_attempt_when_its_peer_has_left()
     healthy.event_of("received", "long");
     let options = [&QUICK_RETRIES[..], &["--exit-when-empty"]].concat();
     let mut failing = worker_with(broker, queue, &options, &sh("exit 1"));
-    failing.message("keeping the last attempt for another worker");
+    failing.message("leaving the last attempt to another worker");
 
     gate.open();
     healthy.ended().expect(0);

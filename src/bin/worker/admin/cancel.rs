@@ -190,7 +190,7 @@ fn collect_ids(config: &Config, mut arguments: Vec<String>) -> Result<IdList, Fa
 fn warn_of_embedded_id(ids: &IdList, report: &Report) {
     if let Some(entry) = ids.embedded_id() {
         report.warn_always(&format!(
-            "`{}` is taken as one ID; give each ID alone, as a line or an argument",
+            "`{}` is taken as one ID; put each ID on a line of its own, or pass it as a separate argument",
             task::line(entry.as_bytes())
         ));
     }

@@ -142,7 +142,7 @@ impl Consent {
         if self == Self::Given || count == 0 {
             return Ok(());
         }
-        let text = format!("{what} in queue `{queue}`; to discard, add --yes");
+        let text = format!("{what} in queue `{queue}` would be discarded; to confirm, add --yes");
         Err(Fault::new(Kind::Other, text))
     }
 }

@@ -41,8 +41,8 @@ fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
 
     if let Some(count @ 1..) = survey.as_ref().map(unconfirmed) {
         report.warn(&format!(
-            "{} did not confirm the pause and may keep taking tasks: older workers, other \
-             programs, and workers with --no-declare or without permission ignore it",
+            "{} did not confirm the pause and may keep taking tasks; a pause is ignored by older workers, other \
+             programs, and workers with --no-declare or without permission",
             counted(count, "consumer")
         ));
     }
@@ -223,7 +223,7 @@ fn check_reached(
             counted(survey.unreached(), "consumer")
         )
     } else if !names_each_worker && survey.is_uncounted {
-        "the queue's consumers cannot be counted, so some may not have replied; try again"
+        "the broker cannot count the queue's workers, so some may not have replied; try again"
             .to_owned()
     } else {
         if let Some(node) = survey.lost_node.filter(|node| node.consumers > 0) {

@@ -93,7 +93,7 @@ fn finish(
         }
         Count::AtLeast(0) if snapshot.has_dead_reader && on_unknown == OnUnknown::Ignore => {
             report.warn(
-                "another client is reading the dead letters; ignoring any dead letters that the other client may hold",
+                "another client is reading the dead letters, so some of them may not be counted",
             );
             report.note(&idle);
             return Ok(());

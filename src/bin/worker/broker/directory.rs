@@ -86,7 +86,7 @@ fn create_and_lock(directory: &Path, report: &Report) -> io::Result<File> {
     let deadline = Instant::now() + BRIEF_LOCK_TIME;
     while !try_lock(&file)? {
         if Instant::now() >= deadline {
-            report.note("waiting for another command, which starts or stops the broker");
+            report.note("waiting for another command that is starting or stopping the broker");
             flock(&file, FlockOperation::LockExclusive)?;
             break;
         }

@@ -197,7 +197,7 @@ fn ensure_running(
 
     let path = directory.path().display();
     report.detail(&format!(
-        "waiting for a login to the private broker in {path}"
+        "waiting until the private broker in {path} accepts connections"
     ));
     match directory.load()? {
         Some(state) if node::wait_until_ready(directory, &state, report)? => {

@@ -30,8 +30,8 @@ pub fn check_state_owner(path: &Path) -> Result<(), Fault> {
     };
 
     let text = format!(
-        "{} belongs to {name}, who could not use what root writes there; run this as {name}, or \
-         give root its own HOME and XDG_STATE_HOME, as `sudo` does without -E",
+        "{} belongs to {name}, who would lose access to files that root creates there; run this as {name}, or give \
+         root its own HOME and XDG_STATE_HOME, as `sudo` does without -E",
         existing.display()
     );
     Err(Fault::new(Kind::Config, text))

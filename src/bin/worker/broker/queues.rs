@@ -11,7 +11,7 @@ use work_queue::output::Report;
 
 const LIST: &str = "list_queues name --quiet --timeout 30 --formatter json";
 
-const REMEDY: &str = "rabbitmqctl has failed; `worker broker stop` and a new start may help";
+const REMEDY: &str = "rabbitmqctl has failed; run `worker broker stop`, and try again";
 
 #[derive(Deserialize)]
 struct Queue {

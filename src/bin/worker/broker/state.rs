@@ -82,7 +82,7 @@ pub(super) fn cannot_use(path: &Path, error: &io::Error) -> Fault {
     let free = || megabytes(free_bytes(path).unwrap_or(0));
     let remedy = match (error.kind(), Errno::from_io_error(error)) {
         (_, Some(Errno::NOLCK | Errno::NOSYS | Errno::OPNOTSUPP)) => Some(format!(
-            "its file system, with {} MB free, has no flock; {OTHER_DISK}",
+            "its file system, with {} MB free, does not support file locks (flock); {OTHER_DISK}",
             free()
         )),
         (io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded, _) => Some(format!(

@@ -45,8 +45,7 @@ fn explain(fault: Fault) -> Fault {
         return fault;
     }
     let text = format!(
-        "--until-done needs the permissions of `worker wait`, and also the permissions \
-         that a worker needs to reply to `worker wait`: {fault}"
+        "--until-done needs the permissions both to run `worker wait` and to reply to it: {fault}"
     );
     Fault::new(fault.kind, text)
 }

@@ -331,9 +331,8 @@ impl ConfirmHandler<Payload> for Relay {
 /// Builds the error for an auxiliary `queue` that is missing under `--no-declare`.
 pub(super) fn missing(queue: &str) -> Fault {
     let text = format!(
-        "there is no queue `{queue}`, where failed tasks go; with --no-declare it must already \
-         exist, or else avoid that queue with --on-failure, --retries, --max-redeliveries and \
-         --fatal-exit"
+        "there is no queue `{queue}`, where failed tasks go; with --no-declare it must already exist. Create it, or \
+         set --on-failure, --retries, --max-redeliveries and --fatal-exit so that no task goes there"
     );
     Fault::new(Kind::Queue, text)
 }

@@ -63,7 +63,7 @@ impl Sender<'_, '_> {
         } else if !self.has_noted_backlog {
             self.has_noted_backlog = true;
             self.parts.reporter.note(&format!(
-                "{ready} inputs are waiting; more inputs are read only as the waiting inputs run"
+                "{ready} inputs are waiting; the rest of the list is read as they finish"
             ));
         }
     }

@@ -229,7 +229,7 @@ fn dropping_requires_confirmation() {
     let dead = format!("{}.dead", admin.queue);
     let asked = worker(&admin, &["--drop-dead"]).expect(1);
     asked.says(&format!(
-        "3 dead letters in queue `{dead}`; to discard, add --yes"
+        "3 dead letters in queue `{dead}` would be discarded; to confirm, add --yes"
     ));
     admin.wait_for_ready_in(&dead, 3);
     worker(&admin, &["--drop-dead", "--yes", "--id", "none"])

@@ -58,7 +58,7 @@ fn no_command_presents_a_part_of_the_letters_as_all() {
         run(&admin, "--status").expect(0).says("may be more");
         run(&admin, "delete --yes")
             .expect(1)
-            .says("a client consumes");
+            .says("another program is reading");
         for line in ["dead", "dead list", "dead replay", "dead drop --yes"] {
             let refused = run(&admin, &format!("{line} --retry-for 50ms")).expect(75);
             assert_eq!(refused.says("another client is reading").stdout, "");

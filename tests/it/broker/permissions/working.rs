@@ -76,7 +76,7 @@ fn retrying_listing_and_replaying() {
     refused
         .says(&format!("warning: there is no queue `{delay}`"))
         .says(&format!(
-            "a failed task cannot be moved to a delay queue or the dead-letter queue \
+            "a failed task cannot be scheduled for a retry or kept as a dead letter \
              and stays in the work queue: there is no queue `{delay}`"
         ));
     admin.wait_for_ready(1);

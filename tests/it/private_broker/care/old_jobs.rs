@@ -40,7 +40,9 @@ fn a_new_job_is_refused_before_the_broker_runs_out_of_files() {
 
     // The suggested line makes room, and forgets no success.
     let listed = owner.worker("jobs --delete-older-than 0");
-    listed.expect(1).says("but not their ledgers");
+    listed
+        .expect(1)
+        .says("but not their lists of finished inputs");
     let freed = owner.worker("jobs --delete-older-than 0 --yes").expect(0);
     assert_eq!(freed.stdout.matches("Deleted the queues of").count(), jobs);
     let repeated = owner.worker("run --resume -q old1 sh task ::: a b");

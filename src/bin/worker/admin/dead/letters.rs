@@ -156,8 +156,8 @@ impl<'a> Letters<'a> {
         if self.too_new > 0 {
             let letters = counted(self.too_new.into(), "dead letter");
             report.warn_always(&format!(
-                "kept {letters} that, by the workers' clocks, failed while this command waited for another reader of \
-                 the dead letters"
+                "kept {letters} that failed after this command had started, while it waited for another client to \
+                 finish reading"
             ));
         }
         if self.foreign > 0 {

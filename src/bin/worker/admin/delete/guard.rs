@@ -138,7 +138,7 @@ impl<'a> Guard<'a> {
             return Ok(());
         }
         let name = escape(queue.name.as_bytes());
-        Err(self.refusal(&format!("a client consumes from queue `{name}`")))
+        Err(self.refusal(&format!("another program is reading from queue `{name}`")))
     }
 
     fn refusal_for_growth(&self, queue: &str) -> Fault {

@@ -222,7 +222,7 @@ fn await_replica<T>(
     let mut result = read();
     let deadline = Instant::now() + timeout;
     if result.as_ref().is_err_and(lacks_replica) && !timeout.is_zero() {
-        let text = "waiting for the broker to start the stream that holds the history";
+        let text = "waiting for the broker to load the history";
         report.borrow().note(text);
     }
 

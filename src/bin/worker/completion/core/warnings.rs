@@ -120,7 +120,7 @@ fn warnings_for(
     hint: &str,
 ) -> (Vec<String>, Vec<String>) {
     let seen = snapshot.observation();
-    let blind = format!("waiting, because unseen tasks may remain{hint}");
+    let blind = format!("waiting, because there may be tasks that cannot be seen{hint}");
     let held = format!("waiting that long{hint}");
     let consequence = match on_unknown {
         _ if seen.has_unknown_count => "waiting",

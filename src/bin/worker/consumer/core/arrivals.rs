@@ -104,7 +104,7 @@ impl Worker {
         } else if self.recently_finished.take(self.now, task) {
             // The task has finished here, but its acknowledgement was lost. `take` matches each such task only once.
             self.report_task(&held, TaskEvent::Skipped);
-            let text = "already done; acknowledged without running it again";
+            let text = "already done; removed from the queue without running it again";
             self.report(Event::Note(format!("{text}: {}", task.line())));
             self.queue_ack(held);
         } else if let Some(report) = self.redelivery_limit_report(&held) {

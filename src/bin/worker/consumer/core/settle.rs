@@ -117,7 +117,7 @@ impl Worker {
             // that count.
             _ if disposition == Disposition::CountRedelivery => {
                 if held.token.is_some() {
-                    let text = "the broker does not accept the copies that count redeliveries";
+                    let text = "the broker does not let this worker record how often a task was redelivered";
                     self.warn_once(
                         text,
                         "; redelivered tasks still run, but their redeliveries are not counted",
@@ -172,8 +172,8 @@ impl Worker {
 
     /// Handles a retry or dead letter that the broker refused.
     fn on_failed_task_refused(&mut self, mut held: Held, fault: &Fault) {
-        const STAYS: &str = "a failed task cannot be moved to a delay queue or the dead-letter queue \
-            and stays in the work queue";
+        const STAYS: &str = "a failed task cannot be scheduled for a retry or kept as a dead letter and stays in the \
+            work queue";
 
         let is_body_too_large = fault.reply().is_some_and(|reply| reply.code == 406);
         if affects_all_messages(fault) {

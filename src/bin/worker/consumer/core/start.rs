@@ -166,7 +166,9 @@ impl Worker {
     fn defer(&mut self, held: Held) {
         let deferrals = headers::count(&held.job.task, headers::DEFERRALS);
         if deferrals == IMMEDIATE_DEFERRALS {
-            let text = format!("keeping the last attempt for another {WORKER}, which is busy");
+            let text = format!(
+                "leaving the last attempt to another {WORKER}, and waiting until that {WORKER} is free"
+            );
             self.report(Event::Note(format!("{text}: {}", held.job.task.line())));
         }
 

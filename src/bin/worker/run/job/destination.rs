@@ -99,8 +99,8 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
             }
         }
         Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
-            "the output of {inputs} went to a pipe, and is not printed again; whatever the pipe's reader had not saved \
-             is lost"
+            "the output of {inputs} went to a pipe, and is not printed again; it is lost unless the program after \
+             the pipe has saved it"
         )),
         Destination::Pipe => {}
         Destination::Terminal | Destination::Other => return,

@@ -51,7 +51,7 @@ pub fn for_session(
     let own = record.joblog().map(|path| checked(&path)).transpose();
     Ok(own.unwrap_or_else(|fault| {
         report.warn(&format!(
-            "{fault}; going on without the job log of an earlier call"
+            "{fault}; continuing without the --joblog that the job had before"
         ));
         None
     }))

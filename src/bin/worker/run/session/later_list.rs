@@ -122,7 +122,7 @@ impl LaterList {
         }
 
         if is_same_work(record, &self.line) && carry_over::is_possible(&self.job, config) {
-            report.note("the commands that added workers are running go on");
+            report.note("commands that are running on workers added with --job continue");
             return Ok(true);
         }
 
@@ -294,8 +294,8 @@ fn check_name_is_free(
     };
 
     let text = format!(
-        "job {name} from host {} cannot continue on this broker, where its name is in use; give the URL with which the \
-         job has run before, or discard the job or queue that has that name here, with all its tasks:",
+        "job {name} from host {} cannot continue on this broker, where its name is in use. Give the URL of the job's \
+         earlier broker, or delete the other job or queue of that name, with all its tasks:",
         record.host
     );
     Err(Fault::new(Kind::Queue, text).with_commands(vec![discard]))

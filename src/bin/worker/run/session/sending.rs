@@ -123,7 +123,10 @@ impl Sending {
 
         self.result.recv().unwrap_or_else(|_| Sent {
             published: 0,
-            inputs: Err(Fault::new(Kind::Other, "the sender has ended unexpectedly")),
+            inputs: Err(Fault::new(
+                Kind::Other,
+                "sending the list has failed unexpectedly",
+            )),
         })
     }
 }

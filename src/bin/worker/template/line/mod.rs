@@ -81,7 +81,7 @@ impl Line {
         }
 
         let mut found = scanner::scan(&marked, are_inputs)
-            .map_err(|why| format!("cannot follow the quoting of COMMAND: {why}"))?;
+            .map_err(|why| format!("cannot parse the quoting of COMMAND: {why}"))?;
         match (evaluation, found.evaluator) {
             (Evaluation::Allowed, _) => {
                 found.exposure = None;

@@ -116,8 +116,7 @@ impl Worker {
         if reason == StopReason::Empty && self.tasks.has(POSTPONED) {
             let tasks = counted(self.tasks.count(POSTPONED) as u64, "failed task");
             let text = format!(
-                "{tasks} could not be moved to a delay queue or the dead-letter queue, \
-                and stayed in the work queue"
+                "{tasks} could not be scheduled for a retry or kept as dead letters, and stayed in the work queue"
             );
             self.stop.fault = Some(Fault::new(Kind::NotAccepted, text));
         }

@@ -49,7 +49,7 @@ fn a_task_that_cannot_be_moved_is_held_without_blocking_others() {
     script.deliver(&task("stuck"));
     script.finish(0, 1);
     script.refused(1, body_too_large());
-    let warning = "warning: a failed task cannot be moved to a delay queue or the dead-letter queue \
+    let warning = "warning: a failed task cannot be scheduled for a retry or kept as a dead letter \
         and stays in the work queue";
     // The held task fills the prefetch window, so other tasks need a new consumer.
     let refused = script.refused(2, body_too_large());
@@ -98,7 +98,7 @@ fn the_worker_exits_if_it_may_not_publish_failed_tasks() {
     );
     let end = script.on(Input::ConsumerStopped).pop().unwrap();
     assert!(
-        end.starts_with("end failed: a failed task cannot be moved"),
+        end.starts_with("end failed: a failed task cannot be scheduled"),
         "{end}"
     );
 }
@@ -168,7 +168,8 @@ fn counting_is_best_effort() {
     assert_eq!(script.redeliver(&task("x")), ["publish 1 x to work"]);
     let (waited, actions) = script.wait_for_timer();
     assert_eq!(waited.as_secs(), 2);
-    let warning = "warning: the broker does not accept the copies that count redeliveries";
+    let warning =
+        "warning: the broker does not let this worker record how often a task was redelivered";
     assert_eq!(actions, ["withdraw 1", "cancel"]);
     script.on(Input::ConsumerStopped);
     script.on(Input::Consuming);

@@ -344,7 +344,7 @@ fn a_task_that_cannot_be_moved_is_not_counted_as_done() {
     }
     let end = actions.pop().unwrap();
     assert!(
-        end.starts_with("end failed: 1 failed task could not be moved"),
+        end.starts_with("end failed: 1 failed task could not be scheduled"),
         "{end}"
     );
     assert_eq!(actions, ["returned x", "return 1"]);

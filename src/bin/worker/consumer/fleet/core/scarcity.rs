@@ -59,7 +59,7 @@ pub fn warning(resource: Limit) -> String {
         Limit::Queues => "queue",
     };
     format!(
-        "the broker's {name} limit is reached; releasing optional {name}s, so `worker status`, \
-         `stop` and `concurrency` may not reach this worker"
+        "the broker's {name} limit is reached; this worker now uses fewer {name}s, so `worker status`, `stop` and \
+         `concurrency` may not reach this worker"
     )
 }

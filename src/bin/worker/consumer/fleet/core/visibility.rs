@@ -43,8 +43,8 @@ impl Fleet {
             self.assign_duties();
         } else if is_uncounted && self.settings.declare == Declare::No {
             self.warn_invisible(
-                "with --no-declare, `worker wait` and `worker delete` do not see the tasks that \
-                 this worker is still running whenever it stops taking new tasks"
+                "with --no-declare, `worker wait` and `worker delete` do not see this worker's running tasks while \
+                 it takes no new tasks, as during a pause"
                     .to_owned(),
             );
         }
@@ -53,9 +53,8 @@ impl Fleet {
             [Limit::Queues, Limit::Channels].map(|limit| self.scarcity.contains(limit));
         if is_uncounted && is_limited.contains(&true) {
             self.warn_invisible(
-                "the broker's queue or channel limit is reached, so \
-                 `worker wait` and `worker delete` do not see the tasks that \
-                 this worker is still running whenever it stops taking new tasks"
+                "the broker's queue or channel limit is reached, so `worker wait` and `worker delete` do not see \
+                 this worker's running tasks while it takes no new tasks, as during a pause"
                     .to_owned(),
             );
         }

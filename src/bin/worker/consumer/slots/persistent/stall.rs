@@ -24,8 +24,8 @@ const NOT_REPLYING: &str = "COMMAND has read its first task but has not replied.
     fflush() in awk, jq -c --unbuffered, stdbuf -oL COMMAND; mawk, Debian's awk, also needs -W interactive. \
     With --json-lines, a reply needs a line of its own, `id`, and `output` or `error`";
 
-const UNUSUALLY_SLOW: &str = "COMMAND takes far longer for this task than for any earlier task; if it has \
-    skipped the reply, only --timeout frees its slot";
+const UNUSUALLY_SLOW: &str = "COMMAND takes far longer for this task than for any earlier task; if it has skipped the \
+    reply, the worker waits for ever unless --timeout is given";
 
 /// Detects a persistent command that does not read one request, or does not reply to it.
 pub(super) struct StallDetector {

@@ -33,15 +33,15 @@ pub fn delete_jobs(
     if consent == Consent::Missing {
         let count = counted(jobs.len() as u64, "job");
         let what = match extent {
-            Extent::Queues => format!("the queues of {count}, but not their ledgers"),
+            Extent::Queues => {
+                format!("the queues of {count}, but not their lists of finished inputs")
+            }
             Extent::WholeJob => {
                 warn_about_ledgers(jobs, report);
-                format!("{count} with their queues and ledgers")
+                format!("{count} with their queues and lists of finished inputs")
             }
         };
-        let text = format!(
-            "nothing was deleted; to delete {what} (the lists of finished inputs), add --yes"
-        );
+        let text = format!("nothing was deleted; to delete {what}, add --yes");
         return Err(Fault::new(Kind::Other, text));
     }
 
@@ -64,7 +64,8 @@ pub fn delete_jobs(
     }
 
     if extent == Extent::Queues {
-        bar.suspend(|| report.note("the broker was short of open files, so the jobs have kept their ledgers (the lists of finished inputs)"));
+        let text = "the broker was short of open files, so the jobs have kept their lists of finished inputs";
+        bar.suspend(|| report.note(text));
     }
     report.result().map(|()| code)
 }
@@ -198,7 +199,7 @@ fn delete_record(job: &Job, consent: Consent, report: &mut Report) -> Result<(),
         (_, None) => return refusal(format!("cannot delete job {name}: it is running")),
         (Consent::Missing, _) => {
             return refusal(format!(
-                "nothing was deleted; to delete the ledger of job {name} (its list of finished inputs), add --yes"
+                "nothing was deleted; to delete job {name} and its list of finished inputs, add --yes"
             ));
         }
         (Consent::Given, Some(lock)) => job.remove(lock),

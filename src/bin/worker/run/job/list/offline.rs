@@ -19,8 +19,8 @@ pub(super) fn print_from_ledgers(only: Option<&QueueName>, common: &Common, repo
     let rows: Vec<Row> = jobs.into_iter().rev().filter_map(row).collect();
     print(&rows, &[], report);
     if !rows.is_empty() {
-        report.note("the broker does not start, so this table is from the jobs' ledgers (their lists of finished \
-            inputs), and failed inputs count as LEFT");
+        report.note("the broker does not start, so this table is from the jobs' lists of finished inputs, and failed \
+            inputs count as LEFT");
     }
 }
 

@@ -53,8 +53,8 @@ pub fn warn_if_superseded(job: &Job, report: &Report) {
 
     if count > 0 {
         report.warn_always(&format!(
-            "job {} may repeat {} that newer jobs such as {} have finished; to skip what those jobs have done, \
-             interrupt this run and type the whole command line with --resume",
+            "job {} may repeat {} that newer jobs such as {} have finished; to skip those inputs, interrupt this run \
+             and type the whole command line with --resume",
             job.name,
             counted(count as u64, "input"),
             latest.name

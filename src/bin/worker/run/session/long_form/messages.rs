@@ -152,7 +152,7 @@ pub fn damaged_record(path: &Path) -> Explanation {
 
 pub fn damaged_ledger(job: &Job, lost: u64) -> String {
     format!(
-        "the ledger of job {} in {} has lost {}; those inputs run again if they are in the list",
+        "the files of job {} in {} are damaged, so the job has lost {}; those inputs run again if they are in the list",
         job.name,
         job.path().display(),
         counted(lost, "finished input")
@@ -168,7 +168,7 @@ pub fn earlier_doubt(job: &Job) -> String {
 pub fn other_values(job: &Job, variables: &[String]) -> String {
     format!(
         "skipping inputs that job {} has done with another value of ${}; if the inputs must run for each value, give \
-         each value its own job with -q NAME; later calls do not repeat this warning",
+         each value its own job with -q NAME; this warning appears only once",
         job.name,
         variables.join(" and $")
     )
@@ -178,8 +178,8 @@ pub fn other_values(job: &Job, variables: &[String]) -> String {
 pub fn older_jobs(latest: &Job) -> String {
     format!(
         "skipping inputs that succeeded before job {}, which ran this command without --resume; to start over, run \
-         the whole list without --resume, or give both calls a new job name with -q NAME; later calls do not repeat \
-         this warning",
+         the whole list without --resume, or use a new job name with -q NAME, both with and without --resume; this \
+         warning appears only once",
         latest.name
     )
 }
