@@ -1,7 +1,7 @@
 //! A task, and what its properties say about its origin.
 
 use super::display::line;
-use super::position::{MAX_POSITION_OF_ID, position_of_id};
+use super::position::{MAX_POSITION_OF_ID, position_of_uuid};
 use crate::amqp::{Delivery, Properties};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -41,27 +41,34 @@ impl Task {
     /// Returns the task's position among the tasks that were actually sent with the batch ID `batch`, from 1. Unlike
     /// [`Self::number`], this position leaves no gap for an input that was too large to send.
     pub fn position_in(&self, batch: &str) -> Option<u64> {
-        if !self.has_generated_id() {
+        if !self.id().ends_with(batch) {
             return None;
         }
 
-        let position = position_of_id(self.id(), batch)?;
+        let position = position_of_uuid(self.generated_id()?);
         let laps = self.number()?.checked_sub(position)? / MAX_POSITION_OF_ID;
         Some(position + laps * MAX_POSITION_OF_ID)
     }
 
     /// Whether `new_task` generated the ID, which is therefore unique.
     pub fn has_generated_id(&self) -> bool {
-        let id = Uuid::try_parse(self.id());
-        id.is_ok_and(|id| id.get_version_num() == 7) && self.id_time().is_some()
+        self.generated_id().is_some()
     }
 
-    /// Returns the time since 1970 that is embedded in the task's ID (a UUID), if `new_task` generated the ID. If that
+    /// Returns the task's ID as a UUID, if `new_task` generated it.
+    fn generated_id(&self) -> Option<Uuid> {
+        let id = Uuid::try_parse(self.id()).ok()?;
+        if id.get_version_num() != 7 || self.id_time(id).is_none() {
+            return None;
+        }
+        Some(id)
+    }
+
+    /// Returns the time since 1970 that is embedded in `id`, the task's ID, if `new_task` generated the ID. If that
     /// time is more than two seconds from the task's timestamp, the ID must have come from the user, and the result is
     /// `None`.
-    fn id_time(&self) -> Option<Duration> {
+    fn id_time(&self, id: Uuid) -> Option<Duration> {
         let timestamp = Duration::from_secs(self.properties.timestamp()?);
-        let id = Uuid::try_parse(self.id()).ok()?;
         let (seconds, nanos) = id.get_timestamp()?.to_unix();
         let id_time = Duration::new(seconds, nanos);
 
@@ -83,7 +90,9 @@ impl Task {
     /// and otherwise to the second.
     pub fn sent_at(&self) -> Option<SystemTime> {
         let timestamp = Duration::from_secs(self.properties.timestamp()?);
-        UNIX_EPOCH.checked_add(self.id_time().unwrap_or(timestamp))
+        let id = Uuid::try_parse(self.id()).ok();
+        let id_time = id.and_then(|id| self.id_time(id));
+        UNIX_EPOCH.checked_add(id_time.unwrap_or(timestamp))
     }
 
     /// Returns a copy of the task that has the given `properties`.

@@ -13,7 +13,11 @@ pub fn position_of_id(id: &str, batch: &str) -> Option<u64> {
         return None;
     }
 
-    let uuid = Uuid::try_parse(id).ok()?;
-    let (high, low) = uuid.as_u64_pair();
-    Some((((high & 0xfff) << 14) | ((low >> 48) & 0x3fff)) + 1)
+    Uuid::try_parse(id).ok().map(position_of_uuid)
+}
+
+/// Like [`position_of_id`], for a generated task ID that is already parsed.
+pub(super) fn position_of_uuid(id: Uuid) -> u64 {
+    let (high, low) = id.as_u64_pair();
+    (((high & 0xfff) << 14) | ((low >> 48) & 0x3fff)) + 1
 }

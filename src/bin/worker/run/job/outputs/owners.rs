@@ -159,8 +159,9 @@ impl Owners {
             is_unfinished: false,
         };
 
+        let output = as_output(&name);
         if let Some(rival) = self
-            .rival(&name, own)
+            .rival(&name, output, own)
             .or_else(|| self.rival_in_other_case(&name, own))
         {
             record.same_output_as = NonZeroU64::new(rival.position);
@@ -168,7 +169,6 @@ impl Owners {
         }
 
         // Reserve the parent directories too, so that no other input makes a file with a directory's name.
-        let output = as_output(&name);
         let mut claims = Vec::new();
         for digest in parents(&name).map(as_parent).chain([output]) {
             let is_free = self.is_free(digest);
@@ -192,9 +192,9 @@ impl Owners {
             .is_none_or(|owner| owner.is_unfinished)
     }
 
-    /// Returns another input whose output is `name`, is inside it, or contains it.
-    fn rival(&self, name: &Path, own: Owner) -> Option<Owner> {
-        let same_name = [(as_output(name), name), (as_parent(name), name)];
+    /// Returns another input whose output is `name`, is inside it, or contains it. `output` is the digest of `name`.
+    fn rival(&self, name: &Path, output: OutputDigest, own: Owner) -> Option<Owner> {
+        let same_name = [(output, name), (as_parent(name), name)];
         let above = parents(name).map(|parent| (as_output(parent), parent));
 
         same_name

@@ -47,7 +47,7 @@ pub struct Changes {
     skipped: Sample,
     started: Sample,
     /// The files of each sampled input that is to run and has not succeeded yet, by position.
-    unfinished: HashMap<u64, Vec<PathBuf>>,
+    unfinished: HashMap<u64, Vec<NamedFile>>,
     /// For each file that an input of this run names, whether it had changed before that input could start.
     changed_before_run: HashMap<NameHash, bool>,
     /// The skipped inputs with changed files that no warning has named yet.
@@ -63,6 +63,12 @@ struct InputFiles {
     has_groups: bool,
     has_hosts: bool,
     syntax: Syntax,
+}
+
+/// A file that an input may name, with the hash under which its fingerprint is stored.
+struct NamedFile {
+    path: PathBuf,
+    name: NameHash,
 }
 
 struct ChangedInput {
@@ -128,7 +134,7 @@ impl Changes {
 
         let mut changed_files = Vec::new();
         for file in self.files.named_by(&record.body) {
-            let name = NameHash::of(&file);
+            let name = file.name;
             let earlier = self.fingerprints.get(name);
             if earlier.is_some() {
                 self.fingerprints.adopt(name);
@@ -137,17 +143,18 @@ impl Changes {
             // If an input of this run names the file too, use the comparison that was made before that input started.
             let has_changed = match (self.changed_before_run.get(&name).copied(), earlier) {
                 (Some(has_changed), _) => has_changed,
-                (None, Some(earlier)) => self.files.fingerprint(&file).differs_from(earlier),
+                (None, Some(earlier)) => self.files.fingerprint(&file.path).differs_from(earlier),
                 (None, None) => {
                     // The input has succeeded in an earlier release, on an added worker, or in a run that had no list.
                     if self.may_store(&file, record) {
-                        self.fingerprints.set(name, self.files.fingerprint(&file));
+                        self.fingerprints
+                            .set(name, self.files.fingerprint(&file.path));
                     }
                     false
                 }
             };
             if has_changed {
-                changed_files.push(file);
+                changed_files.push(file.path);
             }
         }
 
@@ -169,14 +176,15 @@ impl Changes {
         // A skipped input further down the list may name the same file, which this input's command may edit by then.
         let files = self.files.named_by(&record.body);
         for file in &files {
-            let name = NameHash::of(file);
-            let earlier = self.fingerprints.get(name);
+            let earlier = self.fingerprints.get(file.name);
             let compare =
-                || earlier.is_some_and(|old| self.files.fingerprint(file).differs_from(old));
-            self.changed_before_run.entry(name).or_insert_with(compare);
+                || earlier.is_some_and(|old| self.files.fingerprint(&file.path).differs_from(old));
+            self.changed_before_run
+                .entry(file.name)
+                .or_insert_with(compare);
 
             if self.may_store(file, record) {
-                self.fingerprints.set(name, Fingerprint::UNKNOWN);
+                self.fingerprints.set(file.name, Fingerprint::UNKNOWN);
             }
         }
 
@@ -185,10 +193,10 @@ impl Changes {
 
     /// Whether the hash of the name `file` may be stored. A column that has never named a file may be a password, which
     /// is easier to guess from a hash of its own than from the hash of the whole input.
-    fn may_store(&self, file: &Path, record: &ListRecord) -> bool {
-        file.as_os_str().as_bytes() == record.body
-            || self.fingerprints.has_entry(NameHash::of(file))
-            || self.files.fingerprint(file).exists()
+    fn may_store(&self, file: &NamedFile, record: &ListRecord) -> bool {
+        file.path.as_os_str().as_bytes() == record.body
+            || self.fingerprints.has_entry(file.name)
+            || self.files.fingerprint(&file.path).exists()
     }
 
     /// Stores the fingerprints of the files of the input at `position`, as its command has left them.
@@ -198,9 +206,8 @@ impl Changes {
         };
 
         let mut entries = Vec::new();
-        for file in &files {
-            let name = NameHash::of(file);
-            let fingerprint = self.files.fingerprint(file);
+        for NamedFile { path, name } in files {
+            let fingerprint = self.files.fingerprint(&path);
             // `await_success` has made an entry for each name that may be stored without a file.
             if fingerprint.exists() || self.fingerprints.has_entry(name) {
                 entries.push((name, fingerprint));
@@ -259,7 +266,7 @@ impl InputFiles {
     }
 
     /// Returns the files that an input or one of its columns may name.
-    fn named_by(&self, body: &[u8]) -> Vec<PathBuf> {
+    fn named_by(&self, body: &[u8]) -> Vec<NamedFile> {
         if self.base.is_none() {
             return Vec::new();
         }
@@ -272,6 +279,7 @@ impl InputFiles {
         paths
             .filter(is_possible)
             .take(MAX_NAMES_PER_INPUT)
+            .map(NamedFile::new)
             .collect()
     }
 
@@ -285,6 +293,13 @@ impl InputFiles {
             metadata => metadata,
         };
         Fingerprint::of(metadata)
+    }
+}
+
+impl NamedFile {
+    fn new(path: PathBuf) -> Self {
+        let name = NameHash::of(&path);
+        Self { path, name }
     }
 }
 
