@@ -21,7 +21,7 @@ fn whoever_saw_the_outage_keeps_the_job_unfinished() {
     let mut worker = env::worker_with(&broker, &retried, &[], &command);
     worker.event("received");
     let refuse = r#"{"overflow": "reject-publish", "max-length": 0}"#;
-    broker.ctl(&["set_policy", &retried, &format!("^{retried}$"), refuse]);
+    broker.set_policy(&retried, &format!("^{retried}$"), refuse);
     gate.open();
     worker.event("retried");
     env::new_task(&broker, &delayed, &["--delay", "1h", "b"]).expect(0);
@@ -52,7 +52,7 @@ fn whoever_saw_the_outage_keeps_the_job_unfinished() {
     let ignoring = start(&broker, &retried, "wait --ignore-unknown");
     ignoring.ended().expect(0).says("ignoring any unseen tasks");
 
-    broker.ctl(&["clear_policy", &retried]);
+    broker.clear_policy(&retried);
     assert_eq!(worker.event("done")["attempt"], 2);
     late.stopped().expect(130);
     worker.stopped().expect(0);

@@ -14,13 +14,9 @@ struct Policy<'a> {
 impl<'a> Policy<'a> {
     /// Sets the policy and waits until it applies. `definition` is JSON.
     fn set(broker: &'a Broker, queue: &'a str, definition: &str) -> Self {
-        let pattern = format!("^{queue}$");
-        let command = ["set_policy", "--apply-to", "queues", queue, &pattern];
-        broker.ctl(&[&command[..], &[definition]].concat());
+        broker.set_policy(queue, &format!("^{queue}$"), definition);
         env::wait_for("the policy to hold", || {
-            let listed = broker.ctl(&["-q", "list_queues", "name", "policy"]);
-            let row = format!("{queue}\t{queue}");
-            listed.lines().any(|line| line == row).then_some(())
+            (broker.queue_info(queue, "policy") == queue).then_some(())
         });
         Self { broker, queue }
     }
@@ -28,7 +24,7 @@ impl<'a> Policy<'a> {
 
 impl Drop for Policy<'_> {
     fn drop(&mut self) {
-        self.broker.ctl(&["clear_policy", self.queue]);
+        self.broker.clear_policy(self.queue);
     }
 }
 

@@ -146,14 +146,23 @@ impl Broker {
 
     /// The number of ready and unacknowledged messages in `queue`.
     pub fn messages(&self, queue: &str) -> u32 {
-        let name = format!("rabbit_misc:r(<<\"/\">>, queue, <<\"{queue}\">>)");
-        let ask = "[{messages, N}] = rabbit_amqqueue:info(Q, [messages]), N.";
-        let script = format!("{{ok, Q}} = rabbit_amqqueue:lookup({name}), {ask}");
+        let printed = self.queue_info(queue, "messages");
+        printed.parse().unwrap_or_else(|_| panic!("{printed}"))
+    }
+
+    /// The number or name that `rabbitmqctl list_queues` shows for `queue` in this `column`, or else `not_found`.
+    pub fn queue_info(&self, queue: &str, column: &str) -> String {
+        let script = format!(
+            r#"case rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)) of
+                 {{error, not_found}} -> not_found;
+                 {{ok, Queue}} -> case rabbit_amqqueue:info(Queue, [{column}]) of
+                   [{{_, Name}}] when is_binary(Name) -> binary_to_list(Name);
+                   [{{_, Value}}] -> Value
+                 end
+               end."#
+        );
         let printed = self.ctl(&["eval", &script]);
-        printed
-            .trim()
-            .parse()
-            .unwrap_or_else(|_| panic!("{printed}"))
+        printed.trim().trim_matches('"').to_owned()
     }
 
     /// Raises or clears the broker's memory alarm.
@@ -172,15 +181,6 @@ impl Broker {
 
     /// Creates users. `permissions` are what a user may configure, write and read, as regular expressions.
     pub fn add_users<'a>(&self, users: impl IntoIterator<Item = (&'a str, &'a str, [&'a str; 3])>) {
-        let binary = |text: &str| {
-            format!(
-                "<<{}>>",
-                text.bytes()
-                    .map(|byte| byte.to_string())
-                    .collect::<Vec<_>>()
-                    .join(",")
-            )
-        };
         let script = users.into_iter().map(|(name, password, permissions)| {
             format!(
                 "rabbit_auth_backend_internal:add_user({name}, {}, <<\"tests\">>), \
@@ -208,6 +208,31 @@ impl Broker {
                ok = rabbit_auth_backend_internal:set_permissions(<<"{user}">>, Name, All, All, All, By),
                ok = rabbit_vhost_limit:parse_set(Name, <<"{{\"max-queues\":{max_queues}}}">>, By)."#
         );
+        self.ctl(&["eval", &script]);
+    }
+
+    /// Sets the limits of `user`, which are a JSON object.
+    pub fn set_user_limits(&self, user: &str, limits: &str) {
+        let [user, limits] = [user, limits].map(binary);
+        let set = format!(
+            r#"rabbit_auth_backend_internal:set_user_limits({user}, {limits}, <<"tests">>)"#
+        );
+        self.ctl(&["eval", &format!("ok = {set}.")]);
+    }
+
+    /// Sets the policy `name` for the queues that match `pattern`. `definition` is a JSON object.
+    pub fn set_policy(&self, name: &str, pattern: &str, definition: &str) {
+        let arguments = [name, pattern, definition, "0", "queues", "tests"].map(binary);
+        let set = format!(
+            r#"rabbit_policy:parse_set(<<"/">>, {})"#,
+            arguments.join(", ")
+        );
+        self.ctl(&["eval", &format!("ok = {set}.")]);
+    }
+
+    /// Removes the policy `name`.
+    pub fn clear_policy(&self, name: &str) {
+        let script = format!(r#"ok = rabbit_policy:delete(<<"/">>, <<"{name}">>, <<"tests">>)."#);
         self.ctl(&["eval", &script]);
     }
 
@@ -241,6 +266,12 @@ impl Drop for Broker {
             IDLE.lock().unwrap().push(broker);
         }
     }
+}
+
+/// `text` as an Erlang binary, which needs no escaping.
+fn binary(text: &str) -> String {
+    let bytes: Vec<String> = text.bytes().map(|byte| byte.to_string()).collect();
+    format!("<<{}>>", bytes.join(","))
 }
 
 /// Starts a watchdog that stops the broker when this process exits or is killed.

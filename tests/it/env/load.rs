@@ -1,6 +1,7 @@
 //! Keeps a busy machine from failing tests, and says when it has nearly done so.
 
-use super::version::tell;
+use super::version::{require_program, tell};
+use std::process::{Command, Stdio};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread::{self, ThreadId};
 
@@ -11,16 +12,18 @@ const MAX_REPEATS: u32 = 20;
 static RUNNING: Mutex<Vec<ThreadId>> = Mutex::new(Vec::new());
 static HAS_ROOM: Condvar = Condvar::new();
 
-/// The permission to run a cluster, or to start RabbitMQ several times. One test per core has it at a time.
+/// The permission to run a cluster, or to start RabbitMQ several times. Two tests per core have it at a time,
+/// because such tests also spend much of their time waiting, and a test that lacks it blocks one of the test threads.
 pub struct HeavyTest(ThreadId);
 
 impl HeavyTest {
     /// Waits for a turn, unless this thread has one.
     pub fn begin() -> Self {
-        let (own, cores) = (thread::current().id(), thread::available_parallelism());
-        let cores = cores.map_or(1, usize::from);
+        let own = thread::current().id();
+        let limit = 2 * thread::available_parallelism().map_or(1, usize::from);
+
         let must_wait =
-            |running: &mut Vec<ThreadId>| running.len() >= cores && !running.contains(&own);
+            |running: &mut Vec<ThreadId>| running.len() >= limit && !running.contains(&own);
         let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
         HAS_ROOM.wait_while(running, must_wait).unwrap().push(own);
         Self(own)
@@ -46,4 +49,26 @@ pub fn with_set_up<T>(set_up: &str, mut scenario: impl FnMut() -> Option<T>) -> 
         tell(&format!("repeated, for lack of {set_up}"));
     }
     panic!("no try has had {set_up}");
+}
+
+/// Returns `command` without stdin, to be run in a session of its own. Linux divides the CPU time between sessions
+/// first (`sched_autogroup_enabled`), so the command's threads no longer wait behind those of all other tests.
+pub fn with_own_cpu_share(command: &Command) -> Command {
+    require_program("setsid");
+    let mut isolated = Command::new("setsid");
+    // Ctrl+C does not reach another session, so the command must end with the test's thread.
+    isolated.args(["setpriv", "--pdeathsig", "KILL"]);
+    isolated.arg(command.get_program()).args(command.get_args());
+    isolated.stdin(Stdio::null());
+
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => isolated.env(name, value),
+            None => isolated.env_remove(name),
+        };
+    }
+    if let Some(directory) = command.get_current_dir() {
+        isolated.current_dir(directory);
+    }
+    isolated
 }

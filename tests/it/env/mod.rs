@@ -29,7 +29,7 @@ pub use commands::{command, new_task, on, piped, send_and_wait, sh, words, worke
 pub use ended::Ended;
 pub use gate::Gate;
 pub use http::Http;
-pub use load::{HeavyTest, with_set_up};
+pub use load::{HeavyTest, with_own_cpu_share, with_set_up};
 pub use long_way::LatencyProxy;
 pub use proxy::Proxy;
 pub use relay::relay;

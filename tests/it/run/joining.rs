@@ -189,6 +189,28 @@ fn a_joined_worker_leaves_the_files_to_a_corrected_command() {
     assert_eq!(user.bash("cat *.txt").stdout, "new a\nnew b\nnew c\n");
 }
 
+/// Waits until the record of the newest job has been opened twice, and so has been read and judged at least once.
+#[cfg(target_os = "linux")]
+fn await_look_at_newest_job(user: &User) {
+    use rustix::fs::inotify::{self, CreateFlags, Reader, WatchFlags};
+
+    let newest =
+        user.bash("dirname $(grep -l 'echo new' ../state/work-queue/jobs/*/*/record.json)");
+    let directory = user.path(newest.expect(0).stdout.trim_end());
+    let watch = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).unwrap();
+    inotify::add_watch(&watch, directory, WatchFlags::OPEN).unwrap();
+
+    let mut buffer = [std::mem::MaybeUninit::uninit(); 1024];
+    let mut events = Reader::new(&watch, &mut buffer);
+    for _ in 0..2 {
+        env::wait_for("a look at the newest job", || {
+            let event = events.next().ok()?;
+            (event.file_name() == Some(c"record.json")).then_some(())
+        });
+    }
+}
+
+#[cfg(target_os = "linux")]
 #[test]
 fn a_joined_worker_stays_if_the_newer_job_has_other_inputs() {
     let user = User::new();
@@ -198,10 +220,14 @@ fn a_joined_worker_stays_if_the_newer_job_has_other_inputs() {
     user.wait_until_ran("a b");
     first.stopped().expect(75);
 
-    // The worker looks for newer jobs five times a second. It must have looked before its inputs can end.
-    user.bash("worker run --output {}.txt 'sleep 0.5; echo new {} > {out}' ::: x")
-        .expect(0);
+    let mut newer = user.command("run --output {}.txt");
+    let line = "echo {} >> ran; until [ -e go ]; do sleep 0.02; done; echo new {} > {out}";
+    newer.args([line, ":::", "x"]);
+    let newer = env::spawn(newer);
+    user.wait_until_ran("a b x");
+    await_look_at_newest_job(&user);
     user.write("go", "");
+    newer.ended().expect(0);
 
     let joined = joined.ended().expect(0);
     assert!(!joined.stderr.contains("same files"), "{joined}");

@@ -147,6 +147,7 @@ rm disk/filler; "$1" run --resume full-$PPID >> out && "$1" delete --yes -q full
         return;
     }
     let user = User::new();
+    // The run notices the full disk only after about 4500 inputs, when it must extend the ledger's reserve.
     user.write("list", env::numbered(6000));
     let mut inner = user.command(&format!(
         "run -q full-{} -j 2 --file list --lines sh -c",
@@ -162,8 +163,11 @@ rm disk/filler; "$1" run --resume full-$PPID >> out && "$1" delete --yes -q full
         FILL,
         "sh",
     ];
-    let ended = env::spawn(user.wrapped(&wrapper, &inner)).ended().expect(0);
-    let ended = ended
+    let script = env::spawn(user.wrapped(&wrapper, &inner));
+    // The script runs three commands.
+    let ended = script
+        .ended_within(3 * env::DEADLINE)
+        .expect(0)
         .says("disk/work-queue/jobs/")
         .says("starting no further input")
         .says("6000 done");

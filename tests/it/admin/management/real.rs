@@ -22,7 +22,7 @@ fn a_task_that_cannot_leave_its_delay_queue_is_counted(broker: &Broker, http: &s
     let admin = Admin::new(broker, "refusing");
     let queue = &admin.queue;
     let refuse = r#"{"overflow": "reject-publish", "max-length": 0}"#;
-    broker.ctl(&["set_policy", queue, &format!("^{queue}$"), refuse]);
+    broker.set_policy(queue, &format!("^{queue}$"), refuse);
     let arguments = ["--queue-type", "classic", "--delay", "1ms", "a"];
     env::new_task(broker, queue, &arguments).expect(0);
     let delay_queue = format!("{queue}.delay.1");
@@ -32,7 +32,7 @@ fn a_task_that_cannot_leave_its_delay_queue_is_counted(broker: &Broker, http: &s
         let is_counted = found.stdout.contains("ready 0") && found.stdout.contains("delayed 1");
         is_counted.then_some(()).ok_or(found)
     });
-    broker.ctl(&["clear_policy", queue]);
+    broker.clear_policy(queue);
     admin.delete_queue(&delay_queue);
 }
 

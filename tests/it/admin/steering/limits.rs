@@ -26,7 +26,7 @@ impl Tenant {
     }
 
     fn limit_user(&self, limits: &str) {
-        env::shared().ctl(&["set_user_limits", &self.0, limits]);
+        env::shared().set_user_limits(&self.0, limits);
     }
 }
 

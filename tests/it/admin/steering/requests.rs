@@ -102,10 +102,9 @@ fn a_late_reply_does_not_hide_a_consumer_that_does_not_obey() {
     };
     let _obedient = distant.consumer(&[]);
     // A request would leave the worker a connection for its next reply, which would then be quick.
-    let roster = format!("{}.control.workers\t1", job.queue);
+    let roster = format!("{}.control.workers", job.queue);
     env::wait_for("the worker to join the roster", || {
-        let queues = env::shared().ctl(&["-q", "list_queues", "name", "consumers"]);
-        queues.contains(&roster).then_some(())
+        (env::shared().queue_info(&roster, "consumers") == "1").then_some(())
     });
     let _unreachable = job.consumer(&["--no-declare"]);
     job.run(&["pause"])

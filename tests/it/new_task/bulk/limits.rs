@@ -4,6 +4,10 @@ use crate::env::{self, Admin, Broker, Ended, Kind, Scratch};
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::process::Command;
+use std::time::Duration;
+
+/// The time to read hundreds of megabytes into new memory, which is slow in a busy virtual machine.
+const HUGE_INPUT_DEADLINE: Duration = Duration::from_secs(240);
 
 /// Runs `new_task` under a `ulimit`.
 fn limited(limit: &str, admin: &Admin, arguments: &[&str]) -> Ended {
@@ -20,7 +24,9 @@ fn limited(limit: &str, admin: &Admin, arguments: &[&str]) -> Ended {
         &admin.queue,
     ]);
     command.args(arguments);
-    env::spawn(command).ended()
+    // glibc reserves 64 MiB of address space for each concurrent thread, which would count towards `ulimit -v`.
+    command.env("MALLOC_ARENA_MAX", "1");
+    env::spawn(command).ended_within(HUGE_INPUT_DEADLINE)
 }
 
 /// A sparse file with a line of about 600 MiB between `first` and `last`.
@@ -60,7 +66,10 @@ fn endless_input_is_refused() {
         ("-0f", "NUL bytes in a row"),
         ("--csv", "line 1: a NUL byte"),
     ] {
-        env::new_task(broker, &admin.queue, &[option, "/dev/zero"])
+        let mut command = env::on("new_task", &broker.url, &admin.queue);
+        command.args([option, "/dev/zero"]);
+        env::spawn(command)
+            .ended_within(HUGE_INPUT_DEADLINE)
             .expect(74)
             .says(message);
     }
@@ -105,7 +114,7 @@ fn queue_and_channel_limits_are_named() {
         .expect(0);
     assert_eq!(waiting.ended().expect(0).stdout.trim_end(), "x");
 
-    broker.ctl(&["set_user_limits", &name, r#"{"max-channels":1}"#]);
+    broker.set_user_limits(&name, r#"{"max-channels":1}"#);
     start("new_task", &["--each", "a", "b"]).ended().expect(0);
     // Polling the backlog needs a second channel.
     start("new_task", &["--max-backlog=9", "--retry-for=0s", "x"])
@@ -122,7 +131,7 @@ fn an_alarm_does_not_block_declaring_the_queue() {
     let missing = Admin::new(&broker, "alarm-new");
     // The first declaration of a quorum queue is refused, like that of a missing one.
     let quorum = Admin::with_queue(&broker, "alarm-quorum", Kind::Quorum);
-    broker.ctl(&["set_disk_free_limit", "1000000GB"]);
+    broker.ctl(&["eval", "rabbit_disk_monitor:set_disk_free_limit(1 bsl 50)."]);
     env::wait_for("the alarm", || {
         broker
             .ctl(&["eval", "rabbit_alarm:get_alarms()."])
@@ -131,7 +140,7 @@ fn an_alarm_does_not_block_declaring_the_queue() {
     });
     let runs = [&missing, &quorum]
         .map(|admin| env::new_task(&broker, &admin.queue, &["--confirm-timeout=2s", "x"]));
-    broker.ctl(&["set_disk_free_limit", "50MB"]);
+    broker.ctl(&["eval", "rabbit_disk_monitor:set_disk_free_limit(50000000)."]);
     for ended in runs {
         let ended = ended
             .expect(75)
