@@ -8,7 +8,7 @@ use super::timeouts::Distance;
 use std::time::{Duration, Instant};
 use work_queue::amqp::connector::Connector;
 use work_queue::amqp::{Connection, OptionalConnection, Properties, check_name};
-use work_queue::base::{Fault, is_interrupted};
+use work_queue::base::{Fault, Limit, is_interrupted};
 use work_queue::queues::{Auxiliary, QueueName};
 
 /// How long to send no further request after the broker has blocked one with a memory or disk alarm. The pause is
@@ -129,10 +129,16 @@ impl Client {
     ) -> Result<Survey, Fault> {
         let route = self.connector.options.route.clone();
         let sent = route.within_channel_limit(|| self.send(request, Replies::All, timeout));
-        sent.unwrap_or_else(|| {
-            self.connection.discard();
-            self.send(request, Replies::All, timeout)
-        })
+
+        // Another connection may have found the limit first, while this one was already sending requests together.
+        match sent {
+            Some(Ok(survey)) => Ok(survey),
+            Some(Err(fault)) if fault.limit() != Some(Limit::Channels) => Err(fault),
+            _ => {
+                self.connection.discard();
+                self.send(request, Replies::All, timeout)
+            }
+        }
     }
 
     /// Like [`Client::broadcast`], but returns with the first reply.
@@ -168,9 +174,11 @@ impl Client {
             self.alarm = None;
         }
 
-        // Only count the consumers if the request cannot reach a worker: during a broker alarm, or if the queue's name
-        // is too long to derive a valid exchange name.
-        if self.alarm.is_none() && check_name(&Auxiliary::ControlExchange.name(&queue)).is_ok() {
+        // The request can reach workers unless the broker has an alarm, or the queue's name is too long to derive a
+        // valid exchange name. If it cannot, the consumers are merely counted.
+        let can_reach_workers =
+            self.alarm.is_none() && check_name(&Auxiliary::ControlExchange.name(&queue)).is_ok();
+        if can_reach_workers {
             let connection = self.connection()?;
             match broadcast.run(connection) {
                 Ok(BroadcastOutcome::Finished) => {}
