@@ -2,7 +2,7 @@
 
 use super::stalled::Stalled;
 use super::{new_queue, run, send, status_when};
-use crate::env::{self, Admin};
+use crate::env::{self, Admin, Terminal};
 use amiquip::{Connection, ExchangeDeclareOptions, ExchangeType};
 
 #[test]
@@ -82,6 +82,23 @@ fn delete_leaves_nothing_on_the_broker() {
         "{left}"
     );
     run(&admin, "delete --yes").expect(73);
+}
+
+#[test]
+fn delete_lists_exchanges_for_scripts_but_not_on_a_terminal() {
+    let admin = new_queue("plain");
+    send(&admin, "a");
+    run(&admin, "--exit-when-empty -- true").expect(0);
+    let piped = run(&admin, "delete").expect(1).stdout;
+    assert!(piped.contains("Would delete exchange"), "{piped}");
+
+    for (options, is_listed) in [(&[][..], false), (&["--verbose"], true)] {
+        let mut command = env::on("worker", &env::shared().url, &admin.queue);
+        command.arg("delete").args(options);
+        let (_, screen) = Terminal::run(&command, 200, 24).ended();
+        assert!(screen.contains("Would delete queue"), "{screen}");
+        assert_eq!(screen.contains("exchange"), is_listed, "{screen}");
+    }
 }
 
 /// Starts `delete --yes`, and stalls it after its first deletion.

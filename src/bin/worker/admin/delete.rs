@@ -210,14 +210,17 @@ fn delete_exchanges(
         Ok::<_, Fault>((name, is_own))
     });
 
+    // An exchange holds none of the user's data, so a person need not read about it. Scripts get every line.
+    let is_listed = !report.is_terminal() || report.is_json() || report.is_verbose();
     for result in results {
         match result? {
-            (name, Some(true)) => emit(report, consent, "exchange", &name, None),
+            (name, Some(true)) if is_listed => emit(report, consent, "exchange", &name, None),
             (name, Some(false)) => report.warn(&format!(
                 "keeping exchange `{}`, which does not appear to belong to `{work}`",
                 escape(name.as_bytes())
             )),
-            (_, None) => {}
+            // The exchange is not listed, or does not exist.
+            (_, Some(true) | None) => {}
         }
     }
     Ok(())
