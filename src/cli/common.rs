@@ -145,6 +145,12 @@ impl Common {
         }
     }
 
+    /// Replaces the URLs of `--url` or `AMQP_URL`.
+    pub fn set_url(&mut self, url: &str) {
+        self.url = Some(vec![url.to_owned()]);
+        self.connection_options = OnceLock::new();
+    }
+
     /// Builds the work queue's settings from the queue options.
     pub fn work_queue(&self) -> WorkQueue {
         WorkQueue {
@@ -162,6 +168,11 @@ impl Common {
     /// Whether `--history` or the variable `TASK_HISTORY` asks for a record of the tasks that are sent and run.
     pub fn records_history(&self) -> bool {
         self.history || history_variable() == Some(true)
+    }
+
+    /// Turns on `--history`.
+    pub(crate) fn enable_history(&mut self) {
+        self.history = true;
     }
 
     /// Warns if `TASK_HISTORY` has an unknown value. Such a value is not an error, because a script may

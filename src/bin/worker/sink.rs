@@ -7,6 +7,7 @@ mod hosts;
 
 pub use hosts::{HostFate, HostFates};
 
+use crate::transfer::{ByteCounts, InputCheck};
 use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -43,6 +44,10 @@ pub trait OutcomeSink {
 
     /// Receives an event that is not a final outcome, with the `output` that belongs to the event.
     fn report(&self, progress: &Progress, output: &Output);
+
+    /// Returns the check of the inputs whose files a host asks for under `--transfer`. `None` where the job's list is not
+    /// at hand.
+    fn input_check(&self) -> Option<InputCheck>;
 }
 
 /// The stdout and stderr that a command has written.
@@ -208,6 +213,8 @@ pub enum Progress {
     Started(u64, String),
     /// The remote workers of `-S` have exited. Holds what has happened to each host.
     Hosts(HostFates),
+    /// The remote workers of `-S` have exited, and this many bytes of files have travelled under `--transfer`.
+    Transferred(ByteCounts),
     /// The command that is running for the input at this position of the job's list has printed more complete lines.
     /// The lines are passed along with this event, as its `Output`.
     Lines(Option<u64>),

@@ -1,6 +1,7 @@
 //! `new_task`'s command line.
 
 mod convert;
+mod job;
 
 use super::halt::Halt;
 use super::input::CombinedList;
@@ -52,7 +53,7 @@ pub struct NewTaskArgs {
 
     /// The lists of `worker run`, which take the place of --file.
     #[arg(skip)]
-    pub combined: Vec<CombinedList>,
+    combined: Vec<CombinedList>,
 
     /// Send up to N lines as one task, which succeeds or fails as a whole
     ///

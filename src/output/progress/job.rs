@@ -25,6 +25,8 @@ struct State {
     /// Whether the terminal's current line holds the progress meter of a task's command, which that command redraws
     /// itself.
     has_meter: bool,
+    /// A line that is drawn below the others.
+    footer: Option<String>,
 }
 
 impl JobBar {
@@ -39,13 +41,26 @@ impl JobBar {
 
     /// Draws the lines that `render` returns. `render` receives the terminal's height and width.
     pub fn draw(&self, render: impl FnOnce((usize, usize)) -> Vec<String>) {
-        let mut state = self.state();
-        if state.has_meter {
+        let state = &mut *self.state();
+        let (Some(rows), false) = (&mut state.rows, state.has_meter) else {
             return;
-        }
-        if let Some(rows) = &mut state.rows {
-            rows.draw(render);
-        }
+        };
+
+        let footer = state.footer.as_deref();
+        rows.draw(|(height, width)| {
+            let Some(footer) = footer else {
+                return render((height, width));
+            };
+
+            let mut lines = render((height.saturating_sub(1), width));
+            lines.push(console::truncate_str(footer, width.saturating_sub(1), "").into_owned());
+            lines
+        });
+    }
+
+    /// Sets a line that is drawn below the others from now on.
+    pub fn set_footer(&self, line: String) {
+        self.state().footer = Some(line);
     }
 
     /// Hides the display while `print` writes to the terminal, and first erases any progress meter of a command.

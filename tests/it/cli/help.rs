@@ -179,14 +179,26 @@ fn manual_pages_and_completions_are_installed() {
 }
 
 #[test]
-fn the_help_of_a_run_is_complete_and_in_its_own_terms() {
+fn the_short_help_of_a_run_fits_a_screen_and_ends_with_examples() {
+    // Without a terminal, lines wrap at 100 columns, so a line that is too wide for 80 stays visible here.
     let short = output("worker", &["run", "-h"]);
-    assert!(short.lines().count() <= 52, "{short}");
-    assert_eq!(short.lines().nth(2), Some("Examples:"), "{short}");
-    let (opening, _) = short.split_once("Usage:").unwrap();
-    for word in ["{}", "{.}", "{/}", "{//}", "{#}", "{%}", ":::", "--resume"] {
-        assert!(opening.contains(word), "{word}: {short}");
+    assert!(short.lines().count() <= 50, "{short}");
+    for line in short.lines() {
+        assert!(line.chars().count() <= 80, "{line}");
     }
+
+    let (_, ending) = short.split_once("\nPlaceholders:\n").expect(&short);
+    for word in ["{}", "{.}", "{/}", "{//}", "{#}", "{%}", ":::", "--resume"] {
+        assert!(ending.contains(word), "{word}: {short}");
+    }
+
+    let (_, examples) = ending.split_once("\nExamples:\n").expect(&short);
+    let is_example = |line: &str| line.contains("worker run ");
+    assert!(examples.lines().all(is_example), "{short}");
+}
+
+#[test]
+fn the_help_of_a_run_is_complete_and_in_its_own_terms() {
     let long = output("worker", &["run", "--help"]);
     for option in ["dry-run\n", "ok-exit", "workdir", "quiet", "env", "cacert"] {
         assert!(long.contains(&format!("  --{option}")), "{option}: {long}");

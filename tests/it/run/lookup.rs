@@ -72,7 +72,7 @@ fn a_job_option_without_meaning_is_refused() {
         ("-q b dead list --job a", "--queue"),
         ("--job a -- true", "takes no COMMAND"),
         ("run --job 4 true ::: a", "-j N"),
-        ("run --job a --resume=b", "no name follows"),
+        ("run --job a --resume=b", "takes --job only as in"),
         ("broker status --job a", "`broker`"),
     ] {
         user.worker(line).expect(2).says(expected);

@@ -1,3 +1,4 @@
+use super::live::here_and_on_a_host;
 use super::{User, outputs};
 use crate::env::{self, Terminal};
 use rustix::process::Signal;
@@ -25,6 +26,41 @@ fn only_the_last_attempt_prints() {
         "b",
     ]);
     assert_eq!(env::spawn(command).ended().expect(1).stdout, "a 2\nb 4\n");
+}
+
+#[test]
+fn retries_that_fail_alike_are_shown_once() {
+    here_and_on_a_host(|user, options| {
+        let run = |verbosity: &str| {
+            let options = format!("{options} {verbosity}");
+            let ended = user.start(&options, "bad1 bad2 bad3 bad4").ended();
+            ended.expect(1).says("0 done, 4 failed")
+        };
+        // The warnings about retries, the warnings about last attempts, and the error messages of one input.
+        let counts = |stderr: &str| {
+            let errors = stderr.lines().filter(|line| *line == "cannot read bad3");
+            let count = |text| stderr.matches(text).count();
+            [count("; retry in "), count("; giving up"), errors.count()]
+        };
+
+        let brief = run("");
+        assert_eq!(counts(&brief.stderr), [1, 4, 2], "{brief}");
+        assert_eq!(brief.stderr.matches("--verbose shows them").count(), 1);
+
+        let verbose = run("--verbose");
+        assert_eq!(counts(&verbose.stderr), [12, 4, 4], "{verbose}");
+    });
+}
+
+#[test]
+fn a_retry_with_another_error_and_a_recovery_are_shown() {
+    let line =
+        "'[ $TASK_ATTEMPT = 3 ] || { echo error $TASK_ATTEMPT of {} >&2; exit $TASK_ATTEMPT; }'";
+    User::new()
+        .bash(&format!("worker run --backoff 1ms {line} ::: a"))
+        .expect(0)
+        .says("error 2 of a\nwarning: input `a` failed (attempt 2: exit code 2; retry in ")
+        .says("input `a` has recovered after a retry");
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn an_input_from_the_future_runs_once_or_is_reported() {
     let line = "touch old; worker run --quiet --output {}.link 'ln old {out}; : {}' ::: a";
     user.bash(line)
         .expect(0)
-        .says("every call will make it again");
+        .says("will be made again by every run");
 }
 
 #[test]

@@ -139,6 +139,27 @@ fn no_display_redraws_from_the_background() {
 }
 
 #[test]
+fn a_worker_in_the_background_does_not_suggest_ctrl_c() {
+    for (ending, expected) in [
+        ("& wait", " [*] Waiting for messages.\n"),
+        ("", " [*] Waiting for messages. To exit press CTRL+C\n"),
+        (
+            "> out & wait; cat out",
+            " [*] Waiting for messages. To exit press CTRL+C\n",
+        ),
+    ] {
+        let (user, admin) = (User::new(), env::Admin::new(env::shared(), "hint"));
+        env::new_task(env::shared(), &admin.queue, &["a"]).expect(0);
+        user.write("go", "");
+
+        let worker = format!("worker -q {} --max-tasks 1 -- ./task {{}}", admin.queue);
+        let (terminal, _) = typed(&user, &format!("{worker} {ending}"));
+        let screen = terminal.shows("result a");
+        assert!(screen.contains(expected), "{screen}");
+    }
+}
+
+#[test]
 fn a_meter_is_erased_before_other_text_and_kept_by_its_own_line_feed() {
     let user = User::new();
     user.write(

@@ -71,7 +71,7 @@ fn a_host_that_comes_back_keeps_its_slots() {
 }
 
 #[test]
-fn the_recipe_without_a_shared_disk_runs_on_a_host_that_lacks_the_directory() {
+fn the_recipe_with_a_store_runs_on_a_host_that_lacks_the_directory() {
     env::require_program("rsync");
     let Some(mut hosts) = Hosts::new(&[]) else {
         return;

@@ -109,6 +109,12 @@ impl Hosts {
     }
 
     pub fn add(&mut self, name: &str, setup: Setup) {
+        let sshd = self.boot(name, setup);
+        self.configure(&format!("Host {name}\nUser me\nProxyCommand {sshd}"));
+    }
+
+    /// Starts a host that ssh does not know yet. Returns the shell command that serves one login on stdin and stdout.
+    pub fn boot(&mut self, name: &str, setup: Setup) -> String {
         let home = self.path("home");
         let passwd = format!("me:x:1000:1000::{}:{}\n", home.display(), setup.shell);
         self.write(&format!("{name}.passwd"), &passwd);
@@ -123,13 +129,12 @@ impl Hosts {
         let mut first = env::spawn(command);
         let pid = first.line();
         self.inits.insert(name.to_owned(), (first, pid));
-        self.configure(&format!(
-            "Host {name}\nUser me\nProxyCommand {} unshare --map-user=1000 --map-group=1000 \
-             /usr/sbin/sshd -i -E /dev/null -f {} {}",
+        format!(
+            "{} unshare --map-user=1000 --map-group=1000 /usr/sbin/sshd -i -E /dev/null -f {} {}",
             self.enter(name),
             self.path("sshd_config").display(),
             setup.sshd
-        ));
+        )
     }
 
     /// Appends to the settings of ssh.
@@ -142,6 +147,12 @@ impl Hosts {
 
     pub fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
+    }
+
+    /// Like [`Self::path`], but among the mounts of `host`.
+    pub fn path_on(&self, host: &str, name: &str) -> PathBuf {
+        let pid = &self.inits[host].1;
+        format!("/proc/{pid}/root{}", self.path(name).display()).into()
     }
 
     /// Writes an executable file.
@@ -302,13 +313,10 @@ impl Drop for Hosts {
         self.inits.clear();
         // `worker delete` refuses until the broker has noticed that the workers are gone.
         for _ in 0..20 {
-            if self
-                .command("delete --yes")
-                .output()
-                .unwrap()
-                .status
-                .success()
-            {
+            let deletion = self.command("delete --yes").output().unwrap();
+            let is_missing =
+                String::from_utf8_lossy(&deletion.stderr).contains("there is no queue");
+            if deletion.status.success() || is_missing {
                 break;
             }
         }

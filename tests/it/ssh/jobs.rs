@@ -1,7 +1,8 @@
 //! What runs on the hosts, and how its output arrives.
 
 use super::hosts::{Hosts, PLAIN, Setup};
-use crate::env;
+use crate::env::{self, Terminal};
+use crate::run::User;
 use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::ffi::OsStrExt as _;
@@ -103,6 +104,23 @@ fn the_output_is_that_of_one_worker() {
     let (copying, stderr) = ended.stderr.split_once('\n').unwrap();
     assert!(copying.contains("copying the worker ("), "{ended}");
     assert_eq!(stderr, expected);
+}
+
+#[test]
+fn a_launcher_in_the_background_does_not_suggest_ctrl_c() {
+    let Some(hosts) = Hosts::new(&["a"]) else {
+        return;
+    };
+    hosts.send(&["x"]);
+
+    let launcher = hosts.command("-S a --max-tasks 1 -- true {}");
+    let in_background = ["bash", "-mc", r#""$@" & wait $!"#, "bash"];
+    let mut shell = User::new().wrapped(&in_background, &launcher);
+    shell.current_dir(hosts.path("work"));
+
+    let (code, screen) = Terminal::run(&shell, 80, 24).ended();
+    assert_eq!(code, 0, "{screen}");
+    assert!(screen.contains(" [*] Waiting for messages.\n"), "{screen}");
 }
 
 #[test]

@@ -23,3 +23,6 @@ mod silence;
 
 /// Logins, host files and settings as people have them.
 mod sites;
+
+/// `--transfer`, on hosts that share no disk with the user.
+mod transfer;

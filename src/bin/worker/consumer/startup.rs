@@ -49,7 +49,7 @@ pub fn run(
     config.is_embedded = sink.is_some();
     config.has_ledger = sink.is_some_and(|sink| !sink.settings().is_joined);
     warn_about_ack_mode(config.core.ack, report);
-    args.common.check_history_variable(report);
+    args.check_history_variable(report);
 
     let log_path = args.command.log_dir.as_deref();
     if let Some(hint) = log_path.and_then(|path| command.as_ref()?.log_dir_hint(path)) {

@@ -14,6 +14,9 @@ use work_queue::queues::QueueName;
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
        worker SUBCOMMAND [OPTIONS]";
 
+const TRANSFER_NEEDS_LIST: &str = "--transfer works only with `worker run`, because anyone who can send a task to a \
+    queue could otherwise name your files";
+
 /// Run a command for each task in a durable queue
 ///
 /// Any number of workers can share a queue on the broker, which is the RabbitMQ server. A worker has one or more
@@ -139,6 +142,9 @@ impl CommandLine for EntryArgs {
     fn mistake(&self) -> Option<String> {
         self.job_mistake().or_else(|| match &self.subcommand {
             Some(WorkerCommand::Run(args)) => args.mistake(),
+            _ if self.worker.transfers() && self.job.is_none() => {
+                Some(TRANSFER_NEEDS_LIST.to_owned())
+            }
             _ => self.worker.mistake(),
         })
     }
@@ -182,7 +188,7 @@ impl CommandLine for EntryArgs {
         match &mut self.subcommand {
             Some(WorkerCommand::Run(args)) => args.keep_options(given, self.job.clone()),
             Some(WorkerCommand::Jobs(args)) => args.keep_options(given),
-            _ => self.worker.keep_options(|| given),
+            _ => self.worker.keep_options(given),
         }
     }
 
@@ -199,8 +205,8 @@ impl EntryArgs {
         self.job.as_ref()?;
         let text = match &self.subcommand {
             Some(WorkerCommand::Run(args)) if !args.resumes_unnamed_job() => {
-                "`run` takes --job only together with --resume, and only if no name follows --resume; -q NAME names a \
-                 new job, and -j N sets the slots"
+                "`run` takes --job only as in `--resume --job NAME`; to name a new job, use -q NAME; to run N \
+                 commands at once, use -j N"
             }
             Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
             // `--job` conflicts with `--queue`. The conflict is not declared in clap, because clap would also refuse a

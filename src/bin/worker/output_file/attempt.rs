@@ -42,6 +42,7 @@ pub enum CommandEnd {
     Failed,
 }
 
+#[derive(Debug, serde::Deserialize, PartialEq, Eq, serde::Serialize)]
 pub enum AttemptEnd {
     Created,
     Replaced,
@@ -120,6 +121,12 @@ impl<'a> Attempt<'a> {
         self.staging.path()
     }
 
+    /// Returns the files and directories that the input named when the attempt started, without the output.
+    pub fn sources(&self) -> Vec<PathBuf> {
+        let sources = self.before.sources.iter();
+        sources.map(|source| source.path.clone()).collect()
+    }
+
     /// Returns the command's error `text` with the output's directory in place of the attempt's directory, whose name
     /// means nothing to the user and differs for each attempt.
     pub fn with_final_names(&self, text: &[u8]) -> Vec<u8> {
@@ -184,6 +191,14 @@ impl<'a> Attempt<'a> {
         }
     }
 
+    /// Ends an attempt whose command has had only copies of the input files, and has not delivered its output. Nothing in
+    /// the attempt's directory can be the only copy of anything.
+    pub fn discard(self) {
+        staging::remove(self.staging.directory());
+        self.leftovers.remove();
+        staging::tidy(&self.target.path);
+    }
+
     /// Whether another attempt has completed the output since this attempt started.
     fn is_superseded(&self) -> bool {
         if !self.staging.is_superseded() && !self.staging.is_evicted() {
@@ -203,7 +218,9 @@ impl<'a> Attempt<'a> {
         })
     }
 
-    /// Gives the command's result its final name, and cleans up.
+    /// Gives the command's result its final name, and cleans up. Extra files are whatever else the command has created
+    /// beside `{out}`. If they are kept, their stamps form a chain: the output's stamp names the first extra file, and
+    /// each extra file's stamp names the next.
     fn commit(&self, after: &Survey, warnings: &mut Vec<Warning>) -> Result<(), CommitError> {
         let cannot_store = |error: io::Error| {
             CommitError::Other(format!(
@@ -221,28 +238,34 @@ impl<'a> Attempt<'a> {
             return Err(CommitError::Other(describe_missing_result(&extras)));
         };
 
+        // An existing output is replaced together with its own extra files, whose chain starts in its stamp.
+        let first_replaced_extra = after
+            .output
+            .and_then(|_| Stamp::read(&self.target.path, Role::Output)?.next);
         let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
         let kept = Extras {
             target: self.target,
             directory: self.staging.directory(),
             files: if keeps_extras { &extras } else { &[] },
-            first_replaced_extra: after
-                .output
-                .and_then(|_| Stamp::read(&self.target.path, Role::Output)?.next),
+            first_replaced_extra,
         };
         if let Some(file) = kept.file_in_the_way() {
             return Err(CommitError::InTheWay(file));
         }
 
-        // An extra file may be an input file that the command has moved. Without a stamp, it is never replaced.
+        // A stamp allows a later attempt to replace an extra file. So the extra files are stamped only if no input file
+        // is lost: otherwise one of them may be an input file that the command has moved.
         let loss = self.inventory.evident_loss(after, &self.target.path);
         if loss == Loss::Nothing {
             kept.stamp();
         }
-        let is_stamped = self.stamp(&result, after, loss, kept.name(0));
-        self.publish(&kept, after).map_err(cannot_store)?;
+        let first_extra = kept.name(0);
+        let is_stamped = self.stamp(&result, after, loss, first_extra);
 
-        // The directories are removed before the last sync, so that it covers their removal too.
+        self.rename_into_place(&kept, after).map_err(cannot_store)?;
+
+        // Remove the directories of this attempt and of the other attempts. This precedes the last sync, so that the
+        // sync covers the removals too.
         self.dispose_of_extras(&extras, after, warnings);
         self.leftovers.remove();
         leftovers::supersede_all(self.target, after);
@@ -266,6 +289,13 @@ impl<'a> Attempt<'a> {
         loss: Loss,
         first_extra: Option<OsString>,
     ) -> bool {
+        // A command that has had only copies cannot have edited anything, so a change must make its output outdated.
+        let after = if self.target.settings.works_on_copies {
+            &self.before
+        } else {
+            after
+        };
+
         // A version from after the command replaces the earlier version, so only consumed files keep theirs.
         let files = self.before.input_files().chain(after.input_files());
         let by_position: BTreeMap<_, _> = files
@@ -290,7 +320,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Syncs the result and renames it, after the `extras` that are to be kept.
-    fn publish(&self, extras: &Extras<'_>, after: &Survey) -> io::Result<()> {
+    fn rename_into_place(&self, extras: &Extras<'_>, after: &Survey) -> io::Result<()> {
         let output = &self.target.path;
         tree::sync_all(self.path())?;
 

@@ -29,9 +29,10 @@ mod tests;
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
 pub use rules::Skip;
 pub use settings::{ExtraFiles, OutputSettings};
-pub use staging::mentions_attempts;
+pub use staging::{is_attempts_name, mentions_attempts};
 pub use target::{Owner, Target, owner_of};
-pub use warning::Warning;
+pub use tree::remove as remove_tree;
+pub use warning::{Warning, enumerated};
 
 use ring::digest::{SHA256, digest};
 use std::path::Path;
@@ -63,6 +64,6 @@ fn new_id() -> String {
 }
 
 /// Formats `path` for a message.
-fn shown(path: &Path) -> String {
+pub fn shown(path: &Path) -> String {
     escape(path.as_os_str().as_encoded_bytes())
 }

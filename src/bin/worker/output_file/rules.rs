@@ -47,7 +47,7 @@ pub(super) enum Decision {
 }
 
 /// Why an input succeeds without running.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, serde::Deserialize, PartialEq, Eq, serde::Serialize)]
 pub enum Skip {
     UpToDate,
     /// The output is up to date, but another command has made it.

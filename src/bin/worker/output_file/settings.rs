@@ -21,6 +21,8 @@ pub struct OutputSettings {
     pub(super) passes_name: bool,
     pub is_forced: bool,
     pub extra_files: Option<ExtraFiles>,
+    /// Whether the command gets copies of the input files, as under `--transfer`.
+    pub works_on_copies: bool,
 }
 
 impl OutputSettings {
@@ -31,6 +33,7 @@ impl OutputSettings {
             template,
             is_forced: false,
             extra_files: None,
+            works_on_copies: false,
         }
     }
 

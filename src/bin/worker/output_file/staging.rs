@@ -203,7 +203,7 @@ pub(super) fn tidy(output: &Path) -> bool {
 }
 
 /// Whether `name` is that of a hidden directory of attempts.
-pub(super) fn is_attempts_name(name: &[u8]) -> bool {
+pub fn is_attempts_name(name: &[u8]) -> bool {
     name.strip_prefix(PREFIX.as_bytes())
         .is_some_and(|digest| digest.len() == DIGITS && digest.iter().all(u8::is_ascii_hexdigit))
 }

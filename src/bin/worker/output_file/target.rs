@@ -72,6 +72,10 @@ impl<'a> Target<'a> {
         })
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Whether the input would succeed without running.
     pub fn is_skipped(&self) -> bool {
         matches!(rules::judge(self.facts(&self.survey())), Decision::Skip(_))
@@ -98,7 +102,7 @@ impl<'a> Target<'a> {
         let extension = self.path.extension().unwrap_or(OsStr::new("out"));
         format!(
             "its output `{self}` belongs to input {position}, or one output is inside the other; --output \
-             must give each input its own name, for example with `{{}}.{}`, which keeps the input's extension",
+             must give each input its own name, for example with `{{}}.{}`, which keeps the input's directory and extension",
             escape(extension.as_encoded_bytes())
         )
     }
@@ -129,6 +133,7 @@ impl<'a> Target<'a> {
         survey
     }
 
+    /// Gathers what `rules::judge` needs to decide whether the command must run.
     pub(super) fn facts(&self, survey: &Survey) -> Facts {
         let mut facts = Facts {
             found: Found::Nothing,

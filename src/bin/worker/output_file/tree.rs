@@ -148,7 +148,7 @@ pub(super) fn has_files(root: &Path, ignored: &Path) -> bool {
 }
 
 /// Removes the directory `root` as far as possible. Links are not followed.
-pub(super) fn remove(root: &Path) {
+pub fn remove(root: &Path) {
     let removed = fs::remove_dir(root).or_else(|_| fs::remove_dir_all(root));
     if removed.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
         let _ = walk(root, |path, kind| {

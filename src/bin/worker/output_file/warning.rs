@@ -29,8 +29,21 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// Returns how many warnings of this kind a worker prints.
-    pub fn limit(&self) -> u64 {
+    /// Returns what to print if this is warning number `count` of its kind.
+    pub fn text_for(&self, count: u64) -> Option<String> {
+        if count < self.limit() || count == 1 {
+            Some(self.to_string())
+        } else if count == self.limit() {
+            Some(format!(
+                "{self}; further warnings of this kind are left out"
+            ))
+        } else {
+            None
+        }
+    }
+
+    /// Returns how many warnings of this kind are printed.
+    fn limit(&self) -> u64 {
         match self {
             Self::InPlace(_) | Self::NeverUpToDate(_) | Self::ExtrasDeleted(_) => 1,
             Self::StaleDirectory(_) | Self::InputChanged { .. } | Self::KeptAttempt(_) => {
@@ -51,8 +64,8 @@ impl fmt::Display for Warning {
             ),
             Self::StaleDirectory(output) => write!(
                 f,
-                "the input of `{}` has changed, but a directory is not made again, because it may hold your \
-                 later work; delete the directory, or use --force",
+                "the input of `{}` has changed, but an output directory is not made again, because you may have \
+                 added files to it; delete the directory, or use --force",
                 shown(output)
             ),
             Self::InputChanged { input, output } => write!(
@@ -64,8 +77,8 @@ impl fmt::Display for Warning {
             ),
             Self::NeverUpToDate(output) => write!(
                 f,
-                "`{}` could not be stamped, and is an empty directory or older than its input, so every call \
-                 will make it again; check the times of the input files",
+                "`{}` will be made again by every run: it is an empty directory or older than its input, and could \
+                 not be stamped as up to date; check the times of the input files",
                 shown(output)
             ),
             Self::ExtrasDeleted(names) => write!(
@@ -85,7 +98,8 @@ impl fmt::Display for Warning {
     }
 }
 
-fn enumerated(names: &[PathBuf]) -> String {
+/// Lists the first few `names` for a message.
+pub fn enumerated(names: &[PathBuf]) -> String {
     let first = names.iter().take(MAX_NAMES);
     let text = first
         .map(|name| format!("`{}`", shown(name)))

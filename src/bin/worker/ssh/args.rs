@@ -52,6 +52,11 @@ impl RemoteArgs {
         self.workdir = Some(directory.into());
     }
 
+    /// Adds the variable `name` to those of `--env`.
+    pub fn add_variable(&mut self, name: &str) {
+        self.env.push(name.to_owned());
+    }
+
     /// Returns the directory that `--workdir` means on this machine. Over ssh, a relative name starts at the home
     /// directory.
     pub fn local_workdir(&self) -> Option<PathBuf> {

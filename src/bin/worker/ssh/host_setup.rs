@@ -8,12 +8,14 @@ use super::protocol::{Assignment, MAX_SUSPENSION, Predecessor};
 use super::supervisor::SupervisorSettings;
 use crate::login::try_login;
 use crate::sink::{JobSettings, WantedFiles};
+use crate::transfer::{Server, TransferSettings};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 use std::{env, io};
 use uuid::Uuid;
@@ -49,6 +51,7 @@ pub struct LaunchConfig<'a> {
     /// All options, including those in `common`.
     pub options: &'a [GivenOption],
     pub command: &'a [OsString],
+    pub transfer: Option<TransferSettings>,
     pub common: &'a Common,
     pub settings: SupervisorSettings,
 }
@@ -98,6 +101,8 @@ pub(super) struct HostSetup {
     pub mark: String,
     /// The job's settings under `worker run -S`, or `None` for a plain `worker -S`. They become [`Hosted::run`].
     pub run: Option<JobSettings>,
+    /// Serves the files of `--transfer`.
+    pub files: Option<Arc<Server>>,
     connect_timeout: Duration,
     heartbeat: Duration,
     has_several_hosts: bool,
@@ -150,6 +155,7 @@ impl HostSetup {
             proxy_logins: Gate::new(PROXY_LOGINS),
             mark: format!("<{}>", Uuid::now_v7()),
             run: None,
+            files: None,
             connect_timeout,
             heartbeat,
             has_several_hosts: hosts.len() > 1,
@@ -257,6 +263,7 @@ impl HostSetup {
                 .collect(),
             sends_tasks: self.has_option("pass-url"),
             gets_notices: self.run.is_some(),
+            transfers: self.files.is_some(),
             stdin: self.cacert.clone(),
             lease: self.lease(),
             predecessor,
@@ -296,6 +303,8 @@ impl HostSetup {
         match (&self.workdir, below_home) {
             (Some(name), Some(path)) if name == "." => vec![Path::new(".").join(path).into()],
             (Some(name), _) if name != "." => vec![name.clone()],
+            // Under `--transfer` the commands run in scratch directories, so the worker stays where the login has put it.
+            (None, _) if self.files.is_some() => vec![".".into()],
             _ => {
                 let physical = self.directory.canonicalize().ok();
                 [self.directory.clone()]

@@ -18,19 +18,21 @@ use super::supervisor::{
     Change, Event, Exit, Failure, Link, Supervisor, SupervisorAction, SupervisorSettings, TICK,
 };
 use super::tunnel::Tunnel;
-use crate::sink::{self, HostFate, HostFates, OutcomeSink, Receipt};
+use crate::sink::{self, HostFate, HostFates, OutcomeSink, Progress, Receipt};
+use crate::transfer::{Server, TrafficMeter};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 use work_queue::base::{
     ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn,
 };
-use work_queue::output::Report;
+use work_queue::output::{Report, Verbosity};
 
 enum Input {
     Signal(AgentRequest),
@@ -76,6 +78,7 @@ struct Launcher<'a> {
     output: Output<'a>,
     /// Passes the task outcomes to `worker run`. `None` for a plain `worker -S`.
     outcomes: Option<Outcomes<'a>>,
+    meter: TrafficMeter,
     outbox: Sender<Input>,
 }
 
@@ -88,8 +91,49 @@ pub fn run(
     let hosts = config.args.hosts()?;
     let mut job = HostSetup::new(config, &hosts, report)?;
     job.run = sink.map(|sink| sink.settings().clone());
+    job.files = file_server(config, sink, report)?;
     let job = Arc::new(job);
 
+    let result = launch(config, Arc::clone(&job), &hosts, sink, report);
+
+    if let Some((files, sink)) = job.files.as_ref().zip(sink) {
+        files.wait();
+        sink.report(
+            &Progress::Transferred(files.counts()),
+            &sink::Output::default(),
+        );
+    }
+    result
+}
+
+/// Returns the server of the files of `--transfer`, if that option is given.
+fn file_server(
+    config: &LaunchConfig,
+    sink: Option<&dyn OutcomeSink>,
+    report: &Report,
+) -> Result<Option<Arc<Server>>> {
+    let Some(settings) = config.transfer.clone() else {
+        return Ok(None);
+    };
+
+    let check = sink.and_then(OutcomeSink::input_check);
+    let check = check.context("--transfer needs the list of a job")?;
+    Ok(Some(Server::new(
+        settings,
+        PathBuf::new(),
+        check,
+        report.for_thread(Verbosity::Normal),
+    )?))
+}
+
+/// Sets up the launcher, and runs its main loop. All sessions are closed when this returns.
+fn launch(
+    config: &LaunchConfig,
+    job: Arc<HostSetup>,
+    hosts: &[Host],
+    sink: Option<&dyn OutcomeSink>,
+    report: &mut Report,
+) -> Result<ExitCode> {
     // Report an unreachable broker here, because a worker would only see its tunnel close.
     if let Some(fault) = job.check_tunnel_targets() {
         report.warn(&fault.to_string());
@@ -130,7 +174,7 @@ pub fn run(
         fleet,
         keeper,
         job,
-        hosts: &hosts,
+        hosts,
         connections: hosts.iter().map(|_| None).collect(),
         workers: vec![None; hosts.len()],
         changed_slots: vec![None; hosts.len()],
@@ -143,6 +187,7 @@ pub fn run(
             let outbox = outbox.clone();
             Outcomes::new(sink, Box::new(move || send_soon(&outbox, Input::Wake)))
         }),
+        meter: TrafficMeter::default(),
         outbox,
     };
     launcher.supervise(&inbox)
@@ -204,6 +249,7 @@ impl Launcher<'_> {
                 Err(_) => {
                     self.supervisor.on_tick();
                     self.abandoned.release_expired();
+                    self.show_traffic();
                     next_tick = Instant::now() + TICK;
                 }
             }
@@ -216,6 +262,13 @@ impl Launcher<'_> {
                     return Err(fault.clone().into());
                 }
             }
+        }
+    }
+
+    fn show_traffic(&mut self) {
+        if let Some(files) = &self.job.files {
+            let line = self.meter.line(files.counts(), Instant::now());
+            self.output.set_footer(line);
         }
     }
 
@@ -404,6 +457,8 @@ impl Launcher<'_> {
             .hold((index, pid), ends, self.job.lease(), self.keeper.as_deref());
     }
 
+    /// Starts a new ssh session to host `index`. Its serial number tells its notices from late notices of earlier
+    /// sessions.
     fn connect(&mut self, index: usize) {
         self.last_serial += 1;
         let serial = self.last_serial;

@@ -5,6 +5,7 @@
 
 use super::supervisor::{Change, Reason};
 use super::uplink::Message;
+use crate::consumer::waiting_line;
 use crate::sink;
 use crate::terms::{TASK, TERMINATES};
 use memchr::memrchr;
@@ -185,6 +186,11 @@ impl<'a> Output<'a> {
         self.report
     }
 
+    /// Shows `line` below the progress display.
+    pub fn set_footer(&self, line: String) {
+        self.report.bar().set_footer(line);
+    }
+
     /// Completes an unterminated line on stderr.
     pub fn close_line(&mut self) {
         let _ = self.stderr.close_line(io::stderr());
@@ -297,8 +303,9 @@ impl<'a> Output<'a> {
                 // Print "waiting for tasks" only for the first host that says so.
                 let is_first = !mem::replace(&mut self.has_waited, true);
                 if is_first {
-                    let line = Pending::default().push((text + "\n").as_bytes());
-                    self.print(Stream::Stdout, line);
+                    // The host's text is not used, because only this process knows whether Ctrl+C reaches it.
+                    let line = format!("{}\n", waiting_line());
+                    self.print(Stream::Stdout, Pending::default().push(line.as_bytes()));
                 }
             }
         }

@@ -6,6 +6,7 @@
 //! arguments nor passwords pass through a shell.
 
 use crate::sink::Notice;
+use crate::transfer::FilePacket;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -25,11 +26,12 @@ pub(super) const MAX_SUSPENSION: Duration = Duration::from_secs(60 * 60);
 /// The maximum number of bytes of output or of tunnelled data in one message. This is the capacity of a pipe on Linux.
 pub(super) const MAX_CHUNK: usize = 64 * 1024;
 
-/// The tags that start a message. Output and tunnel data are sent as raw bytes, and everything else as JSON.
+/// The tags that start a message. Output, files and tunnel data are sent as raw bytes, and everything else as JSON.
 const JSON: u8 = 0;
 const DATA: u8 = 1;
 const STDOUT: u8 = 2;
 const STDERR: u8 = 3;
+const FILES: u8 = 4;
 
 /// The first message to a host, which says how to run the worker there.
 #[derive(Clone, Deserialize, Serialize)]
@@ -48,6 +50,8 @@ pub(super) struct Assignment {
     /// Whether the worker belongs to a `worker run`, and so needs a pipe on which it receives messages from
     /// `worker run`, such as a halt.
     pub gets_notices: bool,
+    /// Whether the job has `--transfer`, so that the worker needs a scratch directory and pipes for files.
+    pub transfers: bool,
     /// The content of the worker's stdin. It must not be secret, as it passes through a temporary file.
     pub stdin: Option<Vec<u8>>,
     /// How long the commands may run before they are suspended, counted from the timestamp in the latest
@@ -93,6 +97,8 @@ pub(super) enum AgentRequest {
     /// Makes the host suspend its commands at once, because the local `worker -S` process is being suspended (Ctrl+Z).
     Revoke,
     Tunnel(Packet),
+    #[serde(skip)]
+    Files(FilePacket),
 }
 
 #[derive(Debug, Deserialize, PartialEq, Eq, Serialize)]
@@ -118,6 +124,8 @@ pub(super) enum Frame {
     Stdout(Vec<u8>),
     Stderr(Vec<u8>),
     Tunnel(Packet),
+    #[serde(skip)]
+    Files(FilePacket),
     Exited(u8),
     /// This signal has terminated the worker.
     Killed(u8),
@@ -129,6 +137,7 @@ impl AgentRequest {
     pub fn write(&self, to: &mut impl Write) -> io::Result<()> {
         match self {
             Self::Tunnel(Packet::Data(id, bytes)) => write_data(to, *id, bytes),
+            Self::Files(packet) => write(to, FILES, &[&packet.to_bytes()]),
             other => write(to, JSON, &[&serde_json::to_vec(other)?]),
         }
     }
@@ -136,6 +145,7 @@ impl AgentRequest {
     pub fn read(from: &mut impl Read) -> io::Result<Self> {
         match read(from)? {
             (DATA, payload) => parse_data(payload).map(Self::Tunnel),
+            (FILES, payload) => parse_files(&payload).map(Self::Files),
             (tag, payload) => parse_json(tag, &payload),
         }
     }
@@ -147,6 +157,7 @@ impl Frame {
             Self::Tunnel(Packet::Data(id, bytes)) => write_data(to, *id, bytes),
             Self::Stdout(bytes) => write(to, STDOUT, &[bytes]),
             Self::Stderr(bytes) => write(to, STDERR, &[bytes]),
+            Self::Files(packet) => write(to, FILES, &[&packet.to_bytes()]),
             other => write(to, JSON, &[&serde_json::to_vec(other)?]),
         }
     }
@@ -156,6 +167,7 @@ impl Frame {
             (DATA, payload) => parse_data(payload).map(Self::Tunnel),
             (STDOUT, payload) => Ok(Self::Stdout(payload)),
             (STDERR, payload) => Ok(Self::Stderr(payload)),
+            (FILES, payload) => parse_files(&payload).map(Self::Files),
             (tag, payload) => parse_json(tag, &payload),
         }
     }
@@ -179,6 +191,10 @@ fn parse_data(mut payload: Vec<u8>) -> io::Result<Packet> {
     let length = bytes.len();
     payload.truncate(length);
     Ok(Packet::Data(id, payload))
+}
+
+fn parse_files(mut payload: &[u8]) -> io::Result<FilePacket> {
+    FilePacket::read(&mut payload).map_err(|_| invalid())
 }
 
 fn parse_json<T: DeserializeOwned>(tag: u8, payload: &[u8]) -> io::Result<T> {
@@ -210,4 +226,38 @@ fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
 
 fn invalid() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "invalid frame")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::check;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    #[test]
+    fn fuzz_frames_of_files_are_refused_or_read_back_unchanged() {
+        let packets = (
+            0..5_u8,
+            any::<u32>(),
+            prop_oneof![0..40_u32, any::<u32>()],
+            vec(any::<u8>(), 0..40),
+        );
+        check(&packets, |(tag, id, count, data)| {
+            let mut bytes = Vec::new();
+            write(
+                &mut bytes,
+                FILES,
+                &[&[tag], &id.to_be_bytes(), &count.to_be_bytes(), &data],
+            )
+            .unwrap();
+
+            if let Ok(frame) = Frame::read(&mut &bytes[..]) {
+                let mut again = Vec::new();
+                frame.write(&mut again).unwrap();
+                prop_assert_eq!(Frame::read(&mut &again[..]).unwrap(), frame);
+            }
+            Ok(())
+        });
+    }
 }

@@ -7,7 +7,7 @@ use super::protocol::{AgentRequest, Frame, PING_INTERVAL};
 use crate::job_control::on_suspend;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use work_queue::base::Fault;
 use work_queue::output::progress::JobBar;
 
@@ -84,6 +84,11 @@ impl Renewals {
 
         self.renewed_at = self.heard_at.map_or(now, |at| now.min(at + PING_INTERVAL));
         Some(AgentRequest::Renew(clock.at(self.renewed_at)))
+    }
+
+    /// Whether the host's last renewal, of this `duration`, still holds.
+    pub fn has_lease(&self, duration: Duration) -> bool {
+        !self.is_closed && self.renewed_at.elapsed() < duration
     }
 
     /// Stops renewing the host's lease (its permission to run commands), and returns the time of the last renewal.

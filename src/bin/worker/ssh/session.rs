@@ -11,8 +11,9 @@ use super::renewal::Renewals;
 use super::supervisor::{Failure, LOGIN_HINT};
 use super::tunnel::Emit;
 use crate::helper::Role;
+use crate::transfer::{FilePacket, HostFiles};
 use anyhow::{Context as _, Result, ensure};
-use crossbeam_channel::{Receiver, Sender, bounded, select, tick, unbounded};
+use crossbeam_channel::{Receiver, Sender, bounded, never, select, tick, unbounded};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::io::{self, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -45,9 +46,18 @@ pub(super) struct Session {
     requests: Sender<AgentRequest>,
     packets: Sender<Packet>,
     renewals: Arc<Mutex<Renewals>>,
+    files: Option<HostFiles>,
+}
+
+/// The queues of what is to be written to the host.
+struct Outgoing {
+    requests: Receiver<AgentRequest>,
+    packets: Receiver<Packet>,
+    files: Receiver<FilePacket>,
 }
 
 impl Session {
+    /// Starts a thread that runs a session with `host`, and passes everything that happens in it to `listener`.
     pub fn start(
         job: &Arc<HostSetup>,
         host: &Host,
@@ -59,18 +69,26 @@ impl Session {
         let process = Arc::new(Mutex::new(Process::NotStarted));
         let renewals = Arc::new(Mutex::new(Renewals::new()));
 
+        let (files, file_packets) = connect_files(job, &renewals).unzip();
+        let outgoing = Outgoing {
+            requests: pending,
+            packets: incoming,
+            files: file_packets.unwrap_or_else(never),
+        };
+
         let mut link = Link {
             job: Arc::clone(job),
             host: host.clone(),
             predecessor,
             process: Arc::clone(&process),
             renewals: Arc::clone(&renewals),
-            messages: crossbeam_channel::never(),
+            files: files.clone(),
+            messages: never(),
             has_logged_in: host.is_local(),
             listener,
         };
         spawn("ssh stdout", move || {
-            if let Err(error) = link.run(pending, incoming) {
+            if let Err(error) = link.run(outgoing) {
                 let advice = link.host.advice().filter(|_| !link.has_logged_in);
                 (link.listener)(Notice::Failed(link.explain(error).with_advice(advice)));
             }
@@ -81,6 +99,7 @@ impl Session {
             requests,
             packets,
             renewals,
+            files,
         })
     }
 
@@ -120,6 +139,10 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
+        if let Some(files) = &self.files {
+            files.close();
+        }
+
         if let Process::Running(mut child) =
             std::mem::replace(&mut *lock(&self.process), Process::Closed)
         {
@@ -130,11 +153,21 @@ impl Drop for Session {
     }
 }
 
-/// Writes `requests`, tunnel `packets` and periodic `renewals` to the `stdin` of `ssh`, until the session ends.
+/// Starts serving the session's files, if the job has `--transfer`.
+fn connect_files(
+    job: &HostSetup,
+    renewals: &Arc<Mutex<Renewals>>,
+) -> Option<(HostFiles, Receiver<FilePacket>)> {
+    let server = job.files.as_ref()?;
+    let renewals = Arc::clone(renewals);
+    let lease = job.lease();
+    Some(server.connect(move || lock(&renewals).has_lease(lease)))
+}
+
+/// Writes all that is `outgoing`, and periodic `renewals`, to the `stdin` of `ssh`, until the session ends.
 fn write_requests(
     stdin: &mut ChildStdin,
-    requests: &Receiver<AgentRequest>,
-    packets: &Receiver<Packet>,
+    outgoing: &Outgoing,
     renewals: &Mutex<Renewals>,
 ) -> Result<()> {
     let ticks = tick(PING_INTERVAL);
@@ -142,8 +175,9 @@ fn write_requests(
 
     loop {
         select! {
-            recv(requests) -> request => request?.write(stdin)?,
-            recv(packets) -> packet => AgentRequest::Tunnel(packet?).write(stdin)?,
+            recv(outgoing.requests) -> request => request?.write(stdin)?,
+            recv(outgoing.packets) -> packet => AgentRequest::Tunnel(packet?).write(stdin)?,
+            recv(outgoing.files) -> packet => AgentRequest::Files(packet?).write(stdin)?,
             recv(ticks) -> _ => {
                 let renewal = lock(renewals).renew();
                 renewal.unwrap_or(AgentRequest::Ping).write(stdin)?;
@@ -167,6 +201,7 @@ struct Link {
     predecessor: Option<Predecessor>,
     process: Arc<Mutex<Process>>,
     renewals: Arc<Mutex<Renewals>>,
+    files: Option<HostFiles>,
     /// The lines on stderr, which come from ssh and from login scripts.
     messages: Receiver<String>,
     /// Whether the login has succeeded, so that `bootstrap.sh` has started on the host.
@@ -177,7 +212,7 @@ struct Link {
 impl Link {
     /// Starts this program on the host, and passes each message from the host to `listener` until the worker has ended.
     /// Errors are returned raw; the caller turns them into a [`Failure`] for the user with [`Self::explain`].
-    fn run(&mut self, requests: Receiver<AgentRequest>, packets: Receiver<Packet>) -> Result<()> {
+    fn run(&mut self, outgoing: Outgoing) -> Result<()> {
         let (mut stdin, mut stdout) = self.start_agent()?;
 
         let messages: Vec<_> = self.messages.try_iter().collect();
@@ -198,7 +233,7 @@ impl Link {
         // suspend its commands if its permission to run them were not renewed meanwhile.
         let renewals = Arc::clone(&self.renewals);
         spawn("ssh stdin", move || {
-            let _ = write_requests(&mut stdin, &requests, &packets, &renewals);
+            let _ = write_requests(&mut stdin, &outgoing, &renewals);
         })?;
 
         loop {
@@ -211,7 +246,11 @@ impl Link {
             }
 
             lock(&self.renewals).on_frame(&frame);
-            (self.listener)(Notice::Frame(frame));
+            match (frame, &self.files) {
+                // Files bypass the main loop, which has no use for them.
+                (Frame::Files(packet), Some(files)) => files.receive(packet),
+                (frame, _) => (self.listener)(Notice::Frame(frame)),
+            }
             lock(&self.renewals).on_delivered();
             if is_last {
                 return Ok(());

@@ -5,6 +5,7 @@ use super::host_setup::Hosted;
 use crate::sink::{
     JobSettings, Live, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
 };
+use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -128,6 +129,10 @@ impl OutcomeSink for Uplink {
     fn report(&self, progress: &Progress, output: &Output) {
         // The error is ignored, because `record` gets the same error at the next outcome and handles it.
         let _ = self.write(&Message::Progress(progress.clone()), output);
+    }
+
+    fn input_check(&self) -> Option<InputCheck> {
+        None
     }
 }
 

@@ -10,6 +10,7 @@ use crate::template::{
     Arguments, CommandDisplay, Evaluation, Line, OutputTemplate, ScriptMistake, Syntax,
     literal_placeholder_hints, script_mistake, unreplaced_out_warning,
 };
+use crate::transfer::{Client, TransferSettings};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
@@ -92,9 +93,26 @@ pub struct CommandArgs {
 
     /// With --output: keep or delete the files that COMMAND writes beside `{out}`
     ///
-    /// Kept files move beside the output file. Without this option, the files are deleted with a warning.
+    /// Kept files move beside the output file. Without this option, the files are deleted with a warning. With
+    /// --transfer, `keep` brings back the files whose names begin with the output's stem, and `delete` also allows a
+    /// command without --output to change files.
     #[arg(long, value_name = "ACTION", requires = "what_to_run")]
     extra_files: Option<ExtraFiles>,
+
+    /// With `run -S`: send each input's files to its host, and bring back the file of --output
+    ///
+    /// The hosts need no shared disk. COMMAND runs in a scratch directory with copies of the files that its input
+    /// names, of its program if a relative path names that, and of the files of --basefile. Only what is below the
+    /// working directory travels. COMMAND may write to `{out}` or to the output's own name, and the output comes back
+    /// whole or not at all. The scratch directories are in each host's cache directory, or in --workdir.
+    #[arg(long, requires = "what_to_run", conflicts_with_all = ["lines", "json_lines"])]
+    pub(super) transfer: bool,
+
+    /// With --transfer: give every input the file or directory PATH too; may be repeated
+    ///
+    /// PATH is sent to each host once.
+    #[arg(long, value_name = "PATH", requires = "what_to_run", value_hint = ValueHint::AnyPath)]
+    basefile: Vec<PathBuf>,
 
     /// Join the words of COMMAND, and run them in a shell
     #[arg(long = "internal-shell", hide = true, requires = "command")]
@@ -158,6 +176,41 @@ impl CommandArgs {
         &self.command
     }
 
+    /// Replaces the command and its arguments.
+    pub fn set_words(&mut self, words: Vec<OsString>) {
+        self.command = words;
+    }
+
+    /// Makes a shell run the command.
+    pub fn use_shell(&mut self) {
+        self.shell = true;
+    }
+
+    /// Returns the number of input lists, if the placeholders `{1}`, `{2}` and so on stand for their values.
+    pub fn lists(&self) -> Option<NonZeroUsize> {
+        self.lists
+    }
+
+    /// Enables the placeholders `{1}`, `{2}` and so on for the values of `lists` input lists, and `{%}` for the slot.
+    /// Does nothing if they are enabled already, or with `--fields`, `--lines` or `--json-lines`.
+    pub fn number_values(&mut self, lists: usize) {
+        if self.lists.is_some() || self.fields || self.is_persistent() {
+            return;
+        }
+
+        // Drop `-I {}`, because `-I` would turn off all other placeholders. Users add this option out of habit from
+        // xargs, and in GNU parallel it has no effect.
+        if self.replace.as_deref() == Some("{}") {
+            self.replace = None;
+        }
+        self.lists = NonZeroUsize::new(lists.max(1));
+    }
+
+    /// Returns the placeholder of `-I`, if that option is in effect.
+    pub fn custom_placeholder(&self) -> Option<&str> {
+        self.replace.as_deref()
+    }
+
     /// Whether one process handles many tasks (`--lines`, `--json-lines`).
     pub fn is_persistent(&self) -> bool {
         self.protocol().is_some()
@@ -197,7 +250,28 @@ impl CommandArgs {
         let mut settings = OutputSettings::new(self.output()?, &self.command);
         settings.is_forced = self.force;
         settings.extra_files = self.extra_files;
+        settings.works_on_copies = self.transfer;
         Some(settings)
+    }
+
+    /// Returns the settings of `--transfer`, if that option is given.
+    pub fn transfer_settings(&self) -> Option<TransferSettings> {
+        if !self.transfer {
+            return None;
+        }
+
+        let program = if self.shell {
+            TransferSettings::program_of_line(&self.command.join(" ".as_ref()))
+        } else {
+            TransferSettings::program_of_command(&self.command)
+        };
+        Some(TransferSettings {
+            syntax: self.input_syntax(),
+            output: self.output_settings(),
+            extra_files: self.extra_files,
+            program,
+            base_files: self.basefile.clone(),
+        })
     }
 
     /// Returns a warning if the command seems to write to `{out}` although `--output` is not given.
@@ -230,7 +304,7 @@ impl CommandArgs {
     /// Fails if the command cannot run on this machine.
     pub(super) fn check_program(&self) -> Result<(), Fault> {
         match (self.line().map_err(usage_fault)?, self.command.first()) {
-            (Some(line), _) => Shell::for_line(&line).map(drop),
+            (Some(line), _) => Shell::for_line(&line, None).map(drop),
             (None, Some(program)) => find_program(program).map(drop),
             (None, None) => Ok(()),
         }
@@ -273,6 +347,7 @@ impl CommandArgs {
             line,
             is_for_run: false,
             output: self.output_settings(),
+            transfer: self.transfer_settings().map(Client::open).transpose()?,
             mode: match self.protocol() {
                 Some(protocol) => Mode::Persistent(protocol),
                 None => Mode::OneShot {
@@ -303,13 +378,28 @@ impl CommandArgs {
 
     /// Returns a usage error that clap cannot detect, if these options have such an error.
     pub fn mistake(&self) -> Option<String> {
-        self.output_mistake().or_else(|| self.command_mistake())
+        self.transfer_mistake()
+            .or_else(|| self.output_mistake())
+            .or_else(|| self.command_mistake())
     }
 
+    fn transfer_mistake(&self) -> Option<String> {
+        match self.transfer_settings() {
+            Some(settings) => settings.mistake(),
+            None if self.is_given() && !self.basefile.is_empty() => {
+                Some("--basefile works only with --transfer".to_owned())
+            }
+            None => None,
+        }
+    }
+
+    /// Returns the usage error in `--output` and its related options, if any.
     fn output_mistake(&self) -> Option<String> {
         let Some(template) = self.output() else {
-            let is_needless = self.is_given() && (self.force || self.extra_files.is_some());
-            return is_needless
+            let discards_changes = self.transfer && self.extra_files == Some(ExtraFiles::Delete);
+            let needs_output = self.force || (self.extra_files.is_some() && !discards_changes);
+            let lacks_output = self.is_given() && needs_output;
+            return lacks_output
                 .then(|| "--force and --extra-files work only with --output".to_owned());
         };
 
@@ -320,6 +410,11 @@ impl CommandArgs {
 
         if let Some(mistake) = template.mistake() {
             return Some(mistake);
+        }
+
+        // In a scratch directory, the output's own name is as safe as `{out}`.
+        if self.transfer {
+            return None;
         }
 
         // Without a shell the first word is skipped, because placeholders are not replaced in the program's name.
@@ -335,6 +430,7 @@ impl CommandArgs {
         Some(text.to_owned())
     }
 
+    /// Returns the usage error in the way that COMMAND uses its placeholders, if any.
     fn command_mistake(&self) -> Option<String> {
         if self.shell && self.protocol().is_none() {
             return self.line().err();

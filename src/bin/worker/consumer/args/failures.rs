@@ -26,7 +26,7 @@ pub struct FailureArgs {
 
     /// Do not retry after these exit codes, separated by commas; dead-letter the task at once
     #[arg(long, value_name = "CODE", value_delimiter = ',', value_parser = exit_code)]
-    fatal_exit: Vec<u8>,
+    pub(super) fatal_exit: Vec<u8>,
 
     /// If all tasks fail, assume an outage and back off for up to DUR; `off` never backs off
     ///

@@ -2,6 +2,7 @@
 
 mod command;
 mod failures;
+mod job;
 mod work;
 
 use crate::observe::JobQueues;
@@ -12,6 +13,7 @@ pub use work::WorkArgs;
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::Fault;
 use work_queue::cli::{Common, GivenOption};
+use work_queue::output::Report;
 
 #[derive(Args, Debug)]
 pub struct WorkerArgs {
@@ -53,17 +55,27 @@ impl WorkerArgs {
         self.work.mistake().or_else(|| self.command.mistake())
     }
 
-    /// Stores the options as the user typed them, so that they can be passed on to the workers on the SSH hosts. Does
-    /// nothing without `-S`.
-    pub fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
-        if self.has_hosts() {
-            self.given = options();
+    /// Stores the options as the user typed them, so that they can be passed on to the workers on the SSH hosts.
+    pub fn keep_options(&mut self, options: Vec<GivenOption>) {
+        self.given = options;
+    }
+
+    /// Warns if `TASK_HISTORY` has an unknown value, unless the worker records history anyway.
+    pub(super) fn check_history_variable(&self, report: &Report) {
+        if !self.work.needs_history {
+            self.common.check_history_variable(report);
         }
     }
 
-    /// Whether the user has named SSH hosts to run the workers on (`-S`).
+    /// Whether the launcher starts the workers. It does so for the hosts of `-S`, and for a worker on this machine that
+    /// is added to a job with `--transfer`.
     pub fn has_hosts(&self) -> bool {
-        self.remote.has_hosts()
+        self.remote.has_hosts() || self.transfers()
+    }
+
+    /// Whether this process serves the files of `--transfer`. A worker on a host has the option too, and fetches them.
+    pub fn transfers(&self) -> bool {
+        self.command.transfer && self.hosted.is_none()
     }
 
     /// Fails if the command is to run on this machine, and its program is missing.
@@ -110,6 +122,7 @@ impl WorkerArgs {
             args: &self.remote,
             options: &self.given,
             command: self.command.words(),
+            transfer: self.command.transfer_settings(),
             common: &self.common,
             settings: self
                 .work

@@ -26,7 +26,7 @@ pub struct WorkArgs {
     ///
     /// `-1` is one fewer than the number of CPUs, and `+1` one more.
     #[arg(short = 'j', long, value_name = "N", value_parser = concurrency, default_value = "1", allow_hyphen_values = true)]
-    concurrency: NonZeroU16,
+    pub(super) concurrency: NonZeroU16,
 
     /// Limit task starts across all workers, as in `5/s` or `1000/h`
     ///
@@ -71,7 +71,7 @@ pub struct WorkArgs {
     /// exits when `worker wait` would return. If the worker stops before then, its exit code is 75. With --fail,
     /// the exit code is 1 if the queue has dead letters.
     #[arg(long, conflicts_with_all = ["exit_when_empty", "no_declare"])]
-    until_done: bool,
+    pub(super) until_done: bool,
 
     /// Exit after DUR without a task
     ///
@@ -118,6 +118,10 @@ pub struct WorkArgs {
     /// task.
     #[arg(long, value_name = "SIZE", value_parser = min_memory, help_heading = "Host")]
     min_memory: Option<MinMemory>,
+
+    /// Whether the worker records history even without `--history`, as the workers of a job do.
+    #[arg(skip)]
+    pub(super) needs_history: bool,
 }
 
 impl WorkArgs {
@@ -234,7 +238,7 @@ impl WorkArgs {
             output: None,
             hosted: hosted.cloned(),
             metrics: self.metrics.clone(),
-            records_history: common.records_history(),
+            records_history: self.needs_history || common.records_history(),
             host: HostLimits {
                 max_load: self.max_load,
                 min_memory: self.min_memory,

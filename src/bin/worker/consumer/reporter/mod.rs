@@ -1,6 +1,7 @@
 //! Renders what a worker does: lines for people or JSON events for programs, the output of commands,
 //! and the progress on a terminal.
 
+mod retries;
 mod summary;
 mod task_events;
 
@@ -11,12 +12,14 @@ use super::simulator::simulated_duration;
 use crate::requests::WorkerState;
 use crate::terms::{A_TASK, TASK};
 use humantime::format_duration;
+use retries::{RetryFilter, RetryReport};
 use rustix::pipe::PIPE_BUF;
 use serde_json::json;
+use std::io;
 use std::time::Duration;
 use work_queue::base::{Fault, counted, rounded};
 use work_queue::output::marked::Tag;
-use work_queue::output::progress::TaskBars;
+use work_queue::output::progress::{TaskBars, is_in_background};
 use work_queue::output::{Fields, Report, SpillBuffer};
 use work_queue::queues::QueueName;
 use work_queue::task::headers;
@@ -65,6 +68,7 @@ pub struct Reporter<'a> {
     /// The last warning since the connection was lost; `None` while connected. Repeats of it are suppressed, because
     /// each new connection may fail in the same way.
     last_outage_warning: Option<String>,
+    retries: RetryFilter,
     has_noted_ignored_task: bool,
     has_warned_about_stdin: bool,
 }
@@ -79,6 +83,7 @@ impl<'a> Reporter<'a> {
             settings,
             report,
             last_outage_warning: None,
+            retries: RetryFilter::default(),
             has_noted_ignored_task: false,
             has_warned_about_stdin: false,
         }
@@ -141,9 +146,7 @@ impl<'a> Reporter<'a> {
 
     pub fn task(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         if self.prints_only_output() {
-            if let Some(text) = task_events::failure(&self.settings, job, event) {
-                self.warn(&text);
-            }
+            self.warn_about_failure(job, event);
         } else {
             let highlight = self.report.highlight_style();
             let line = || task_events::line(&self.settings, job, event, highlight);
@@ -170,6 +173,22 @@ impl<'a> Reporter<'a> {
                 self.report.tell_launcher(Tag::Failed, "");
             }
             _ => {}
+        }
+    }
+
+    /// Warns if `event` is a failed attempt at an input of `worker run`. Only `--verbose` shows every retry.
+    fn warn_about_failure(&mut self, job: &DeliveredTask, event: &TaskEvent) {
+        let Some(text) = task_events::failure(&self.settings, job, event) else {
+            return;
+        };
+        if self.report.is_verbose() {
+            return self.warn(&text);
+        }
+
+        match self.retries.on_failure(event) {
+            RetryReport::Warning => self.warn(&text),
+            RetryReport::Note => self.note("similar retries are not shown; --verbose shows them"),
+            RetryReport::Nothing => {}
         }
     }
 
@@ -206,8 +225,7 @@ impl<'a> Reporter<'a> {
             ));
         }
 
-        let line = " [*] Waiting for messages. To exit press CTRL+C";
-        let line = self.report.tagged(Tag::Waiting, line);
+        let line = self.report.tagged(Tag::Waiting, waiting_line());
         let line = if self.settings.is_embedded {
             None
         } else {
@@ -373,5 +391,15 @@ impl<'a> Reporter<'a> {
     /// Returns the error that keeps the worker from writing to stdout, if any. See [`Report::output_loss`].
     pub fn write_error(&self) -> Option<Fault> {
         self.report.output_loss().cloned()
+    }
+}
+
+/// Returns the line with which this process says on stdout that it waits for tasks.
+pub fn waiting_line() -> &'static str {
+    // Ctrl+C does not reach a background job. Files and pipes always get the whole line, which scripts wait for.
+    if is_in_background(io::stdout()) {
+        " [*] Waiting for messages."
+    } else {
+        " [*] Waiting for messages. To exit press CTRL+C"
     }
 }

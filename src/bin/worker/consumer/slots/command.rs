@@ -1,9 +1,9 @@
 //! The user's command, resolved once and instantiated for each task.
 
 use super::config::{CommandConfig, Mode, Protocol, TimeLimits};
-use super::environment::Environment;
+use super::environment::{Environment, variable};
 use super::lookup::find_program;
-use super::process::spawn::{Stdio, spawn};
+use super::process::spawn::{Stdio, in_directory, spawn};
 use super::shell::Shell;
 use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus};
 use crate::output_file::OutputSettings;
@@ -11,6 +11,7 @@ use crate::sink::Tag;
 use crate::template::{
     Arguments, Input, Invocation, Surprises, Suspects, TagTemplate, Unfilled, log_dir_hint,
 };
+use crate::transfer::Client;
 use rustix::io::Errno;
 use rustix::process::Pid;
 use std::ffi::{CStr, CString, OsStr};
@@ -21,6 +22,15 @@ use std::path::Path;
 use std::time::Duration;
 use std::{env, io};
 use work_queue::base::{Fault, Kind, escape};
+
+/// The paths that differ for each attempt.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Paths<'a> {
+    /// The path that replaces `{out}`.
+    pub staged: Option<&'a Path>,
+    /// The command's working directory, unless it is the worker's.
+    pub directory: Option<&'a Path>,
+}
 
 /// A command whose program exists and is executable.
 pub struct TaskCommand {
@@ -33,6 +43,7 @@ pub struct TaskCommand {
     surprises: Option<Surprises>,
     mode: Mode,
     output: Option<OutputSettings>,
+    transfer: Option<Client>,
     limits: TimeLimits,
     ok_exit: Vec<u8>,
     environment: Environment,
@@ -62,8 +73,10 @@ impl TaskCommand {
             None
         };
 
+        // Under `--transfer` the program may arrive only with the first task, so it cannot be looked up yet.
+        let transferred_program = config.transfer.as_ref().and_then(Client::program);
         let (path, prefix, arguments) = if let Some(line) = config.line {
-            let shell = Shell::for_line(&line)?;
+            let shell = Shell::for_line(&line, transferred_program)?;
             let prefix = shell.words().iter().map(|word| c_string(word.as_ref()));
             (
                 shell.path,
@@ -71,12 +84,12 @@ impl TaskCommand {
                 Arguments::of_line(line, syntax),
             )
         } else {
+            let path = match transferred_program {
+                Some(program) => program.to_owned(),
+                None => find_program(&config.program)?,
+            };
             let arguments = Arguments::parse(&config.arguments, syntax);
-            (
-                find_program(&config.program)?,
-                vec![c_string(&config.program)],
-                arguments,
-            )
+            (path, vec![c_string(&config.program)], arguments)
         };
 
         Ok(Self {
@@ -88,6 +101,7 @@ impl TaskCommand {
             surprises,
             mode: config.mode,
             output: config.output,
+            transfer: config.transfer,
             limits: config.limits,
             ok_exit: config.ok_exit,
             environment: Environment::new(env::vars_os(), config.environment),
@@ -103,6 +117,10 @@ impl TaskCommand {
     /// Returns the settings of `--output`, if that option is given.
     pub fn output(&self) -> Option<&OutputSettings> {
         self.output.as_ref()
+    }
+
+    pub(super) fn transfer(&self) -> Option<&Client> {
+        self.transfer.as_ref()
     }
 
     pub(super) fn is_for_run(&self) -> bool {
@@ -214,18 +232,31 @@ impl TaskCommand {
         &self,
         slot: usize,
         job: Option<&DeliveredTask>,
-        staged: Option<&Path>,
+        paths: Paths<'_>,
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
-        let words = self.words(input(slot, job), staged);
+        let words = self.words(input(slot, job), paths.staged);
         let words = words.map_err(io::Error::other)?;
         let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
 
-        let specific = self.environment.specific(slot, job);
-        let variables = self.environment.common().iter().chain(&specific);
-        let variables: Vec<&CStr> = variables.map(AsRef::as_ref).collect();
+        let mut specific = self.environment.specific(slot, job);
+        let mut variables: Vec<&CStr> = self
+            .environment
+            .common()
+            .iter()
+            .map(AsRef::as_ref)
+            .collect();
+        if let Some(directory) = paths.directory {
+            variables.retain(|variable| !variable.to_bytes().starts_with(b"PWD="));
+            specific.push(variable("PWD", directory));
+        }
+        variables.extend(specific.iter().map(CString::as_c_str));
 
-        spawn(&self.path, &words, &variables, stdio)
+        let start = || spawn(&self.path, &words, &variables, stdio);
+        match paths.directory {
+            Some(directory) => in_directory(directory, start),
+            None => start(),
+        }
     }
 
     /// Classifies an error of [`Self::spawn`]. Returns `Ok` if only this task fails, and `Err` if the problem affects
@@ -235,7 +266,9 @@ impl TaskCommand {
         job: &DeliveredTask,
         error: &io::Error,
     ) -> Result<ExitStatus, CannotRun> {
-        let exists = Path::new(OsStr::from_bytes(self.path.to_bytes())).exists();
+        let path = Path::new(OsStr::from_bytes(self.path.to_bytes()));
+        let exists = path.exists() || self.transfer().and_then(Client::program) == Some(path);
+        // The arms that yield a hint mean that the program itself cannot run.
         let hint = match Errno::from_io_error(error) {
             None => return Ok(ExitStatus::Impossible(error.to_string())),
             Some(Errno::TOOBIG) if !self.is_persistent() => {

@@ -2,6 +2,7 @@
 
 use crate::output_file::OutputSettings;
 use crate::template::{Line, Syntax};
+use crate::transfer::Client;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,6 +16,8 @@ pub struct CommandConfig {
     pub line: Option<Line>,
     pub mode: Mode,
     pub output: Option<OutputSettings>,
+    /// Fetches the files of each task, if the worker runs on a host under `--transfer`.
+    pub transfer: Option<Client>,
     /// Whether `worker run` has started the worker. Such a worker also warns about inputs that the command may
     /// misread, such as an input that looks like an option.
     pub is_for_run: bool,

@@ -4,6 +4,7 @@
 
 use super::config::EnvironmentConfig;
 use crate::consumer::core::DeliveredTask;
+use crate::transfer::FILES_VARIABLE;
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -14,13 +15,14 @@ use work_queue::task::{TRACE_CONTEXT, headers, is_valid_trace_value};
 
 /// The worker's environment variables that commands do not inherit. Some may reveal the broker's password. The others
 /// would let a command pose as the worker to systemd or to the `worker -S` that started it.
-const WITHHELD: [&str; 9] = [
+const WITHHELD: [&str; 10] = [
     "AMQP_URL",
     "AMQP_MANAGEMENT_URL",
     "WORKER_OPTIONS",
     CONCEALED,
     MARK_VARIABLE,
     NOTICES_VARIABLE,
+    FILES_VARIABLE,
     "NOTIFY_SOCKET",
     "WATCHDOG_USEC",
     "WATCHDOG_PID",
@@ -155,7 +157,7 @@ fn header_variable(header: &str) -> String {
 }
 
 /// Builds `NAME=value`, dropping NUL bytes, which a variable cannot hold.
-fn variable(name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> CString {
+pub(super) fn variable(name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> CString {
     let mut text = [name.as_ref().as_bytes(), b"=", value.as_ref().as_bytes()].concat();
     text.retain(|byte| *byte != 0);
     CString::new(text).unwrap_or_default()

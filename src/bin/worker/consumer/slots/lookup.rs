@@ -57,6 +57,13 @@ fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
         Some((path, reason)) if is_path && path.exists() => reason,
         Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
         _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),
+        Some((_, reason))
+            if Path::new(name).is_relative() && env::var_os(MARK_VARIABLE).is_some() =>
+        {
+            format!(
+                "{reason}; `worker run --transfer` sends the program and the inputs to the hosts"
+            )
+        }
         Some((_, reason)) => reason,
         None if exported_function(&name.to_string_lossy()).is_some() => format!(
             "it is an exported bash function, which only bash can run; write: bash -c '{shown} \"$1\"' bash {{}}"

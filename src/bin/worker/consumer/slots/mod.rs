@@ -2,7 +2,7 @@
 //!
 //! - `config`, `command`, `lookup`, `shell` and `environment` determine what is started;
 //! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
-//! - `output_file` skips or commits the file of `--output`;
+//! - `output_file` skips or commits the file of `--output`, and `transfer` does so for files that travel;
 //! - `slot` is the state that both use, and `ready` the queue from which they take their next task;
 //! - `process` spawns, signals and reaps processes, and `output` forwards what they write.
 
@@ -19,6 +19,7 @@ mod process;
 mod ready;
 mod shell;
 mod slot;
+mod transfer;
 
 pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
@@ -71,7 +72,8 @@ impl Slots {
     ) -> Result<Self, Fault> {
         let watchdog = Watchdog::start().inspect_err(|error| {
             report.warn(&format!(
-                "cannot start the watchdog: {error}; commands will keep running if this worker is killed"
+                "cannot start the process that cleans up after this worker: {error}; commands will keep running if \
+                 this worker is killed"
             ));
         });
         let watchdog = watchdog.ok();

@@ -1,20 +1,23 @@
 //! Runs one process per task.
 
+use super::command::Paths;
 use super::output::Capture;
 use super::output_file;
 use super::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
 use super::process::deadline::Deadline;
 use super::process::session;
 use super::slot::{Slot, SlotRequest};
-use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Outcome};
+use super::transfer;
+use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Input, Outcome};
 use crate::consumer::run_output::RunOutput;
 use crate::template::Unfilled;
 use crossbeam_channel::Receiver;
 use memchr::memmem;
 use rustix::event::PollFlags;
-use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
+use work_queue::task::Task;
 
 /// How long after the start of a command its output is first read. The delay lets a short command finish without being
 /// slowed down: an early read would take about 40 µs of CPU time from it (a whole `cat` needs 1 ms), and a shorter
@@ -36,12 +39,11 @@ const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// timeout expires once, the worker warns, and waits only briefly after later commands.
 const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
-const LATE_OUTPUT: &str = "a command has left a process behind that can still write to its output; such later \
-    output is dropped, so `wait` for that process, or redirect its output";
+const LATE_OUTPUT: &str = "a command has left a process running in the background, whose later output is dropped; end \
+    the command with `wait`, or redirect that process's output";
 
-const NEEDLESS_WAIT: &str = "a command has left a process behind, and the worker waits up to a second \
-    for that process's output; \
-    to avoid the wait, redirect its stdout and stderr";
+const NEEDLESS_WAIT: &str = "a command has left a process running in the background, which delays the worker by up to \
+    a second; to avoid the wait, redirect that process's stdout and stderr";
 
 const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
@@ -64,7 +66,7 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
         let mut next = match request {
             SlotRequest::Run(job) => Some(job),
             SlotRequest::CheckOutput(task) => {
-                output_file::report_check(slot, task);
+                report_check(slot, task);
                 None
             }
             SlotRequest::Prepare | SlotRequest::Retire => None,
@@ -82,6 +84,20 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
             next = slot.complete(run);
         }
     }
+}
+
+/// Tells the event loop whether `task` would start a process, or be skipped because its `--output` file is up to date.
+/// The event loop needs to know because a skipped task does not count toward `--rate`.
+fn report_check(slot: &Slot, task: Arc<Task>) {
+    let needs_process = match slot.command().transfer() {
+        Some(client) => transfer::must_run(slot, client, &task),
+        None => output_file::must_run(slot, &task),
+    };
+
+    slot.outbox().input(Input::OutputChecked {
+        task,
+        needs_process,
+    });
 }
 
 /// Warns if the command may misread the input of `job`.
@@ -109,15 +125,25 @@ fn attempt(
     buffer: &mut [u8],
     read_delay: Duration,
 ) -> Result<RunOutput, CannotRun> {
+    if let Some(client) = slot.command().transfer() {
+        return transfer::attempt(slot, client, job, |paths| {
+            run(slot, job, paths, buffer, read_delay)
+        });
+    }
+
     if let Some(settings) = slot.command().output() {
         return output_file::make(slot, settings, &job.task, |staged| {
-            run(slot, job, Some(staged), buffer, read_delay)
+            let paths = Paths {
+                staged: Some(staged),
+                directory: None,
+            };
+            run(slot, job, paths, buffer, read_delay)
         });
     }
 
     match output_file::conflict(&job.task) {
         Some(reason) => Ok(ExitStatus::Impossible(reason).into()),
-        None => run(slot, job, None, buffer, read_delay),
+        None => run(slot, job, Paths::default(), buffer, read_delay),
     }
 }
 
@@ -125,7 +151,7 @@ fn attempt(
 fn run(
     slot: &Slot,
     job: &DeliveredTask,
-    staged: Option<&Path>,
+    paths: Paths<'_>,
     buffer: &mut [u8],
     read_delay: Duration,
 ) -> Result<RunOutput, CannotRun> {
@@ -139,7 +165,7 @@ fn run(
     } else {
         Stdin::File(command.dev_null())
     };
-    let mut child = match slot.spawn(job, staged, stdin, capture.inherited_stdout()) {
+    let mut child = match slot.spawn(job, paths, stdin, capture.inherited_stdout()) {
         Ok(child) => child,
         Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
     };
@@ -149,6 +175,8 @@ fn run(
     let (written, deadline) = exchange(slot, &mut child, body, buffer, &mut capture, read_delay);
     let unread = child.unread_input();
 
+    // A command that traps TERM may exit with 0 just before the same signal reaches the worker. A brief wait keeps such
+    // an exit from counting as a success.
     slot.allow_stop_signal_to_arrive(&child, started.elapsed());
     let status = child.reap(slot.control());
     read_late_output(slot, child, buffer, &mut capture);
@@ -224,6 +252,7 @@ fn exchange(
         child.poll(interest, deadline.due().into_iter().chain(read_at).min());
     }
 
+    // The output must not overtake the line that announces the task's start.
     if slot.awaits_start_line() {
         capture.buffer_all();
     }

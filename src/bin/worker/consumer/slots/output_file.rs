@@ -1,7 +1,7 @@
 //! Runs a slot's command under `--output`, and turns what happened to the file into the attempt's outcome.
 
 use super::slot::Slot;
-use crate::consumer::core::{CannotRun, ExitStatus, Input};
+use crate::consumer::core::{CannotRun, ExitStatus};
 use crate::consumer::run_output::RunOutput;
 use crate::output_file::{
     Attempt, AttemptEnd, CannotStart, CommandEnd, OutputSettings, Skip, Start, Target, Warning,
@@ -9,11 +9,10 @@ use crate::output_file::{
 use crate::sink::OutputRemark;
 use rustix::io::Errno;
 use std::path::Path;
-use std::sync::Arc;
 use work_queue::task::{Task, headers};
 
-const MADE_TWICE: &str = "another attempt has made the same output at the same time; if two calls run this \
-    line, add the second worker with `worker --job NAME` instead, so that each input runs once";
+const MADE_TWICE: &str = "another attempt has made the same output at the same time; instead of running this command \
+    line twice, add a worker with `worker --job NAME`, so that each input runs once";
 
 const OTHER_COMMAND: &str = "an output is up to date, but another command has made it; to make such \
     files again, use --force";
@@ -54,7 +53,7 @@ pub(super) fn make(
     result
 }
 
-fn skipped(slot: &Slot, skip: Skip) -> RunOutput {
+pub(super) fn skipped(slot: &Slot, skip: Skip) -> RunOutput {
     let mut run = RunOutput::from(ExitStatus::Exit(0));
     run.outcome.is_up_to_date = true;
 
@@ -82,23 +81,35 @@ fn finish(
             return Err(cannot_run);
         }
     };
-    let outcome = &mut run.outcome;
-    outcome.stderr = attempt.with_final_names(&outcome.stderr);
+    run.outcome.stderr = attempt.with_final_names(&run.outcome.stderr);
 
-    // Never keep the output of an interrupted command: a command that traps TERM may exit with 0 and leave half a file.
-    if slot.control().is_interrupted() || slot.was_signalled_with_worker() {
+    if refuse_if_interrupted(slot, &mut run) {
         attempt.finish(CommandEnd::Failed, warnings);
-        if outcome.status == ExitStatus::Exit(0) {
-            outcome.status = ExitStatus::Refused("the command was interrupted".to_owned());
-        }
         return Ok(run);
     }
 
-    let command = match outcome.status {
+    let command = match run.outcome.status {
         ExitStatus::Exit(0) => CommandEnd::Succeeded,
         _ => CommandEnd::Failed,
     };
-    match attempt.finish(command, warnings) {
+    apply(slot, attempt.finish(command, warnings), command, &mut run);
+    Ok(run)
+}
+
+/// Returns whether the command of `run` was interrupted, and then keeps it from counting as a success. Its output must
+/// not be kept: a command that traps TERM may exit with 0 and leave half a file.
+pub(super) fn refuse_if_interrupted(slot: &Slot, run: &mut RunOutput) -> bool {
+    let is_interrupted = slot.control().is_interrupted() || slot.was_signalled_with_worker();
+    if is_interrupted && run.outcome.status == ExitStatus::Exit(0) {
+        run.outcome.status = ExitStatus::Refused("the command was interrupted".to_owned());
+    }
+    is_interrupted
+}
+
+/// Corrects the outcome of `run` to match the `end` of its attempt.
+pub(super) fn apply(slot: &Slot, end: AttemptEnd, command: CommandEnd, run: &mut RunOutput) {
+    let outcome = &mut run.outcome;
+    match end {
         AttemptEnd::Created => {}
         AttemptEnd::Replaced => outcome.remark = Some(OutputRemark::Replaced),
         AttemptEnd::Superseded => {
@@ -119,17 +130,12 @@ fn finish(
             }
         }
     }
-    Ok(run)
 }
 
 fn print_warning(slot: &Slot, warning: &Warning) {
     let count = slot.count_warning(warning.into());
-    if count < warning.limit() || count == 1 {
-        slot.outbox().warn_always(warning.to_string());
-    } else if count == warning.limit() {
-        slot.outbox().warn_always(format!(
-            "{warning}; further warnings of this kind are left out"
-        ));
+    if let Some(text) = warning.text_for(count) {
+        slot.outbox().warn_always(text);
     }
 }
 
@@ -144,23 +150,20 @@ pub(super) fn conflict(task: &Task) -> Option<String> {
     }
 }
 
-/// Tells the event loop whether `task` would start a process, or be skipped because its `--output` file is up to date.
-/// The event loop needs to know because a skipped task does not count toward `--rate`.
-pub(super) fn report_check(slot: &Slot, task: Arc<Task>) {
-    let needs_process = match slot.command().output() {
-        Some(settings) => target_of(settings, &task).is_ok_and(|target| !target.is_skipped()),
+/// Whether the command would run for `task`, which it does not if the `--output` file is up to date.
+pub(super) fn must_run(slot: &Slot, task: &Task) -> bool {
+    match slot.command().output() {
+        Some(settings) => target_of(settings, task).is_ok_and(|target| !target.is_skipped()),
         None => true,
-    };
-
-    slot.outbox().input(Input::OutputChecked {
-        task,
-        needs_process,
-    });
+    }
 }
 
 /// Returns the output file of `task`. Fails if the task has no valid output name, or if its output belongs to another
 /// input.
-fn target_of<'a>(settings: &'a OutputSettings, task: &'a Task) -> Result<Target<'a>, String> {
+pub(super) fn target_of<'a>(
+    settings: &'a OutputSettings,
+    task: &'a Task,
+) -> Result<Target<'a>, String> {
     let target = Target::new(settings, task.item())?;
     match headers::count(task, headers::SAME_OUTPUT_AS) {
         0 => Ok(target),

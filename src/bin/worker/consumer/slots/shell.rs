@@ -4,7 +4,7 @@ use super::lookup::find_program;
 use crate::template::Line;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use work_queue::base::{Fault, Kind, escape};
 
@@ -15,8 +15,8 @@ pub struct Shell {
 
 impl Shell {
     /// Chooses bash if this machine has it, and otherwise sh. Fails if `line` would fail for every input, because of
-    /// a syntax error or a missing program.
-    pub fn for_line(line: &Line) -> Result<Self, Fault> {
+    /// a syntax error or a missing program. A `travelling` program arrives only with each input.
+    pub fn for_line(line: &Line, travelling: Option<&Path>) -> Result<Self, Fault> {
         let bash = find_program("bash".as_ref());
         let shell = Self {
             is_bash: bash.is_ok(),
@@ -25,7 +25,7 @@ impl Shell {
 
         let script = line.skeleton();
         shell.check_syntax(&script)?;
-        if let Some(name) = first_program(&script) {
+        if let (Some(name), None) = (first_program(&script), travelling) {
             shell.check_program(name)?;
         }
         Ok(shell)

@@ -1,6 +1,6 @@
 //! The state of a slot that its own thread uses, and the requests that the thread receives.
 
-use super::command::TaskCommand;
+use super::command::{Paths, TaskCommand};
 use super::output::{Capture, LogDir, OutputPlan};
 use super::process::child::{Child, Stdin};
 use super::process::control::Control;
@@ -11,7 +11,6 @@ use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{OutputStream, RunOutput};
 use rustix::process::Signal;
 use std::collections::HashMap;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -166,6 +165,11 @@ impl Slot {
         task.position_in(self.shared.output.batches()?.latest())
     }
 
+    /// Like [`Self::position_in_run`], but also for a task from another list of the same job.
+    pub fn position_in_any_list(&self, task: &Task) -> Option<u64> {
+        self.shared.output.batches()?.position_in_any_list(task)
+    }
+
     /// Whether the commands' output is also written to log files (`--log-dir`).
     pub fn has_logs(&self) -> bool {
         self.shared.output.logs().is_some()
@@ -175,12 +179,12 @@ impl Slot {
     pub fn spawn(
         &self,
         job: &DeliveredTask,
-        staged: Option<&Path>,
+        paths: Paths<'_>,
         stdin: Stdin<'_>,
         inherited: Option<OutputStream>,
     ) -> io::Result<Child> {
         let mut child = Child::start(&self.control, stdin, inherited, |stdio| {
-            self.command().spawn(self.index, Some(job), staged, stdio)
+            self.command().spawn(self.index, Some(job), paths, stdio)
         })?;
 
         if self.shared.witness.is_some() {
@@ -193,7 +197,8 @@ impl Slot {
     /// task.
     pub fn spawn_persistent(&self) -> io::Result<Child> {
         Child::start(&self.control, Stdin::Pipe, None, |stdio| {
-            self.command().spawn(self.index, None, None, stdio)
+            self.command()
+                .spawn(self.index, None, Paths::default(), stdio)
         })
     }
 

@@ -16,6 +16,7 @@ pub(super) fn command_config(command: &[&str], syntax: Syntax) -> CommandConfig 
         arguments: command[1..].iter().map(Into::into).collect(),
         line: None,
         output: None,
+        transfer: None,
         is_for_run: false,
         mode: Mode::OneShot {
             syntax,

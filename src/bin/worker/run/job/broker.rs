@@ -5,6 +5,7 @@ use super::store::{Job, Store, file_name};
 use super::whole_line::whole_line;
 use crate::broker::ownership::check_state_owner;
 use crate::observe::JobQueues;
+use crate::run::line::call::BrokerOptions;
 use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
 use crate::{admin, broker as private};
@@ -14,7 +15,7 @@ use work_queue::amqp::{Connection, Route};
 use work_queue::base::{
     Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, request_stop, split_urls, state_home,
 };
-use work_queue::cli::{Common, GivenOption, parse_options, without_password};
+use work_queue::cli::{Common, GivenOption, without_password};
 use work_queue::output::Report;
 use work_queue::queues::{Declare, QueueName, WorkQueue};
 
@@ -27,18 +28,13 @@ pub struct Broker {
     pub is_private: bool,
     /// Monitors the private broker (the RabbitMQ server that this program starts itself) while a job runs on it.
     pub watch: Option<private::Watch>,
-    /// The command-line options of this invocation that concern the connection and logging. `--url` is always among
-    /// them.
-    pub options: Vec<GivenOption>,
+    pub options: BrokerOptions,
     /// The URL and credential options of this invocation as shell text, with a space before each option. This text is
     /// appended to each `worker` command that a message suggests to the user.
     access_options: String,
     /// The `-S` and `--sshloginfile` options of this invocation.
     hosts: Vec<GivenOption>,
-    common: Common,
     connection_name: String,
-    /// The value of `--retry-for`, if it was given.
-    retry_for: Option<RetryFor>,
 }
 
 impl Broker {
@@ -94,25 +90,14 @@ impl Broker {
     ) -> Result<Self, Fault> {
         let is_private = chooses_private(common, report);
 
-        let mut options = within(given, &[Scope::Credentials, Scope::Call]);
-        Name::Url.remove_from(&mut options);
-        options.push(Name::Url.with_value(url));
-
-        let retry_for = Name::RetryFor.value(given);
-        let mut without_retry_for = options.clone();
-        Name::RetryFor.remove_from(&mut without_retry_for);
-
         Ok(Self {
             store: store(common, report)?,
             is_private,
             watch: None,
-            options,
+            options: BrokerOptions::new(given, url)?,
             access_options: access_options(given),
             hosts: within(given, &[Scope::Hosts]),
-            common: parse_options(&without_retry_for, &[])
-                .map_err(|text| Fault::new(Kind::Config, text))?,
             connection_name: format!("worker {}", report.worker_id()),
-            retry_for: retry_for.and_then(|value| value.to_str()?.parse().ok()),
         })
     }
 
@@ -130,10 +115,11 @@ impl Broker {
             }
             other => other,
         };
-        let retry_for = self.retry_for.unwrap_or(retry_for);
+        let retry_for = self.options.retry_for.unwrap_or(retry_for);
 
         let name = self.connection_name.clone();
-        self.common
+        self.options
+            .common
             .connector(name, retry_for, interrupt.clone(), management)
     }
 

@@ -78,14 +78,22 @@ pub fn join(
         let broker = Broker::offline(common, given, report)?;
         return Err(not_running_fault(&job, &broker).into());
     }
-    if !working_directory().is_ok_and(|directory| job.record.continues_in(&directory)) {
-        let call = [GivenOption::with_value("job", name.as_str()).word];
-        return Err(exec_in_directory(&job, &call, given, &[], common).into());
+
+    // The commands must run in the job's directory. From elsewhere, this process replaces itself with
+    // `worker --job NAME` in that directory, and continues here only if that fails.
+    let is_in_directory =
+        working_directory().is_ok_and(|directory| job.record.continues_in(&directory));
+    if !is_in_directory {
+        let arguments = [GivenOption::with_value("job", name.as_str()).word];
+        let exec_failure = exec_in_directory(&job, &arguments, given, &[], common);
+        return Err(exec_failure.into());
     }
 
     // Fail if this shell lacks a variable or an exported function that the job's command uses.
     job.record.needs.check(name)?;
-    work_on(&job, &Broker::open(common, given, report)?, given, report)
+
+    let broker = Broker::open(common, given, report)?;
+    work_on(&job, &broker, given, report)
 }
 
 fn not_running_fault(job: &Job, broker: &Broker) -> Fault {
@@ -160,10 +168,13 @@ fn work_in_rounds(
 /// Returns the options of a worker that joins `job`: those `given`, and those of the job unless they suit only the
 /// workers that `worker run` starts itself.
 fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<CallOptions, Fault> {
-    let mut further = broker.options.clone();
-    further.push(Name::Queue.with_value(job.name.as_str()));
-
     let mut work = job.record.work();
+    if Name::Transfer.is_in(given) && !work.transfers() {
+        let text = "--transfer cannot be added with --job, because an added worker must run inputs in the same way as \
+            the job";
+        return Err(Fault::new(Kind::Config, text));
+    }
+
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
 
@@ -176,11 +187,13 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
     let has_remote_hosts = hosts.iter().any(|host| host.value() != ":");
     if has_remote_hosts {
         work.override_with(given);
-        return CallOptions::new(&work, &further);
+        return CallOptions::new(&work, &broker.options, &job.name);
     }
 
     // The commands run on this machine, so the job's hosts do not apply.
-    let workdir = CallOptions::new(&work, &[])?.worker.remote.local_workdir();
+    let workdir = work
+        .local_workdir()
+        .map_err(|text| Fault::new(Kind::Config, text))?;
     work.options
         .retain(|option| !Scope::Hosts.has(&option.name) && !Name::Workdir.matches(option));
     if hosts.is_empty() {
@@ -188,10 +201,11 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
     }
     work.override_with(given);
 
+    // Under `--transfer`, the job's `--workdir` is only a place for scratch directories on its hosts.
     match workdir {
-        Some(directory) if !work.has(Name::Workdir) => {
-            CallOptions::in_directory(&work, &further, directory)
+        Some(directory) if !work.has(Name::Workdir) && !work.transfers() => {
+            CallOptions::in_directory(&work, &broker.options, &job.name, directory)
         }
-        _ => CallOptions::new(&work, &further),
+        _ => CallOptions::new(&work, &broker.options, &job.name),
     }
 }

@@ -2,6 +2,7 @@
 //! each success for the job's run.
 
 use super::watch;
+use crate::run::job::listing;
 use crate::run::job::progress::added_workers::{AddedWorkers, Membership, Success};
 use crate::run::job::progress::arrivals::{Arrival, Arrivals};
 use crate::run::job::store::Job;
@@ -11,6 +12,7 @@ use crate::run::output::tally::Tally;
 use crate::sink::{
     JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker, WantedFiles,
 };
+use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
 use std::ops::Range;
@@ -74,6 +76,7 @@ impl Results {
                 parts.push(format!("{count} {label}"));
             }
         }
+        parts.extend(tally.transfer_remark());
         format!("this worker: {}", parts.join(", "))
     }
 }
@@ -90,6 +93,7 @@ impl<'a> PrintingSink<'a> {
         let wanted_files = match job.record.output() {
             None => WantedFiles::None,
             Some(_) if results.borrow().membership.is_remote() => WantedFiles::All,
+            Some(_) if job.record.work().transfers() => WantedFiles::None,
             Some(_) => WantedFiles::OfHosts,
         };
 
@@ -212,10 +216,15 @@ impl OutcomeSink for PrintingSink<'_> {
         Receipt::Recorded
     }
 
+    fn input_check(&self) -> Option<InputCheck> {
+        Some(listing::input_check(&self.job))
+    }
+
     fn report(&self, progress: &Progress, output: &Output) {
         match progress {
             Progress::Lines(_) | Progress::Retry(..) => drop(self.print(output)),
             Progress::Hosts(fates) => self.results.borrow_mut().tally.hosts.extend(fates),
+            Progress::Transferred(bytes) => self.results.borrow_mut().tally.transferred.add(*bytes),
             // `Suspect` reports that a persistent command may have given wrong replies. It needs no handling here,
             // because the worker also returns that fact when it ends, and the exit code follows from that.
             Progress::Added | Progress::Started(..) | Progress::Suspect(_) => {}

@@ -10,8 +10,8 @@ pub const PERL_TIP: &str = "`{= =}` is not supported; change the input in the sh
 /// Options that `worker run` lacks, and the working alternatives.
 const TIPS: [(&str, &str); 13] = [
     (
-        "--trc --transfer --transferfile --tf --return --cleanup --basefile --bf",
-        "no files are copied: use a shared file system, or copy them with rsync in the command",
+        "--transferfile --tf",
+        "--transfer sends the files that an input or its columns name, and --basefile sends a file for all inputs",
     ),
     (
         "-L -l -X -m --max-lines --xargs",

@@ -1,5 +1,6 @@
 //! The command lines of `worker run` and `worker jobs`.
 
+use super::name::Name;
 use super::options::RunOptions;
 use super::scope::Scope;
 use super::{advice, spellings};
@@ -24,7 +25,7 @@ const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
 #[derive(Args, Clone, Debug)]
 #[command(override_usage = USAGE, args = borrowed_options())]
 pub struct RunArgs {
-    /// Command or shell line to run for each input; each `:::` starts a list of inputs
+    /// Command or shell line; each `:::` starts a list of inputs
     #[arg(value_name = "COMMAND", trailing_var_arg = true, value_hint = ValueHint::CommandWithArguments)]
     pub words: Vec<OsString>,
 
@@ -73,6 +74,18 @@ pub struct RunArgs {
     #[arg(short = 'r', long, action = ArgAction::Count)]
     pub no_run_if_empty: u8,
 
+    /// GNU parallel's spelling of `--transfer --force --output TEMPLATE`
+    #[arg(long, value_name = "TEMPLATE")]
+    trc: Vec<OsString>,
+
+    /// With --transfer: GNU parallel's spelling of `--force --output TEMPLATE`
+    #[arg(long = "return", value_name = "TEMPLATE")]
+    returned: Vec<OsString>,
+
+    /// With --transfer: changes nothing, because no file stays on a host
+    #[arg(long)]
+    cleanup: bool,
+
     /// Options of GNU parallel that change nothing here
     #[arg(long, aliases = ["eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count)]
     bar: u8,
@@ -107,6 +120,27 @@ impl RunArgs {
     pub fn keep_options(&mut self, options: Vec<GivenOption>, job: Option<QueueName>) {
         self.given = spellings::normalized(options);
         self.selected_job = job;
+    }
+
+    /// Returns a usage error if GNU parallel's options for copying files do not amount to `--transfer` with one output.
+    pub(super) fn copying_mistake(&self) -> Option<&'static str> {
+        let outputs = self
+            .given
+            .iter()
+            .filter(|option| Name::Output.matches(option));
+        let has_spelling = !self.trc.is_empty() || !self.returned.is_empty();
+        if has_spelling && outputs.count() > 1 {
+            return Some(
+                "each input has one output, which may be a directory; `--extra-files keep` also brings back the files \
+             whose names begin with the output's stem",
+            );
+        }
+
+        let needs_transfer = self.cleanup || !self.returned.is_empty();
+        if needs_transfer && !Name::Transfer.is_in(&self.given) {
+            return Some("--return and --cleanup work only with --transfer");
+        }
+        None
     }
 
     /// Whether `--resume` is given without a name.

@@ -9,10 +9,9 @@ use super::scope::{Scope, within};
 use super::work::Work;
 use crate::consumer::{CommandArgs, exported_function, find_program};
 use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt as _;
+use std::ffi::OsString;
 use std::path::Path;
-use work_queue::cli::{GivenOption, parse_options};
+use work_queue::cli::parse_options;
 
 /// Commands that only a shell has.
 const BUILTINS: &str = ". [[ ! case cd command declare eval exec exit export for if let read set source \
@@ -25,37 +24,59 @@ impl Work {
     /// Completes the command that the user typed: decides whether it needs a shell, and appends a placeholder if it has
     /// none. `lists` is the number of input lists, such as two in `::: a b ::: 1 2`. Fails with a usage error.
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
-        // Each step that changes the options or the command parses the command again.
         let mut command = self.command_args()?;
+
         let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
-        if lists > 1 || appends_columns || self.unfilled_placeholder(&command).is_some() {
-            self.number_values(lists);
-            command = self.command_args()?;
+        if lists > 1 || appends_columns || unfilled_placeholder(&command).is_some() {
+            command.number_values(lists);
         }
 
-        if self.command.is_empty() || needs_shell(&command, self.has_hosts()) {
-            self.number_values(lists);
-            self.options.push(Name::InternalShell.flag());
-            command = self.command_args()?;
+        let uses_shell = self.command.is_empty() || needs_shell(&command, self.has_hosts());
+        if uses_shell {
+            command.number_values(lists);
+            command.use_shell();
         }
 
-        if self.has_perl(&command) {
+        if has_perl(&command) {
             return Err(PERL_TIP.to_owned());
         }
-        if let Some(hint) = self.unfilled_placeholder(&command) {
+        if let Some(hint) = unfilled_placeholder(&command) {
             return Err(hint);
         }
+        self.append_placeholder(&mut command)?;
 
-        if let Some(placeholder) = command.missing_placeholder() {
-            self.command.push(placeholder.into());
-            let line = self.command_args()?.line().unwrap_or_default();
-            let is_misplaced =
-                line.is_some_and(|line| !line.is_input() && !line.ends_with_argument());
-            if is_misplaced {
-                return Err(NO_PLACE.to_owned());
-            }
+        self.record_placeholders(&command);
+        if uses_shell {
+            self.options.push(Name::InternalShell.flag());
         }
         Ok(())
+    }
+
+    /// Appends the placeholder that `command` lacks, if any. Fails if a shell would not take it as an argument.
+    fn append_placeholder(&mut self, command: &mut CommandArgs) -> Result<(), String> {
+        let Some(placeholder) = command.missing_placeholder() else {
+            return Ok(());
+        };
+        self.command.push(placeholder.into());
+        command.set_words(self.command.clone());
+
+        let line = command.line().unwrap_or_default();
+        if line.is_some_and(|line| !line.is_input() && !line.ends_with_argument()) {
+            return Err(NO_PLACE.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Writes the options for the job's record that say which placeholders `command` has.
+    fn record_placeholders(&mut self, command: &CommandArgs) {
+        if command.custom_placeholder().is_none() {
+            Name::Replace.remove_from(&mut self.options);
+        }
+
+        if let (Some(lists), false) = (command.lists(), self.has(Name::InternalLists)) {
+            self.options
+                .push(Name::InternalLists.with_value(lists.to_string()));
+        }
     }
 
     /// Replaces the job's command with `words`, and interprets them for the job's existing inputs. Fails with a usage
@@ -74,20 +95,6 @@ impl Work {
         self.has(Name::InternalShell)
     }
 
-    /// Whether each input is itself a shell command line to run, rather than an argument of a command.
-    pub fn runs_inputs(&self) -> bool {
-        let line = self.command_args().and_then(|command| command.line());
-        line.is_ok_and(|line| line.is_some_and(|line| line.is_input()))
-    }
-
-    /// Returns the program after which the job is named.
-    pub fn program(&self) -> OsString {
-        match self.command_args().and_then(|command| command.line()) {
-            Ok(Some(line)) => OsStr::from_bytes(line.program().unwrap_or_default()).into(),
-            _ => self.first_word(),
-        }
-    }
-
     pub fn first_word(&self) -> OsString {
         let first = self.command.first().cloned().unwrap_or_default();
         match first.to_string_lossy().split_whitespace().next() {
@@ -96,67 +103,15 @@ impl Work {
         }
     }
 
-    /// Returns the extra worker options that a shell command needs with the current hosts and environment.
-    pub fn shell_options(&self) -> Vec<GivenOption> {
-        if !self.runs_in_shell() {
-            Vec::new()
-        } else if self.has_hosts() {
-            let functions = functions_in(self.command.join(" ".as_ref())).into_values();
-            functions
-                .map(|(variable, _)| Name::Env.with_value(variable))
-                .collect()
-        } else {
-            // On this machine, do not retry a task whose program is missing or unusable (the shell's exit codes 127 and
-            // 126). Jobs with hosts (`-S`) do retry such a task, because another host may have the program.
-            vec![Name::FatalExit.with_value("126,127")]
-        }
-    }
-
-    /// Enables the placeholders `{1}`, `{2}` and so on for the values of `lists` input lists, and `{%}` for the slot.
-    /// Does nothing if they are enabled already, or with `--fields`, `--lines` or `--json-lines`.
-    fn number_values(&mut self, lists: usize) {
-        let excluding = [
-            Name::InternalLists,
-            Name::Fields,
-            Name::Lines,
-            Name::JsonLines,
-        ];
-        if excluding.into_iter().any(|name| self.has(name)) {
-            return;
+    /// Returns the variables that the hosts need for those functions of this call's environment that a shell command
+    /// names.
+    pub fn function_variables(&self) -> Vec<String> {
+        if !self.runs_in_shell() || !self.has_hosts() {
+            return Vec::new();
         }
 
-        // Drop `-I {}`, because `-I` would turn off all other placeholders. Users add this option out of habit from
-        // xargs, and in GNU parallel it has no effect.
-        self.options
-            .retain(|option| !Name::Replace.matches(option) || option.value() != "{}");
-        self.options
-            .push(Name::InternalLists.with_value(lists.max(1).to_string()));
-    }
-
-    /// Whether the command has one of GNU parallel's Perl expressions: `{= … =}`, or `{1= … =}` for one of several
-    /// lists.
-    fn has_perl(&self, command: &CommandArgs) -> bool {
-        let text = self.command.join(" ".as_ref());
-        let text = text.to_string_lossy();
-
-        let is_position = |c: char| c.is_ascii_digit() && self.has(Name::InternalLists);
-        let mut after_braces = text.split('{').skip(1);
-        let opens = after_braces.any(|rest| rest.trim_start_matches(is_position).starts_with('='));
-        opens && text.contains("=}") && command.has_placeholder(&"{}".into())
-    }
-
-    /// Returns advice if the command has text such as `{1}` or `{%}` that looks like a placeholder but would not be
-    /// filled in. `{1}` is not reported if the command also has a working placeholder: it may then be meant literally,
-    /// and the worker only warns about it.
-    fn unfilled_placeholder(&self, command: &CommandArgs) -> Option<String> {
-        let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
-        let lacks_slot = !self.has(Name::InternalLists) && self.command.iter().any(has_slot);
-        let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
-        if !is_doubtful {
-            return None;
-        }
-
-        command.hints().into_iter().next()
+        let functions = functions_in(self.command.join(" ".as_ref())).into_values();
+        functions.map(|(variable, _)| variable).collect()
     }
 
     pub fn command_args(&self) -> Result<CommandArgs, String> {
@@ -171,6 +126,31 @@ impl Work {
         }
         parse_options(&options, &self.command)
     }
+}
+
+/// Whether the command has one of GNU parallel's Perl expressions: `{= … =}`, or `{1= … =}` for one of several lists.
+fn has_perl(command: &CommandArgs) -> bool {
+    let text = command.words().join(" ".as_ref());
+    let text = text.to_string_lossy();
+
+    let is_position = |c: char| c.is_ascii_digit() && command.lists().is_some();
+    let mut after_braces = text.split('{').skip(1);
+    let opens = after_braces.any(|rest| rest.trim_start_matches(is_position).starts_with('='));
+    opens && text.contains("=}") && command.has_placeholder(&"{}".into())
+}
+
+/// Returns advice if the command has text such as `{1}` or `{%}` that looks like a placeholder but would not be filled
+/// in. `{1}` is not reported if the command also has a working placeholder: it may then be meant literally, and the
+/// worker only warns about it.
+fn unfilled_placeholder(command: &CommandArgs) -> Option<String> {
+    let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
+    let lacks_slot = command.lists().is_none() && command.words().iter().any(has_slot);
+    let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
+    if !is_doubtful {
+        return None;
+    }
+
+    command.hints().into_iter().next()
 }
 
 fn needs_shell(command: &CommandArgs, has_hosts: bool) -> bool {

@@ -1,6 +1,5 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
-use super::name::Name;
 use super::plan::Plan;
 use crate::output_file::Target;
 use crate::run::job::outputs::Owners;
@@ -82,7 +81,7 @@ fn unfit(record: &ListRecord, why: &str) -> Fault {
 
 /// Changes to the directory in which the commands would run, and returns whether this machine has that directory.
 fn enter_workdir(plan: &Plan) -> bool {
-    match Name::Workdir.value(&plan.work.options).map(Path::new) {
+    match plan.work.workdir() {
         Some(directory) if directory != Path::new(".") => {
             directory.is_absolute() && env::set_current_dir(directory).is_ok()
         }

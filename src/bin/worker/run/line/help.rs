@@ -3,15 +3,18 @@
 use clap::builder::Styles;
 use clap::{Arg, Command};
 
-/// The layout of the help of `worker run`: headings, each followed by its options. `*` marks the options that `-h`
-/// shows too, not just `--help`. Indented lines below an option replace its help text: the first is the summary, and
-/// each further line is a paragraph for `--help`.
+/// The layout of the help of `worker run`: headings, each followed by its options. `- NAME` is an option that only
+/// `--help` shows, and `* NAME: TEXT` is an option that `-h` shows too, with TEXT. Indented lines below an option replace
+/// its text in `--help`, and each line is a paragraph.
 const OPTIONS: &str = include_str!("help.txt");
 
-const TEMPLATE: &str = "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}";
+const TEMPLATE: &str =
+    "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}";
 
 const EXAMPLES: &str = "  worker run gzip -kf ::: *.log
   find . -name '*.wav' | worker run -j 4 'flac -c {} > {.}.flac'
+  worker run --output small/{/} convert {} -resize 800 {out} ::: *.jpg
+  worker run -S node1,node2 --transfer --output {}.gz gzip ::: *.log
   worker run --resume -q csv ./import {} ::: *.csv >> log   # start or continue";
 
 const PLACEHOLDERS: &str =
@@ -22,10 +25,15 @@ const PLACEHOLDERS: &str =
 /// Arranges the options of `run` under headings, and hides the options that [`OPTIONS`] does not list.
 pub fn describe(run: Command) -> Command {
     let style = *Styles::default().get_header();
-    let opening = format!(
-        "{style}Examples:{style:#}\n{EXAMPLES}\n\n{style}Placeholders:{style:#}\n{PLACEHOLDERS}"
-    );
-    let run = run.help_template(TEMPLATE).before_help(opening);
+    let examples = format!("{style}Examples:{style:#}\n{EXAMPLES}");
+    let placeholders = format!("{style}Placeholders:{style:#}\n{PLACEHOLDERS}");
+
+    // `-h` ends with the examples, where they stay on the screen. `--help` is read from the top, and opens with them.
+    let run = run
+        .help_template(TEMPLATE)
+        .after_help(format!("{placeholders}\n\n{examples}"))
+        .before_long_help(format!("{examples}\n\n{placeholders}"))
+        .after_long_help("");
 
     let mut run = run.mut_args(|arg| {
         let is_option = !arg.is_positional();
@@ -47,23 +55,30 @@ pub fn describe(run: Command) -> Command {
 struct Entry {
     name: &'static str,
     heading: &'static str,
-    is_common: bool,
+    /// The option's text in `-h`, or `None` if only `--help` shows the option.
+    short_text: Option<&'static str>,
     paragraphs: Vec<&'static str>,
 }
 
 impl Entry {
     fn apply(&self, arg: Arg) -> Arg {
-        let arg = arg.hide(false).hide_short_help(!self.is_common);
-        let arg = arg.help_heading(self.heading);
+        let mut arg = arg.hide(false).help_heading(self.heading);
 
-        match self.paragraphs.first() {
-            Some(summary) => arg
+        if let Some(summary) = self.paragraphs.first() {
+            arg = arg
                 .help(*summary)
                 .long_help(self.paragraphs.join("\n\n"))
                 .hide_default_value(summary.contains("[default: "))
-                .hide_possible_values(self.name == "on-failure"),
-            None => arg,
+                .hide_possible_values(self.name == "on-failure");
         }
+
+        let Some(short_text) = self.short_text else {
+            return arg.hide_short_help(true);
+        };
+        let long_text = arg.get_long_help().or(arg.get_help()).cloned();
+        arg.hide_short_help(false)
+            .help(short_text)
+            .long_help(long_text.unwrap_or_default())
     }
 }
 
@@ -73,12 +88,15 @@ fn entries() -> Vec<Entry> {
 
     for line in OPTIONS.lines() {
         match (line.split_once(' '), entries.last_mut()) {
-            (Some((mark @ ("*" | "-"), name)), _) => entries.push(Entry {
-                name,
-                heading,
-                is_common: mark == "*",
-                paragraphs: Vec::new(),
-            }),
+            (Some(("*" | "-", option)), _) => {
+                let (name, short_text) = option.split_once(": ").unzip();
+                entries.push(Entry {
+                    name: name.unwrap_or(option),
+                    heading,
+                    short_text,
+                    paragraphs: Vec::new(),
+                });
+            }
             (Some(("", text)), Some(entry)) => entry.paragraphs.push(text.trim_start()),
             _ => heading = line.trim_end_matches(':'),
         }

@@ -1,15 +1,11 @@
 //! Separates the command from its input lists, and builds the `new_task` arguments that send the inputs.
 
-use super::name::{Name, is_one_of};
+use super::name::Name;
 use super::request::{RunRequest, is_separator};
 use super::scope::{Scope, within};
 use std::ffi::OsString;
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
-
-/// The `--confirm-timeout` for sending a job's inputs. It is very long, because a broker that blocks publishing, as
-/// during a memory alarm, must not cut the input list short.
-const CONFIRM_TIMEOUT: &str = "1year";
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
 pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), String> {
@@ -65,40 +61,23 @@ pub fn sender(
             ));
         }
         _ if lists.iter().any(is_empty) => return Ok(None),
-        ([only], None) => match &only.source {
-            ValueSource::Words(words) => add_words(words, &mut options),
-            ValueSource::File(path) => options.push(Name::File.with_value(path)),
-        },
-        // Without a list, the inputs come from stdin. Several lists are passed in `combined` below.
-        _ => options.push(Name::File.with_value("-")),
+        (_, None) => options.push(list_option(lists)),
     }
-
-    options.push(GivenOption::flag("history"));
-    options.push(GivenOption::with_value("confirm-timeout", CONFIRM_TIMEOUT));
 
     let mut args: NewTaskArgs = parse_options(&options, &[])?;
-    if lists.len() > 1 {
-        args.combined = lists.to_vec();
-    }
+    args.send_for_job(lists);
     Ok(Some(args))
 }
 
-/// Adds `words`, the inputs after `:::`, to `options` as `--each` options of `new_task`. They are sent as
-/// NUL-terminated records, unless `-n` groups them without `-0`, in which case they are sent as lines.
-fn add_words(words: &[OsString], options: &mut Vec<GivenOption>) {
-    let are_lines = Name::Group.is_in(options) && !Name::Null.is_in(options);
-    options.retain(|option| !is_one_of(option, &[Name::Null, Name::KeepEmpty]));
-    options.push(Name::KeepEmpty.flag());
-    if !are_lines {
-        options.push(Name::Null.flag());
-    }
-
-    for word in words {
-        let mut option = GivenOption::with_value("each", word);
-        // `new_task` drops one carriage return from the end of a line, so add a second one to keep the word intact.
-        if are_lines && word.as_encoded_bytes().ends_with(b"\r") {
-            option.word.push("\r");
-        }
-        options.push(option);
+/// Returns the option of `new_task` for this kind of `lists`. Its parser needs that option to check the user's other
+/// options: `-0` and `-n` require a list, and the `--csv-…` options conflict with any list but `--csv`.
+fn list_option(lists: &[CombinedList]) -> GivenOption {
+    match lists {
+        [only] => match &only.source {
+            ValueSource::Words(_) => GivenOption::with_value("each", ""),
+            ValueSource::File(path) => Name::File.with_value(path),
+        },
+        // Without a list, the inputs come from stdin. Several lists take the place of this file.
+        _ => Name::File.with_value("-"),
     }
 }

@@ -1,6 +1,7 @@
 //! Turns the command line of `worker run` into arguments for `new_task`, which sends the inputs, and for the worker.
 
 use super::args::RunArgs;
+use super::call::CallOptions;
 use super::name::{Name, is_one_of};
 use super::request::Form;
 use super::request::RunRequest;
@@ -9,7 +10,8 @@ use super::work::Work;
 use super::{advice, inputs, spellings, warnings};
 use crate::consumer::WorkerArgs;
 use crate::ssh::HOST_LIST_TIP;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
 use work_queue::new_task::NewTaskArgs;
 
 /// The options that pass an input to the command on stdin or as named fields.
@@ -28,7 +30,7 @@ pub struct Plan {
     pub work: Work,
     /// The `new_task` arguments that send the inputs, or `None` if a `:::` has no word after it.
     pub list: Option<NewTaskArgs>,
-    /// The worker's command line, without the broker and the queue.
+    /// The worker's options, as far as the job records them.
     pub worker: WorkerArgs,
     pub warnings: Vec<String>,
 }
@@ -41,6 +43,10 @@ impl RunArgs {
             names.find_map(|name| Some(format!("{name}: {}", advice::tip(&name)?)))
         {
             return Some(refusal);
+        }
+
+        if let Some(mistake) = self.copying_mistake() {
+            return Some(mistake.to_owned());
         }
 
         let has_two_names = !self.resumes_unnamed_job() && Name::Queue.is_in(&self.given);
@@ -62,7 +68,7 @@ impl Plan {
         check_options(request, command, lists.len())?;
 
         let work = work_of(request, command, lists.len())?;
-        let worker = work.worker(&[])?;
+        let worker = CallOptions::recorded(&work)?.worker;
 
         let program = work.first_word();
         if worker.remote.is_next_host(&program.to_string_lossy()) {
@@ -90,6 +96,20 @@ impl Plan {
             worker,
             warnings: warnings.into_iter().flatten().collect(),
         })
+    }
+
+    /// Whether each input is itself a shell command line to run, rather than an argument of a command.
+    pub fn runs_inputs(&self) -> bool {
+        let line = self.worker.command.line();
+        line.is_ok_and(|line| line.is_some_and(|line| line.is_input()))
+    }
+
+    /// Returns the program after which the job is named.
+    pub fn program(&self) -> OsString {
+        match self.worker.command.line() {
+            Ok(Some(line)) => OsStr::from_bytes(line.program().unwrap_or_default()).into(),
+            _ => self.work.first_word(),
+        }
     }
 
     /// Checks a `--resume` without a command. Fails if it comes with an option that cannot change during a job.
@@ -128,6 +148,7 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
         work.options.push(Name::Null.flag());
     }
 
+    work.check_transfer()?;
     if !work.has_hosts() {
         // Local commands inherit the whole environment, so `--env` is not needed.
         Name::Env.remove_from(&mut work.options);

@@ -22,7 +22,7 @@ const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::Tasks,
         "concurrency rate prefetch max-load min-memory max-tasks grace workdir env \
-         body-as-code force extra-files pass-url process-slot-var log-dir metrics internal-hosted \
+         body-as-code force extra-files transfer basefile pass-url process-slot-var log-dir metrics internal-hosted \
          ok-exit fatal-exit timeout kill-after on-failure retries backoff backoff-max \
          circuit-breaker max-redeliveries",
     ),
@@ -34,12 +34,9 @@ const SCOPES: [(Scope, &str); 9] = [
     ),
     (
         Scope::Nothing,
-        "resume joblog no-run-if-empty bar until-done fail history",
+        "resume joblog no-run-if-empty bar trc return cleanup until-done fail history",
     ),
 ];
-
-/// The worker flags that `worker run` always sets.
-pub const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {

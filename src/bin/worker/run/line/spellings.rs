@@ -1,7 +1,7 @@
 //! GNU parallel's spellings of options, and the short options that mean something else there.
 
 use super::advice;
-use super::name::Name;
+use super::name::{Name, is_one_of};
 use crate::consumer::{concurrency, exported_function, find_program};
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
@@ -11,8 +11,8 @@ use work_queue::cli::GivenOption;
 /// about this number under the usual limit on open files.
 const MANY_SLOTS: &str = "250";
 
-pub const QUOTE_TIP: &str = "-q has taken a program's name as the name of the job; -q is not parallel's --quote, so \
-    leave it out or choose another name";
+pub const QUOTE_TIP: &str = "-q names the job, but a program's name follows it; if you meant parallel's --quote, \
+    leave -q out, or else choose another name";
 
 pub const UNGROUP_TIP: &str =
     "-u takes the URL of the broker, such as amqp://HOST, and is not parallel's --ungroup";
@@ -31,6 +31,7 @@ pub fn extended(arg: Arg) -> Arg {
             .value_parser(value_parser!(u32)),
         "colsep" => arg.short_alias('C').alias("col-sep"),
         "workdir" => arg.alias("work-dir"),
+        "basefile" => arg.alias("bf"),
         // Let the value of `-u` (`--url`) start with a hyphen. A GNU parallel user may write `-u -j 4` and mean
         // `--ungroup`. Taking `-j` as the URL avoids clap's error, so that our own error can explain the difference.
         "url" => arg.allow_hyphen_values(true),
@@ -54,6 +55,28 @@ pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
         }
     }
 
+    with_own_transfer_options(options)
+}
+
+/// Replaces `--trc`, `--return` and `--cleanup`. GNU parallel makes every output again, so they imply `--force`.
+fn with_own_transfer_options(given: Vec<GivenOption>) -> Vec<GivenOption> {
+    let has_trc = Name::Trc.is_in(&given);
+    let has_output = has_trc || Name::Return.is_in(&given);
+
+    let mut options = Vec::new();
+    for option in given {
+        if is_one_of(&option, &[Name::Trc, Name::Return]) {
+            options.push(Name::Output.with_value(option.value()));
+        } else if !Name::Cleanup.matches(&option) {
+            options.push(option);
+        }
+    }
+
+    for (flag, is_implied) in [(Name::Transfer, has_trc), (Name::Force, has_output)] {
+        if is_implied && !flag.is_in(&options) {
+            options.push(flag.flag());
+        }
+    }
     options
 }
 

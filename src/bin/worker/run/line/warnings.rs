@@ -15,7 +15,8 @@ const SEPARATOR_OPTIONS: [&str; 3] = ["-d", "-F", "-t"];
 const QUOTE_ALL: &str =
     "to run the command in a shell, put the whole command in one pair of quotes";
 
-const SEVERAL_LINES: &str = "the only word after `:::` has several lines, and is one input; for an input per line, use a pipe";
+const SEVERAL_LINES: &str = "the only word after `:::` has several lines, but counts as one input; for an input per \
+    line, use a pipe";
 
 const WHOLE_ROW: &str = "with --colsep, `{}` is the whole line; the columns are {1}, {2} and so on";
 

@@ -1,9 +1,8 @@
-//! The command and the options of a job, and the worker's command line that follows from them.
+//! The command and the options of a job, as the words that its record stores.
 
 use super::name::{Name, is_among};
-use super::options::RunOptions;
-use super::scope::{IMPLIED_OPTIONS, Scope, within};
-use crate::consumer::WorkerArgs;
+use super::scope::{Scope, within};
+use crate::ssh::RemoteArgs;
 use std::ffi::OsString;
 use std::path::{self, Path, PathBuf};
 use work_queue::cli::{GivenOption, parse_options};
@@ -22,6 +21,40 @@ impl Work {
 
     pub fn has_hosts(&self) -> bool {
         !within(&self.options, &[Scope::Hosts]).is_empty()
+    }
+
+    pub fn transfers(&self) -> bool {
+        self.has(Name::Transfer)
+    }
+
+    /// Returns the directory of the job's files, if `--workdir` names one. Under `--transfer`, the files are in the
+    /// working directory, and that option only places the scratch directories.
+    pub fn workdir(&self) -> Option<&Path> {
+        if self.transfers() {
+            return None;
+        }
+        Name::Workdir.value(&self.options).map(Path::new)
+    }
+
+    /// Returns the directory that `--workdir` means on this machine. Fails with a usage error.
+    pub fn local_workdir(&self) -> Result<Option<PathBuf>, String> {
+        let mut options = within(&self.options, &[Scope::Hosts]);
+        let workdir = self
+            .options
+            .iter()
+            .find(|option| Name::Workdir.matches(option));
+        options.extend(workdir.cloned());
+
+        let remote: RemoteArgs = parse_options(&options, &[])?;
+        Ok(remote.local_workdir())
+    }
+
+    /// Fails with a usage error if files are to travel, but there are no hosts.
+    pub fn check_transfer(&self) -> Result<(), String> {
+        if self.transfers() && !self.has_hosts() {
+            return Err("--transfer sends files to other machines, so it needs -S".to_owned());
+        }
+        Ok(())
     }
 
     /// Prepares `--workdir` for a job without hosts. The option takes effect only with `-S`, so this adds `-S :` (the
@@ -66,50 +99,4 @@ impl Work {
 
         self.options.extend(given);
     }
-
-    pub fn run_options(&self) -> Result<RunOptions, String> {
-        RunOptions::parse(&within(&self.options, &[Scope::Run]))
-    }
-
-    /// Builds the worker's arguments, including the `further` options of this call. Fails with a usage error.
-    pub fn worker(&self, further: &[GivenOption]) -> Result<WorkerArgs, String> {
-        let options = self.worker_options(&[further, &self.shell_options()].concat())?;
-        let args = parse_options(&options, &self.command)?;
-        checked(args, options)
-    }
-
-    /// Like [`Self::worker`], for a worker on this machine that runs its commands in `directory`. It gets no
-    /// [`Self::shell_options`]: it inherits all functions, and another host may have a program that is missing here.
-    pub fn local_worker(
-        &self,
-        further: &[GivenOption],
-        directory: PathBuf,
-    ) -> Result<WorkerArgs, String> {
-        let options = self.worker_options(further)?;
-        let mut args: WorkerArgs = parse_options(&options, &self.command)?;
-        args.remote.set_workdir(directory);
-        checked(args, options)
-    }
-
-    /// Returns the worker's options as words, in which form hosts get them.
-    fn worker_options(&self, further: &[GivenOption]) -> Result<Vec<GivenOption>, String> {
-        let mut options = within(&self.options, &Scope::OF_WORKERS);
-        options.extend_from_slice(further);
-
-        // With `--halt`, the user wants to learn of a failure early, so retries are off by default.
-        if self.run_options()?.may_halt() && !self.has(Name::Retries) {
-            options.push(Name::Retries.with_value("0"));
-        }
-        options.extend(IMPLIED_OPTIONS.map(GivenOption::flag));
-        if !Name::Concurrency.is_in(&options) {
-            options.push(Name::Concurrency.with_value("100%"));
-        }
-        Ok(options)
-    }
-}
-
-/// Lets `args` keep the `options` that they were parsed from. Fails with a usage error.
-fn checked(mut args: WorkerArgs, options: Vec<GivenOption>) -> Result<WorkerArgs, String> {
-    args.keep_options(|| options);
-    args.mistake().map_or(Ok(args), Err)
 }

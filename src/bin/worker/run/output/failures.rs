@@ -36,6 +36,12 @@ pub struct Failures {
 }
 
 impl Failures {
+    /// Whether the input at `position` had the same error in its first attempt.
+    pub fn is_repeat(&self, position: u64, failure: &Failure) -> bool {
+        let first = self.retried.get(&position);
+        first.is_some_and(|first| first.error == failure.error)
+    }
+
     pub fn on_retry(&mut self, position: u64, failure: &Failure) {
         if self.retried.len() < MAX_FIRST_ERRORS {
             let first = self

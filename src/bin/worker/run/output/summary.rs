@@ -122,6 +122,8 @@ impl Summary<'_> {
             ("replaced", self.observed.tally.replaced),
             ("from_other_command", self.observed.tally.from_other_command),
             ("done_by_others", self.by_others),
+            ("bytes_sent", self.observed.tally.transferred.sent),
+            ("bytes_received", self.observed.tally.transferred.received),
             ("restarted", restarted.map_or(0, |inputs| inputs.count)),
         ];
         for (name, count) in further.into_iter().filter(|(_, count)| *count > 0) {
@@ -297,6 +299,7 @@ impl Summary<'_> {
             lines.push(format!("{inputs} succeeded only after a retry"));
         }
         lines.extend(self.observed.tally.output_remarks());
+        lines.extend(self.observed.tally.transfer_remark());
 
         if let count @ 1.. = self.by_others {
             lines.push(format!("other workers did {}", counted(count, "input")));

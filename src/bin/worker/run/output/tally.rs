@@ -1,6 +1,7 @@
 //! Counts the outcomes that the workers of this call have reported. The ledger counts those of the whole job.
 
 use crate::sink::{Ending, HostFates, OutputRemark, TaskOutcome};
+use crate::transfer::ByteCounts;
 use work_queue::base::counted;
 use work_queue::new_task::ResultCounts;
 
@@ -18,6 +19,7 @@ pub struct Tally {
     /// The number of inputs that were given up although no attempt has failed here.
     pub abandoned: u64,
     pub hosts: HostFates,
+    pub transferred: ByteCounts,
 }
 
 impl Tally {
@@ -53,6 +55,14 @@ impl Tally {
             ));
         }
         remarks
+    }
+
+    /// Returns what a summary says about the files of `--transfer`, if any have travelled.
+    pub fn transfer_remark(&self) -> Option<String> {
+        if self.transferred.total() == 0 {
+            return None;
+        }
+        Some(self.transferred.to_string())
     }
 
     /// Returns the counts that `--halt` compares with its threshold.

@@ -33,7 +33,6 @@ use super::job::record::transition::Transition;
 use super::job::record::word::Word;
 use super::job::store::{Job, Lock};
 use super::line::call::CallOptions;
-use super::line::name::Name;
 use super::output::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
 use crate::consumer::{JobEnd, WorkerArgs};
@@ -122,9 +121,8 @@ impl<'a> Session<'a> {
     }
 
     fn options(&self) -> Result<CallOptions, Fault> {
-        let mut further = self.broker.options.clone();
-        further.push(Name::Queue.with_value(self.job.name.as_str()));
-        CallOptions::new(&self.job.record.work(), &further)
+        let work = self.job.record.work();
+        CallOptions::new(&work, &self.broker.options, &self.job.name)
     }
 
     fn open_joblog(
@@ -271,7 +269,8 @@ impl<'a> Session<'a> {
                 JobEnd::Stopped => break,
                 end => verdict.is_doubtful |= end == JobEnd::Doubtful,
             }
-            // Workers that were told to exit because every input has an outcome have not checked the queue.
+            // The workers have themselves found the job finished, unless they were told to exit because every input has
+            // an outcome. The next iteration relies on that verdict, or else counts the queue.
             has_workers_verdict = !sink.was_complete();
         }
         Ok(None)

@@ -16,6 +16,7 @@ use crate::run::job::record::place::Place;
 use crate::run::job::record::transition::{Correction, Transition};
 use crate::run::job::record::word::display;
 use crate::run::job::store::{Job, Lock};
+use crate::run::line::call::CallOptions;
 use crate::run::line::name::Name;
 use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
@@ -52,7 +53,8 @@ pub fn resume(
             "run".into(),
             Name::Resume.with_value(job.name.as_str()).word,
         ];
-        return Err(exec_in_directory(&job, &call, &given, &request.words, common).into());
+        let exec_failure = exec_in_directory(&job, &call, &given, &request.words, common);
+        return Err(exec_failure.into());
     }
 
     warn_about_changes(&job, report)?;
@@ -181,7 +183,8 @@ fn take_options(
         job.record.needs.check(&job.name)?;
     }
 
-    let worker = work.worker(&[]).map_err(unusable)?;
+    work.check_transfer().map_err(unusable)?;
+    let worker = CallOptions::recorded(&work).map_err(unusable)?.worker;
     announce(job, &work, report);
     if let (Some(warning), Some(_)) = (worker.command.unreplaced_out_warning(), &correction) {
         report.warn_always(warning);

@@ -10,6 +10,7 @@ use super::halting::{Halted, Halting};
 use super::review::Review;
 use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
+use crate::run::job::listing;
 use crate::run::job::progress::arrivals::{Arrival, Arrivals};
 use crate::run::job::progress::other_workers::{Others, Successes};
 use crate::run::job::progress::restarts::Restarts;
@@ -23,11 +24,12 @@ use crate::sink::{
     Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
     TaskOutcome, Waker, WantedFiles,
 };
+use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use work_queue::base::{Fault, WhenInterrupted, interrupt_handle, lock};
+use work_queue::base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock};
 use work_queue::new_task::ListRecord;
 use work_queue::output::{Report, Verbosity};
 
@@ -118,8 +120,8 @@ impl LedgerSink {
             wants_attempts: joblog.is_some(),
             wants_starts: restarts.is_some(),
             wanted_files: match command.output() {
-                Some(_) => WantedFiles::OfHosts,
-                None => WantedFiles::None,
+                Some(_) if !options.worker.transfers() => WantedFiles::OfHosts,
+                _ => WantedFiles::None,
             },
             ..options.run.settings(job.record.batches(), has_terminal)
         };
@@ -160,7 +162,8 @@ impl LedgerSink {
 
     /// Like [`Self::open`], for a call that starts no worker and only prints stored output.
     pub fn open_without_workers(job: &Job, report: &Report) -> Result<Self, Fault> {
-        let options = CallOptions::new(&job.record.work(), &[])?;
+        let options = CallOptions::recorded(&job.record.work())
+            .map_err(|text| Fault::new(Kind::Config, text))?;
         let (_handle, never) = interrupt_handle();
         Self::open(job, &options, None, &never, report)
     }
@@ -397,6 +400,10 @@ impl OutcomeSink for LedgerSink {
         Receipt::Recorded
     }
 
+    fn input_check(&self) -> Option<InputCheck> {
+        Some(listing::input_check(&self.state().job))
+    }
+
     fn report(&self, progress: &Progress, output: &Output) {
         let state = &mut *self.state();
         match progress {
@@ -407,6 +414,7 @@ impl OutcomeSink for LedgerSink {
                 }
             }
             Progress::Hosts(fates) => state.observed.tally.hosts.extend(fates),
+            Progress::Transferred(bytes) => state.observed.tally.transferred.add(*bytes),
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke_suspects(positions)),
             Progress::Retry(input, failure) => state.on_retry(*input, failure.as_deref(), output),

@@ -153,7 +153,7 @@ impl NewJob<'_> {
         let broker = Broker::for_new_job(common, &request.given, report)?;
         crowding::check_room(&broker, report)?;
 
-        if self.plan.work.runs_inputs() && !broker.is_private {
+        if self.plan.runs_inputs() && !broker.is_private {
             report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
         }
         Ok(broker)
@@ -205,7 +205,7 @@ impl NewJob<'_> {
             return recorded.ok_or_else(|| is_taken(name, broker));
         }
 
-        let program = self.plan.work.program();
+        let program = self.plan.program();
         let names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
         for name in names.filter(|name| !is_job(name)) {
             if let Some(recorded) = claim_name(&name, &self.record, broker, connection)? {

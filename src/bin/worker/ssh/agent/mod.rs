@@ -2,6 +2,7 @@
 //! relays its output and its connections, and forwards signals. It suspends the commands while the launcher is silent,
 //! and stops them when the launcher is gone.
 
+mod files;
 mod lease;
 mod notices;
 mod predecessor;
@@ -12,6 +13,7 @@ use super::clock::SessionClock;
 use super::protocol::{AgentRequest, Assignment, Frame, PING_INTERVAL, Packet, READY};
 use super::tunnel::Tunnel;
 use crate::sink::Notice;
+use crate::transfer::{FilePacket, Scratch};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use lease::{Decision, Lease};
@@ -49,6 +51,7 @@ struct Agent {
     lease: Mutex<Lease>,
     tunnel: Mutex<Tunnel>,
     upstream: Arc<Upstream>,
+    scratch: Option<Scratch>,
     last_connection: AtomicU32,
     is_abandoned: AtomicBool,
 }
@@ -67,6 +70,7 @@ pub fn serve_launcher() -> Result<()> {
         mut worker,
         listeners,
         notices,
+        files,
     } = match start::start(&assignment) {
         Ok(started) => started,
         Err(error) => return Ok(Frame::Refused(format!("{error:#}")).write(&mut launcher)?),
@@ -83,6 +87,11 @@ pub fn serve_launcher() -> Result<()> {
     .write(&mut launcher)?;
 
     let upstream = Arc::new(Upstream::new(launcher, &mut worker)?);
+    let (scratch, file_packets) = files
+        .map(|files| files.relay(&upstream))
+        .transpose()?
+        .unzip();
+
     let sender = Arc::clone(&upstream);
     let emit = move |packet| sender.send(Some(&Frame::Tunnel(packet)));
     let agent = Arc::new(Agent {
@@ -91,6 +100,7 @@ pub fn serve_launcher() -> Result<()> {
         lease: Mutex::new(Lease::new(assignment.lease)),
         tunnel: Mutex::new(Tunnel::new(Arc::new(emit))),
         upstream,
+        scratch,
         last_connection: AtomicU32::new(0),
         is_abandoned: AtomicBool::new(false),
     });
@@ -99,11 +109,13 @@ pub fn serve_launcher() -> Result<()> {
         let agent = Arc::clone(&agent);
         spawn("listener", move || agent.accept(node, &listener))?;
     }
-    let requests = agent.read_requests(notices)?;
+    let requests = agent.read_requests(notices, file_packets)?;
     let shared = Arc::clone(&agent);
     spawn("requests", move || shared.serve_requests(&requests))?;
 
     let status = agent.relay_output(&mut worker)?;
+    // The launcher ends the session as soon as it has the last message.
+    agent.remove_scratch();
     Ok(agent.upstream.send(Some(&agent.last_frame(status)))?)
 }
 
@@ -150,11 +162,12 @@ impl Agent {
     }
 
     /// Starts a thread that reads the requests of `worker -S` from stdin, and returns a receiver for them. The thread
-    /// itself forwards tunnelled broker data and the messages of `worker run` (`notices`) to the worker. For each of
+    /// itself forwards tunnelled broker data, `files`, and the `notices` of `worker run` to the worker. For each of
     /// these, the receiver gets only a `Ping`, which shows that `worker -S` is alive.
     fn read_requests(
         self: &Arc<Self>,
         notices: Option<Sender<Notice>>,
+        files: Option<Sender<FilePacket>>,
     ) -> Result<Receiver<AgentRequest>> {
         let agent = Arc::clone(self);
         let (sender, requests) = unbounded();
@@ -170,6 +183,12 @@ impl Agent {
                     AgentRequest::Notice(notice) => {
                         if let Some(worker) = &notices {
                             let _ = worker.send(notice);
+                        }
+                        AgentRequest::Ping
+                    }
+                    AgentRequest::Files(packet) => {
+                        if let Some(worker) = &files {
+                            let _ = worker.send(packet);
                         }
                         AgentRequest::Ping
                     }
@@ -257,7 +276,14 @@ impl Agent {
         // Kill the worker if it is still running; its watchdog process then kills the commands. This thread must also
         // end the process, because the main thread may be blocked writing to a dead ssh connection.
         let _ = kill_process(self.worker, Signal::KILL);
+        self.remove_scratch();
         process::exit(1);
+    }
+
+    fn remove_scratch(&self) {
+        if let Some(scratch) = &self.scratch {
+            scratch.remove();
+        }
     }
 
     fn now(&self) -> Duration {

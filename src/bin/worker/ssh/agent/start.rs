@@ -1,5 +1,6 @@
 //! Starts the worker on a host, as the `Assignment` from `worker -S` describes.
 
+use super::files::{self, Files};
 use super::notices;
 use crate::helper::Role;
 use crate::sink::Notice;
@@ -21,6 +22,7 @@ pub(super) struct Started {
     /// The index and the local listening socket of each broker node that the worker reaches through the ssh tunnel.
     pub listeners: Vec<(usize, TcpListener)>,
     pub notices: Option<Sender<Notice>>,
+    pub files: Option<Files>,
 }
 
 /// Starts the worker that `assignment` describes, and listens on a local port for each tunnelled broker node. This also
@@ -53,7 +55,7 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     }
 
     // The worker inherits the working directory of this process.
-    let working_directory = enter(assignment)?;
+    let working_directory = enter_directory(assignment)?;
     command.env("PWD", working_directory);
 
     command.stdin(Stdio::null());
@@ -72,10 +74,13 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     } else {
         (None, None)
     };
+    let (files, _ends) = files::attach(assignment, &mut command)?.unzip();
+
     Ok(Started {
         worker: command.spawn().context("cannot start the worker")?,
         listeners,
         notices,
+        files,
     })
 }
 
@@ -95,7 +100,7 @@ fn path_with_new_task(assignment: &Assignment, executable: &Path) -> OsString {
 }
 
 /// Makes the first usable path of `assignment.directories` the working directory, and returns its absolute path.
-fn enter(assignment: &Assignment) -> Result<OsString> {
+fn enter_directory(assignment: &Assignment) -> Result<OsString> {
     let first = assignment
         .directories
         .first()
@@ -115,7 +120,7 @@ fn enter(assignment: &Assignment) -> Result<OsString> {
             .iter()
             .find_map(|name| try_one(name).ok());
         other.with_context(|| {
-            format!("cannot enter {shown}: {error}; --workdir names another directory")
+            format!("cannot enter {shown}: {error}; --workdir names another directory, and `worker run --transfer` needs none")
         })
     })
 }

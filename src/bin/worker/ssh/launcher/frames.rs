@@ -18,7 +18,7 @@ impl Launcher<'_> {
 
         // `Event::Ping` tells the supervisor only that the host is alive.
         let event = match frame {
-            Frame::Ping => Event::Ping,
+            Frame::Ping | Frame::Files(_) => Event::Ping,
             Frame::Heartbeat { outage, .. } => outage.map_or(Event::Ping, Event::Suspended),
             Frame::PredecessorGone => {
                 let pid = self.workers[index].as_ref().map(|worker| worker.pid);

@@ -5,8 +5,11 @@ use nix::sys::signal::{SIGPIPE, SIGUSR1, SIGUSR2, SigSet};
 use rustix::io::Errno;
 use rustix::process::{Pid, WaitOptions, WaitStatus, waitpid};
 use std::ffi::CStr;
-use std::io;
 use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
+use std::path::Path;
+use std::sync::Mutex;
+use std::{env, io};
+use work_queue::base::lock;
 
 /// `POSIX_SPAWN_SETSID`, which `nix` does not name. Systems without that flag, such as FreeBSD, get a new
 /// process group instead.
@@ -52,6 +55,18 @@ pub fn spawn(
 
     let pid = posix_spawn(path, &actions, &attributes, arguments, environment)?;
     Pid::from_raw(pid.as_raw()).ok_or(Errno::SRCH.into())
+}
+
+/// Calls `start` in `directory`, which the new process inherits as its working directory.
+///
+/// Safe Rust cannot ask `posix_spawn` for another directory, so the whole worker changes its own, and stays there. A
+/// worker that does this must use no relative path after its startup.
+pub fn in_directory(directory: &Path, start: impl FnOnce() -> io::Result<Pid>) -> io::Result<Pid> {
+    static WORKING_DIRECTORY: Mutex<()> = Mutex::new(());
+
+    let _turn = lock(&WORKING_DIRECTORY);
+    env::set_current_dir(directory)?;
+    start()
 }
 
 /// Waits for a child to exit, and reaps it. Fails if it was already reaped.

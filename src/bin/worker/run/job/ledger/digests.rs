@@ -3,7 +3,7 @@
 use super::matching::Digest;
 use std::fs::File;
 use std::io::{self, BufReader, Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 pub(super) const FILE: &str = "digests";
@@ -27,6 +27,17 @@ impl DigestFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
             metadata => Ok(metadata?.len() / SIZE),
         }
+    }
+
+    /// Returns the hash of the input at `position` from the digest file in `directory`, if the file has it.
+    pub fn get(directory: &Path, position: u64) -> io::Result<Option<Digest>> {
+        if !(1..=Self::count(directory)?).contains(&position) {
+            return Ok(None);
+        }
+
+        let mut digest = Digest::default();
+        File::open(directory.join(FILE))?.read_exact_at(&mut digest, (position - 1) * SIZE)?;
+        Ok(Some(digest))
     }
 
     /// Calls `take` with an iterator over the input hashes in the digest file in `directory`.

@@ -14,10 +14,12 @@ use super::store::Job;
 use crate::output_file::OutputSettings;
 use crate::template::OUT_COLUMN;
 use owners::Claim;
+use rangemap::RangeSet;
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, BufReader, Read as _, Write as _};
+use std::io::{self, BufReader, Read, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::PathBuf;
 use work_queue::base::{Fault, Kind};
 use work_queue::new_task::ListRecord;
 
@@ -96,16 +98,60 @@ impl Outputs {
     }
 }
 
+/// The positions of the inputs that own their outputs. It follows the job's file of claims as that grows.
+pub struct ClaimedPositions {
+    path: PathBuf,
+    /// How many claims of the file have been read.
+    count: u64,
+    positions: RangeSet<u64>,
+}
+
+impl ClaimedPositions {
+    pub fn of(job: &Job) -> Self {
+        Self {
+            path: claims_path(job),
+            count: 0,
+            positions: RangeSet::new(),
+        }
+    }
+
+    pub fn contains(&mut self, position: u64) -> io::Result<bool> {
+        if !self.positions.contains(&position) {
+            self.read_new_claims()?;
+        }
+        Ok(self.positions.contains(&position))
+    }
+
+    fn read_new_claims(&mut self) -> io::Result<()> {
+        let mut file = File::open(&self.path)?;
+        let count = file.metadata()?.len() / CLAIM_SIZE;
+        file.seek(SeekFrom::Start(self.count * CLAIM_SIZE))?;
+
+        let mut reader = BufReader::new(file);
+        while self.count < count {
+            let position = read_claim(&mut reader)?.position;
+            if (1..=MAX_DIGESTS).contains(&position) {
+                self.positions.insert(position..position + 1);
+            }
+            self.count += 1;
+        }
+        Ok(())
+    }
+}
+
+fn claims_path(job: &Job) -> PathBuf {
+    // The batch ID distinguishes jobs that have the same name.
+    job.file(&format!("outputs-{}", job.record.batch))
+}
+
 /// Opens the job's file of claims for appending, and passes each stored claim to `restore`.
 fn open_claims(job: &Job, mut restore: impl FnMut(Claim)) -> io::Result<File> {
-    // The batch ID distinguishes jobs that have the same name.
-    let path = job.file(&format!("outputs-{}", job.record.batch));
     let file = File::options()
         .read(true)
         .append(true)
         .create(true)
         .mode(0o600)
-        .open(path)?;
+        .open(claims_path(job))?;
 
     // Cut off any incomplete claim at the end.
     let count = file.metadata()?.len() / CLAIM_SIZE;
@@ -113,17 +159,22 @@ fn open_claims(job: &Job, mut restore: impl FnMut(Claim)) -> io::Result<File> {
 
     let mut reader = BufReader::new(&file);
     for _ in 0..count {
-        let mut claim = Claim::default();
-        let mut position = [0; 8];
-        for field in [&mut claim.output[..], &mut claim.input, &mut position] {
-            reader.read_exact(field)?;
-        }
-
-        claim.position = u64::from_le_bytes(position);
         // Positions start at 1, so a claim of zeros, as a power cut may leave, is not valid.
+        let claim = read_claim(&mut reader)?;
         if claim.position > 0 {
             restore(claim);
         }
     }
     Ok(file)
+}
+
+fn read_claim(from: &mut impl Read) -> io::Result<Claim> {
+    let mut claim = Claim::default();
+    let mut position = [0; 8];
+    for field in [&mut claim.output[..], &mut claim.input, &mut position] {
+        from.read_exact(field)?;
+    }
+
+    claim.position = u64::from_le_bytes(position);
+    Ok(claim)
 }

@@ -239,8 +239,7 @@ impl MissingFiles {
 }
 
 fn local_directory(job: &Job) -> PathBuf {
-    let worker = job.record.work().worker(&[]).ok();
-    let workdir = worker.and_then(|worker| worker.remote.local_workdir());
+    let workdir = job.record.work().local_workdir().ok().flatten();
     job.record
         .list_directory()
         .join(workdir.unwrap_or_default())

@@ -159,9 +159,9 @@ impl Record {
         place.unwrap_or_else(|| Place::without_identity(&self.directory()))
     }
 
-    /// Returns the value of `--workdir`, if the job has that option.
+    /// Returns the directory of the job's files, if `--workdir` names one.
     pub fn workdir(&self) -> Option<PathBuf> {
-        Name::Workdir.value(&self.work().options).map(PathBuf::from)
+        self.work().workdir().map(PathBuf::from)
     }
 
     /// Returns the template of `--output`, if the job has that option.

@@ -143,7 +143,7 @@ impl State {
         if failure.has_stderr {
             self.held_errors.insert(position);
             self.report.note(&format!(
-                "the output of `{}` follows in its turn; the input has failed: {}",
+                "input `{}` has failed: {}; with --keep-order, its output follows that of the earlier inputs",
                 failure.input, failure.error
             ));
         }
@@ -155,9 +155,9 @@ impl State {
         let failure = outcome.failure.as_deref();
         let recovery = self.failures.on_outcome(position, failure);
 
-        // Report the recovery only under `--quiet`. Otherwise, the failed attempt has already been logged.
+        // Name the input whose error has been printed. `--verbose` has already done so, at the failed attempt.
         if let Some(text) = recovery {
-            if self.report.is_quiet() && outcome.ending.is_success() {
+            if !self.report.is_verbose() && outcome.ending.is_success() {
                 self.report.warn_always(&text);
             }
         }
@@ -175,11 +175,13 @@ impl State {
         };
 
         // Print the failed attempt's stderr and drop its buffered lines now, or they would pile up for all inputs that
-        // wait for a retry.
-        if let Some(lines) = self.unprinted.remove(&input) {
+        // wait for a retry. An error that only repeats the input's first error is left out.
+        let lines = self.unprinted.remove(&input).unwrap_or_default();
+        let is_repeat = input.is_some_and(|position| self.failures.is_repeat(position, failure));
+        if !is_repeat || self.report.is_verbose() {
             stdout::print_stderr(&self.report, &lines.stderr);
+            stdout::print_stderr(&self.report, &output.stderr);
         }
-        stdout::print_stderr(&self.report, &output.stderr);
 
         if let Some(count) = self.unannounced_retries.take() {
             self.report.note(&format!(

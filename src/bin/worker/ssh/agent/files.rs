@@ -1,0 +1,107 @@
+//! Gives the worker its scratch directory under `--transfer`, and relays its packets through two pipes that the worker
+//! inherits.
+
+use super::predecessor;
+use super::upstream::Upstream;
+use crate::ssh::protocol::{Assignment, Frame};
+use crate::transfer::{FILES_VARIABLE, FilePacket, Scratch};
+use anyhow::{Context as _, Result};
+use crossbeam_channel::{Sender, unbounded};
+use rustix::io::{FdFlags, fcntl_setfd};
+use std::env;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{BufReader, Write as _};
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use work_queue::base::spawn;
+
+/// The agent's side of the worker's transfers.
+pub(super) struct Files {
+    scratch: Scratch,
+    to_worker: Sender<FilePacket>,
+    from_worker: File,
+}
+
+/// Under `--transfer`, creates the scratch directory and the pipes, and names them in the environment of `command`, which
+/// starts the worker. Also returns the worker's ends of the pipes, which must stay open until `command` has started.
+pub(super) fn attach(
+    assignment: &Assignment,
+    command: &mut Command,
+) -> Result<Option<(Files, [OwnedFd; 2])>> {
+    if !assignment.transfers {
+        return Ok(None);
+    }
+
+    let parent = scratch_parent(assignment);
+    let scratch = Scratch::create(&parent, &predecessor::machine()).with_context(|| {
+        let parent = parent.display();
+        format!("cannot create a scratch directory in {parent} (--workdir names another place)")
+    })?;
+
+    let (worker_reader, writer) = rustix::pipe::pipe()?;
+    let (reader, worker_writer) = rustix::pipe::pipe()?;
+    fcntl_setfd(&writer, FdFlags::CLOEXEC)?;
+    fcntl_setfd(&reader, FdFlags::CLOEXEC)?;
+
+    let descriptors = [&worker_reader, &worker_writer].map(OwnedFd::as_raw_fd);
+    let mut value = OsString::from(format!("{},{},", descriptors[0], descriptors[1]));
+    value.push(scratch.path());
+    command.env(FILES_VARIABLE, value);
+
+    let files = Files {
+        scratch,
+        to_worker: write_in_background(writer.into())?,
+        from_worker: reader.into(),
+    };
+    Ok(Some((files, [worker_reader, worker_writer])))
+}
+
+impl Files {
+    /// Starts sending the worker's packets to the launcher. Returns the scratch directory, and the sender of packets to
+    /// the worker. Dropping that sender ends the worker's transfers.
+    pub fn relay(self, upstream: &Arc<Upstream>) -> Result<(Scratch, Sender<FilePacket>)> {
+        let upstream = Arc::clone(upstream);
+        let mut pipe = BufReader::new(self.from_worker);
+        spawn("files out", move || {
+            while let Ok(packet) = FilePacket::read(&mut pipe) {
+                let _ = upstream.send(Some(&Frame::Files(packet)));
+            }
+        })?;
+
+        Ok((self.scratch, self.to_worker))
+    }
+}
+
+/// Returns the directory of `--workdir`, which this process has entered, or else the host's cache directory.
+fn scratch_parent(assignment: &Assignment) -> PathBuf {
+    if assignment.creates_directory {
+        return PathBuf::from(".");
+    }
+
+    let variable = |name: &str| {
+        let passed = assignment.environment.iter().find(|(key, _)| key == name);
+        let value = passed.map(|(_, value)| value.clone());
+        value
+            .or_else(|| env::var_os(name))
+            .filter(|value| !value.is_empty())
+    };
+    let cache = match variable("XDG_CACHE_HOME") {
+        Some(cache) => PathBuf::from(cache),
+        None => Path::new(&env::var_os("HOME").unwrap_or_default()).join(".cache"),
+    };
+    cache.join("work-queue")
+}
+
+/// Writes to `pipe` on a thread of its own, so that a frozen worker cannot block this process.
+fn write_in_background(mut pipe: File) -> Result<Sender<FilePacket>> {
+    let (sender, packets) = unbounded::<FilePacket>();
+    spawn("files in", move || {
+        let _ = packets
+            .iter()
+            .try_for_each(|packet| pipe.write_all(&packet.to_bytes()));
+    })?;
+    Ok(sender)
+}

@@ -1,0 +1,201 @@
+//! The end of `--transfer` on a host.
+//!
+//! The agent owns the `scratch` directory, and relays the packets. In the worker, each attempt fetches its files into
+//! a `workspace` there, which also gets the `base` files. Comparing its `contents` shows what the command has done.
+
+mod base;
+mod contents;
+mod scratch;
+mod workspace;
+
+pub use scratch::Scratch;
+pub use workspace::{Returned, Workspace};
+
+use super::error::TransferError;
+use super::link::{Channel, FilePacket, MAX_BLOCK, MustStop, Stream};
+use super::messages::{ListedInput, Reply, Request};
+use super::settings::TransferSettings;
+use super::tree::{Source, receive_files};
+use crate::output_file::Skip;
+use base::Base;
+use crossbeam_channel::Receiver;
+use scratch::Subdirectory;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{self, BufReader, Write as _};
+use std::os::fd::RawFd;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, TryLockError};
+use std::time::Duration;
+use std::{env, thread};
+use work_queue::base::{Fault, Kind, spawn};
+
+/// The environment variable in which the agent gives its worker two descriptors and the scratch directory, separated
+/// by commas. The worker reads packets from the first descriptor, and writes packets to the second.
+pub const FILES_VARIABLE: &str = "WORK_QUEUE_FILES";
+
+/// How often a slot checks whether the base files have arrived, while another slot fetches them.
+const BASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Fetches the files of a worker's inputs.
+pub struct Client {
+    settings: TransferSettings,
+    channel: Arc<Channel>,
+    scratch: PathBuf,
+    /// The base files, once an attempt has needed them.
+    base: Mutex<Option<Arc<Base>>>,
+}
+
+pub enum Fetched<'a> {
+    Skip(Skip),
+    Run(Box<Workspace<'a>>),
+}
+
+impl Client {
+    /// Connects to the agent that has started this worker.
+    pub fn open(settings: TransferSettings) -> Result<Self, Fault> {
+        let (reader, writer, scratch) = inherited().map_err(|error| {
+            let text = format!("cannot exchange files with `worker run`: {error}");
+            Fault::new(Kind::Lost, text)
+        })?;
+
+        let (channel, packets) = Channel::new(Arc::default());
+        let receiving = Arc::clone(&channel);
+        spawn("files in", move || read_packets(reader, &receiving))?;
+        spawn("files out", move || drop(write_packets(writer, &packets)))?;
+
+        Ok(Self {
+            settings,
+            channel,
+            scratch,
+            base: Mutex::default(),
+        })
+    }
+
+    /// Returns the command's program, if that travels.
+    pub fn program(&self) -> Option<&Path> {
+        self.settings.program.as_deref()
+    }
+
+    /// Whether the scratch directory still takes a small file.
+    pub fn has_room(&self) -> bool {
+        Subdirectory::create(&self.scratch).is_ok_and(|directory| directory.probe().is_ok())
+    }
+
+    /// Asks whether the command would run for `input`, which it does not if the output is up to date.
+    pub fn must_run(&self, input: ListedInput<'_>, must_stop: MustStop<'_>) -> bool {
+        let stream = self.ask(&Request::Check(input.position), input.body, must_stop);
+        let answer = stream.and_then(|mut stream| stream.receive());
+        answer.unwrap_or(true)
+    }
+
+    /// Fetches all that the command needs for `input`, whose output has the name `output` on the user's machine.
+    pub fn fetch<'a>(
+        &'a self,
+        input: ListedInput<'_>,
+        output: Option<&Path>,
+        must_stop: MustStop<'a>,
+    ) -> Result<Fetched<'a>, TransferError> {
+        let mut stream = self.ask(&Request::Run(input.position), input.body, must_stop)?;
+        match stream.receive()? {
+            Reply::Run => {}
+            Reply::Skip(skip) => return Ok(Fetched::Skip(skip)),
+            Reply::Impossible(reason) => return Err(TransferError::Impossible(reason)),
+            Reply::Failed(reason) => return Err(TransferError::Failed(reason)),
+        }
+
+        let directory = Subdirectory::create(&self.scratch)?;
+        receive_files(&mut stream, &directory.work(), Source::User)?;
+        let base = self.base(must_stop)?;
+
+        let workspace = Workspace::new(&self.settings, stream, directory, base, output)?;
+        Ok(Fetched::Run(Box::new(workspace)))
+    }
+
+    fn ask<'a>(
+        &self,
+        request: &Request,
+        body: &[u8],
+        must_stop: MustStop<'a>,
+    ) -> Result<Stream<'a>, TransferError> {
+        let mut stream = Stream::new(self.channel.open()?, must_stop);
+        stream.send(request)?;
+
+        for block in body.chunks(MAX_BLOCK) {
+            stream.send_block(block)?;
+        }
+        stream.send_block(&[])?;
+
+        stream.flush()?;
+        Ok(stream)
+    }
+
+    /// Returns the base files. Fetches them if no attempt has done so, or if a command has changed them.
+    fn base(&self, must_stop: MustStop<'_>) -> Result<Option<Arc<Base>>, TransferError> {
+        if self.settings.base().next().is_none() {
+            return Ok(None);
+        }
+
+        // Another slot may hold the lock for its whole fetch, so poll for the lock in order to notice a stop meanwhile.
+        let mut current = loop {
+            match self.base.try_lock() {
+                Ok(current) => break current,
+                Err(TryLockError::Poisoned(error)) => break error.into_inner(),
+                Err(TryLockError::WouldBlock) if must_stop() => {
+                    return Err(TransferError::Interrupted);
+                }
+                Err(TryLockError::WouldBlock) => thread::sleep(BASE_POLL_INTERVAL),
+            }
+        };
+
+        current.take_if(|base| base.changed_file().is_some());
+        if current.is_none() {
+            let mut stream = self.ask(&Request::Base, &[], must_stop)?;
+            let base = Base::receive(&mut stream, &self.scratch).map_err(|error| match error {
+                TransferError::Failed(reason) | TransferError::Disk(reason) => {
+                    TransferError::NoBase(reason)
+                }
+                other => other,
+            })?;
+            *current = Some(Arc::new(base));
+        }
+        Ok(current.clone())
+    }
+}
+
+/// Opens what [`FILES_VARIABLE`] names.
+fn inherited() -> io::Result<(File, File, PathBuf)> {
+    let value = env::var_os(FILES_VARIABLE).unwrap_or_default();
+    let mut parts = value.as_bytes().splitn(3, |byte| *byte == b',');
+
+    let reader = reopen(parts.next(), File::options().read(true))?;
+    let writer = reopen(parts.next(), File::options().write(true))?;
+    let scratch = parts.next().ok_or(io::ErrorKind::InvalidInput)?;
+    Ok((reader, writer, OsStr::from_bytes(scratch).into()))
+}
+
+/// Opens the inherited pipe with this descriptor `number` anew, and closes the descriptor, so that no command inherits
+/// the pipe.
+fn reopen(number: Option<&[u8]>, options: &std::fs::OpenOptions) -> io::Result<File> {
+    let number = String::from_utf8_lossy(number.unwrap_or_default());
+    let descriptor: RawFd = number.parse().map_err(io::Error::other)?;
+
+    let pipe = options.open(format!("/dev/fd/{descriptor}"))?;
+    nix::unistd::close(descriptor)?;
+    Ok(pipe)
+}
+
+fn read_packets(pipe: File, channel: &Arc<Channel>) {
+    let mut pipe = BufReader::new(pipe);
+    while let Ok(packet) = FilePacket::read(&mut pipe) {
+        channel.receive(packet);
+    }
+    channel.close();
+}
+
+fn write_packets(mut pipe: File, packets: &Receiver<FilePacket>) -> io::Result<()> {
+    packets
+        .iter()
+        .try_for_each(|packet| pipe.write_all(&packet.to_bytes()))
+}

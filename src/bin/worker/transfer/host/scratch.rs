@@ -1,0 +1,184 @@
+//! The private directory that holds all files of one session on a host.
+//!
+//! The directory is `PARENT/wq-scratch-MACHINE-ID`. Its session holds a lock on a file beside it, with `.lock` added,
+//! so a later session can tell what a killed session has left. The machine's name keeps hosts with a common home from
+//! judging each other's locks, which they may not see.
+
+use crate::output_file::remove_tree;
+use crate::transfer::error::TransferError;
+use rustix::fs::{FlockOperation, flock};
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::path::{self, Path, PathBuf};
+use uuid::Uuid;
+
+const LOCK_SUFFIX: &str = ".lock";
+
+/// How often a directory is emptied, if commands that are being killed still write to it.
+const MAX_REMOVALS: usize = 5;
+
+/// How many bytes a disk must take, if it is not to count as full.
+const PROBE_SIZE: usize = 64 * 1024;
+
+pub struct Scratch {
+    path: PathBuf,
+    _lock: File,
+}
+
+impl Scratch {
+    /// Creates a scratch directory in `parent`, after removing those that dead sessions of this `machine` have left.
+    pub fn create(parent: &Path, machine: &str) -> io::Result<Self> {
+        let parent = path::absolute(parent)?;
+        private_directory().recursive(true).create(&parent)?;
+
+        let prefix = format!("wq-scratch-{}-", machine.replace('/', "_"));
+        remove_abandoned(&parent, &prefix);
+
+        loop {
+            let path = parent.join(format!("{prefix}{}", Uuid::now_v7().simple()));
+            let mut options = File::options();
+            options.write(true).create_new(true).mode(0o600);
+            let lock = options.open(lock_of(&path))?;
+            let _ = flock(&lock, FlockOperation::LockExclusive);
+
+            // Another session may have taken the new file for an abandoned lock, before it was locked.
+            if lock_of(&path).exists() {
+                let scratch = Self { path, _lock: lock };
+                private_directory().create(&scratch.path)?;
+                return Ok(scratch);
+            }
+        }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub fn remove(&self) {
+        remove(&self.path);
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        self.remove();
+    }
+}
+
+/// A directory within the scratch directory, for one attempt or for the base files. Dropping it removes it.
+pub(super) struct Subdirectory(PathBuf);
+
+impl Subdirectory {
+    pub fn create(scratch: &Path) -> Result<Self, TransferError> {
+        let directory = Self(scratch.join(Uuid::now_v7().simple().to_string()));
+
+        // The scratch directory is not created again if the agent has removed it.
+        let created = fs::create_dir(&directory.0).and_then(|()| fs::create_dir(directory.work()));
+        created.map_err(|error| match TransferError::cannot_write(scratch, &error) {
+            TransferError::Failed(reason) => TransferError::Disk(reason),
+            other => other,
+        })?;
+        Ok(directory)
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Fails if the disk takes no small file any more.
+    pub fn probe(&self) -> io::Result<()> {
+        fs::write(self.0.join("probe"), vec![1; PROBE_SIZE])
+    }
+
+    /// Returns the directory that stands for the user's working directory.
+    pub fn work(&self) -> PathBuf {
+        self.0.join("work")
+    }
+}
+
+impl Drop for Subdirectory {
+    fn drop(&mut self) {
+        remove_tree(&self.0);
+    }
+}
+
+fn private_directory() -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(0o700);
+    builder
+}
+
+fn lock_of(directory: &Path) -> PathBuf {
+    let mut path = directory.as_os_str().to_owned();
+    path.push(LOCK_SUFFIX);
+    path.into()
+}
+
+/// Removes the scratch directories in `parent` that dead sessions have left. Each is found by its lock file.
+fn remove_abandoned(parent: &Path, prefix: &str) {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+        let name = entry.file_name();
+        let Some(name) = name
+            .to_str()
+            .and_then(|name| name.strip_suffix(LOCK_SUFFIX))
+        else {
+            continue;
+        };
+
+        let has_our_name = name
+            .strip_prefix(prefix)
+            .is_some_and(|id| Uuid::try_parse(id).is_ok());
+        let is_our_file = entry
+            .metadata()
+            .is_ok_and(|file| file.is_file() && file.uid() == rustix::process::geteuid().as_raw());
+        if !has_our_name || !is_our_file {
+            continue;
+        }
+
+        let Ok(lock) = File::options().write(true).open(entry.path()) else {
+            continue;
+        };
+        // A live session holds its lock, so getting the lock proves that the session is dead.
+        if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok() {
+            remove(&parent.join(name));
+        }
+    }
+}
+
+/// Removes a scratch `directory`. Its lock stays if anything is left, so that the next session tries again.
+fn remove(directory: &Path) {
+    for _ in 0..MAX_REMOVALS {
+        remove_tree(directory);
+        if directory.symlink_metadata().is_err() {
+            let _ = fs::remove_file(lock_of(directory));
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_session_removes_only_what_dead_sessions_of_its_machine_have_left() {
+        let parent = tempfile::tempdir().unwrap();
+        let leave = |machine: &str| {
+            let name = format!("wq-scratch-{machine}-{}", Uuid::now_v7().simple());
+            let directory = parent.path().join(name);
+            fs::create_dir_all(directory.join("work")).unwrap();
+            fs::write(lock_of(&directory), "").unwrap();
+            directory
+        };
+        let live = Scratch::create(parent.path(), "a").unwrap();
+        let dead = leave("a");
+        let foreign = leave("a-b");
+
+        drop(Scratch::create(parent.path(), "a").unwrap());
+
+        assert!(live.path().exists() && foreign.exists() && !dead.exists());
+        assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 4);
+        assert_eq!(live.path().metadata().unwrap().mode() & 0o777, 0o700);
+    }
+}

@@ -1,0 +1,293 @@
+//! The directory in which one attempt's command runs on a host, and the return of what the command has made.
+
+use super::base::Base;
+use super::contents::Contents;
+use super::scratch::Subdirectory;
+use crate::output_file::{AttemptEnd, ExtraFiles, enumerated, remove_tree, shown};
+use crate::transfer::error::TransferError;
+use crate::transfer::link::{MustStop, Stream};
+use crate::transfer::messages::CommandReport;
+use crate::transfer::names::{below_directory, is_extra_of};
+use crate::transfer::settings::TransferSettings;
+use crate::transfer::tree::{Destination, send_files};
+use memchr::memmem;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// How programs say that a disk is full. Many remove their partial output, so the disk itself no longer shows it.
+const FULL_DISK_SIGNS: [&str; 2] = ["No space left on device", "Disk quota exceeded"];
+
+pub struct Workspace<'a> {
+    settings: &'a TransferSettings,
+    stream: Stream<'a>,
+    directory: Subdirectory,
+    base: Option<Arc<Base>>,
+    /// Where the command writes its output, relative to `directory`.
+    output: Option<PathBuf>,
+    /// What `directory` held when the command started, and the time of its file system at that moment.
+    before: Contents,
+    started: (i64, i64),
+}
+
+/// What has become of a successful command's files.
+pub struct Returned {
+    /// The answer of the user's machine. `None` without `--output`.
+    pub end: Option<AttemptEnd>,
+    /// The warning about files that have stayed behind, if one is due.
+    pub warning: Option<String>,
+}
+
+impl<'a> Workspace<'a> {
+    /// Completes a `directory` that has the input's files. `output` is the output's name on the user's machine.
+    pub(super) fn new(
+        settings: &'a TransferSettings,
+        stream: Stream<'a>,
+        directory: Subdirectory,
+        base: Option<Arc<Base>>,
+        output: Option<&Path>,
+    ) -> Result<Self, TransferError> {
+        if let Some(base) = &base {
+            base.place_in(&directory.work())?;
+        }
+
+        let output = output.map(|name| make_room(&directory, name)).transpose()?;
+        let created = directory.path().metadata();
+        let created =
+            created.map_err(|error| TransferError::cannot_read(directory.path(), &error))?;
+
+        Ok(Self {
+            settings,
+            stream,
+            before: Contents::of(directory.path()),
+            started: (created.mtime(), created.mtime_nsec()),
+            directory,
+            base,
+            output,
+        })
+    }
+
+    /// Returns the directory in which the command runs.
+    pub fn work(&self) -> PathBuf {
+        self.directory.work()
+    }
+
+    /// Returns the path that replaces `{out}`.
+    pub fn staged(&self) -> Option<PathBuf> {
+        Some(self.directory.path().join(self.output.as_ref()?))
+    }
+
+    /// Returns the command's error `text` without the scratch directory, whose name differs for each attempt.
+    pub fn with_final_names(&self, text: &[u8]) -> Vec<u8> {
+        let work = self.work().join("");
+        let text = without(text, work.as_os_str().as_encoded_bytes());
+
+        let directory = self.directory.path().join("");
+        without(&text, directory.as_os_str().as_encoded_bytes())
+    }
+
+    /// Ends an attempt whose command has failed with this `stderr`. Fails if the disk is full.
+    pub fn fail(mut self, stderr: &[u8]) -> Result<(), TransferError> {
+        let has_sign = |sign: &&str| memmem::find(stderr, sign.as_bytes()).is_some();
+        if let Some(sign) = FULL_DISK_SIGNS.into_iter().find(has_sign) {
+            return Err(TransferError::Disk(format!(
+                "the command has failed with: {sign}"
+            )));
+        }
+        if let Err(error) = self.directory.probe() {
+            let output = self.output.as_deref().map_or(Path::new("."), for_user);
+            if let full @ TransferError::Disk(_) = TransferError::cannot_write(output, &error) {
+                return Err(full);
+            }
+        }
+
+        // The user's machine only looks for a hint in the report, so nothing depends on its arrival.
+        let stderr = stderr.to_vec();
+        let sent = self.stream.send(&CommandReport::Failed { stderr });
+        let _ = sent.and_then(|()| self.stream.flush());
+        Ok(())
+    }
+
+    /// Ends an attempt whose command has succeeded, and returns its output to the user's machine.
+    pub fn succeed(mut self, must_stop: MustStop<'a>) -> Result<Returned, TransferError> {
+        self.stream.must_stop = must_stop;
+        if let Some(name) = self.base.as_deref().and_then(Base::changed_file) {
+            return Err(TransferError::Failed(format!(
+                "a command on this host has changed the base file `{}`, which all inputs share",
+                shown(name)
+            )));
+        }
+
+        let after = Contents::of(self.directory.path());
+        match self.output.take() {
+            Some(output) => self.return_output(&output, &after),
+            None => self.check_unchanged(&after),
+        }
+    }
+
+    /// Fails if the command's work would vanish with its directory.
+    fn check_unchanged(&self, after: &Contents) -> Result<Returned, TransferError> {
+        let mut touched = after.created_since(&self.before);
+        touched.extend(after.changed_since(&self.before));
+
+        if touched.is_empty() || self.settings.extra_files == Some(ExtraFiles::Delete) {
+            return Ok(Returned {
+                end: None,
+                warning: None,
+            });
+        }
+        Err(TransferError::Impossible(format!(
+            "the command has created, changed or removed {} on the host, and nothing comes back without --output; \
+             name the result with --output, or discard such changes with `--extra-files delete`",
+            listed(&touched)
+        )))
+    }
+
+    /// Sends `output` and the extra files that are kept to the user's machine. Other new files stay behind, with a
+    /// warning.
+    fn return_output(
+        &mut self,
+        output: &Path,
+        after: &Contents,
+    ) -> Result<Returned, TransferError> {
+        let mut written = after.created_since(&self.before);
+        written.retain(|path| path != output);
+        let Some(result) = after.0.get(output) else {
+            return Err(TransferError::Failed(describe_missing(output, &written)));
+        };
+
+        // An empty output only marks that the command has run, so the edits are the real work.
+        let mut edited = after.changed_since(&self.before);
+        edited.retain(|path| after.0.contains_key(path));
+        let discards_changes = self.settings.extra_files == Some(ExtraFiles::Delete);
+        if result.is_file() && result.len() == 0 && !edited.is_empty() && !discards_changes {
+            return Err(TransferError::Impossible(format!(
+                "the command has changed {} on the host, and only its empty output would come back; make the command \
+                 write its result to {{out}}, or discard such changes with `--extra-files delete`",
+                listed(&edited)
+            )));
+        }
+        written.extend(edited);
+
+        let keeps_extras = self.settings.extra_files == Some(ExtraFiles::Keep);
+        let (mut returned, left_behind): (Vec<_>, Vec<_>) = written.into_iter().partition(|path| {
+            let has_stem = path
+                .file_name()
+                .is_some_and(|name| is_extra_of(name, output));
+            keeps_extras && has_stem && path.parent() == output.parent()
+        });
+
+        // If `keep` would keep nothing, the user expects files that cannot come back, such as the segments of a playlist.
+        let is_beside_output = |path: &PathBuf| path.parent() == output.parent();
+        if keeps_extras && returned.is_empty() && left_behind.iter().any(is_beside_output) {
+            return Err(TransferError::Impossible(format!(
+                "the command has written {}, but `--extra-files keep` brings back only names that begin with the output's \
+         stem; rename the files, or make the output a directory",
+                listed(&left_behind)
+            )));
+        }
+        returned.push(output.to_owned());
+
+        let is_silent = left_behind.is_empty() || discards_changes;
+        Ok(Returned {
+            end: Some(self.send(output, &returned)?),
+            warning: if is_silent {
+                None
+            } else {
+                Some(describe_left(&left_behind))
+            },
+        })
+    }
+
+    /// Sends the `files` that stand beside `output`, and waits until the user's machine has committed or refused them.
+    fn send(&mut self, output: &Path, files: &[PathBuf]) -> Result<AttemptEnd, TransferError> {
+        let directory = self
+            .directory
+            .path()
+            .join(output.parent().unwrap_or(output));
+        let names = files.iter().filter_map(|path| path.file_name());
+        let names: Vec<_> = names.map(PathBuf::from).collect();
+        let destination = Destination::User {
+            started: self.started,
+        };
+
+        self.stream.send(&CommandReport::Succeeded)?;
+        match send_files(&mut self.stream, &directory, &names, destination) {
+            // The user's machine says why before it closes the stream early.
+            Ok(()) | Err(TransferError::Closed) => self.stream.receive(),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Prepares the place for the output with this `name`, and returns that place's path within `directory`.
+///
+/// The output has its own name in the command's working directory, so the command need not use `{out}`. That is not
+/// possible if the name leads out of the working directory.
+fn make_room(directory: &Subdirectory, name: &Path) -> Result<PathBuf, TransferError> {
+    let place = match below_directory(name) {
+        Some(name) => Path::new("work").join(name),
+        None => Path::new("out").join(name.file_name().unwrap_or_default()),
+    };
+    let path = directory.path().join(&place);
+
+    let created = fs::create_dir_all(path.parent().unwrap_or(&path));
+    created.map_err(|error| TransferError::cannot_write(name, &error))?;
+
+    // An older output may have arrived inside another directory, and must not pass for the new one.
+    if fs::remove_file(&path).is_err() {
+        remove_tree(&path);
+    }
+    if path.symlink_metadata().is_ok() {
+        return Err(TransferError::Failed(format!(
+            "cannot remove the older `{}` on the host",
+            shown(name)
+        )));
+    }
+    Ok(place)
+}
+
+/// Returns a `path` within an attempt's directory as the user knows it.
+fn for_user(path: &Path) -> &Path {
+    let mut components = path.components();
+    components.next();
+    components.as_path()
+}
+
+fn listed(paths: &[PathBuf]) -> String {
+    let names: Vec<_> = paths.iter().map(|path| for_user(path).to_owned()).collect();
+    enumerated(&names)
+}
+
+fn describe_missing(output: &Path, created: &[PathBuf]) -> String {
+    let output = shown(for_user(output));
+    if created.is_empty() {
+        return format!("the command succeeded, but did not create `{output}`");
+    }
+    format!(
+        "the command succeeded, but created {} instead of `{output}`",
+        listed(created)
+    )
+}
+
+fn describe_left(paths: &[PathBuf]) -> String {
+    format!(
+        "the command has also written {}, and such files are deleted on the host; `--extra-files keep` brings back \
+         the files beside the output whose names begin with its stem (with --force for the outputs that exist), and \
+         `--extra-files delete` silences this warning",
+        listed(paths)
+    )
+}
+
+fn without(text: &[u8], part: &[u8]) -> Vec<u8> {
+    let mut result = Vec::new();
+    let mut rest = text;
+    while let Some(start) = memmem::find(rest, part) {
+        result.extend_from_slice(&rest[..start]);
+        rest = &rest[start + part.len()..];
+    }
+
+    result.extend_from_slice(rest);
+    result
+}

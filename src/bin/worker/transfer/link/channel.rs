@@ -1,0 +1,211 @@
+//! One end of the streams between the user's machine and a host.
+
+use super::packet::{FilePacket, MAX_DATA, length};
+use super::window::{self, Window};
+use crate::transfer::error::TransferError;
+use crate::transfer::traffic::Traffic;
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use work_queue::base::lock;
+
+/// The maximum number of open streams. Each slot of a host needs one.
+const MAX_STREAMS: usize = 10_000;
+
+/// The most data that can be waiting here, if the other end keeps to its window.
+const MAX_UNREAD: usize = window::MAX_SIZE + MAX_DATA;
+
+/// How long a call may block before its caller gets a chance to give up.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub struct Channel {
+    state: Mutex<State>,
+    /// Signals that a stream may be able to send.
+    may_send: Condvar,
+    /// The packets for the other end. The window limits this queue.
+    outgoing: Sender<FilePacket>,
+    pub traffic: Arc<Traffic>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The queue of arriving data for each stream that is open at both ends.
+    inboxes: HashMap<u32, Sender<Vec<u8>>>,
+    /// The bytes in all of these queues.
+    unread: usize,
+    window: Window,
+    /// The streams that wait for room in the window. They take turns, so a large file cannot hold up a small one.
+    waiting: VecDeque<u32>,
+    last_id: u32,
+    is_closed: bool,
+}
+
+/// One end of one stream. Dropping it closes the stream.
+pub struct Port {
+    pub channel: Arc<Channel>,
+    id: u32,
+    inbox: Receiver<Vec<u8>>,
+}
+
+impl Channel {
+    /// Returns a new channel, and the packets that the caller must bring to the other end.
+    pub fn new(traffic: Arc<Traffic>) -> (Arc<Self>, Receiver<FilePacket>) {
+        let (outgoing, packets) = unbounded();
+        let channel = Self {
+            state: Mutex::default(),
+            may_send: Condvar::new(),
+            outgoing,
+            traffic,
+        };
+        (Arc::new(channel), packets)
+    }
+
+    /// Starts a stream. Only a host does this.
+    pub fn open(self: &Arc<Self>) -> Result<Port, TransferError> {
+        let mut state = lock(&self.state);
+        state.last_id = state.last_id.wrapping_add(1);
+        let id = state.last_id;
+
+        let port = self.add(&mut state, id).ok_or(TransferError::Closed)?;
+        self.emit(FilePacket::Open(id));
+        Ok(port)
+    }
+
+    /// Handles a `packet` from the other end, and returns the stream that the packet starts, if any. Never blocks.
+    pub fn receive(self: &Arc<Self>, packet: FilePacket) -> Option<Port> {
+        let mut state = lock(&self.state);
+        match packet {
+            FilePacket::Open(id) => {
+                let port = self.add(&mut state, id);
+                if port.is_none() {
+                    self.emit(FilePacket::Close(id));
+                }
+                return port;
+            }
+            FilePacket::Data(id, data) => self.deliver(&mut state, id, data),
+            FilePacket::Close(id) => {
+                state.inboxes.remove(&id);
+                self.may_send.notify_all();
+            }
+            FilePacket::Confirm(count) => {
+                state.window.on_confirmed(count as usize, Instant::now());
+                self.may_send.notify_all();
+            }
+        }
+        None
+    }
+
+    /// Ends all streams, because the ssh session has ended. Data that has arrived can still be read.
+    pub fn close(&self) {
+        let mut state = lock(&self.state);
+        state.is_closed = true;
+        state.inboxes.clear();
+        self.may_send.notify_all();
+    }
+
+    fn add(self: &Arc<Self>, state: &mut State, id: u32) -> Option<Port> {
+        let has_room = state.inboxes.len() < MAX_STREAMS;
+        if state.is_closed || !has_room || state.inboxes.contains_key(&id) {
+            return None;
+        }
+
+        let (sender, inbox) = unbounded();
+        state.inboxes.insert(id, sender);
+        Some(Port {
+            channel: Arc::clone(self),
+            id,
+            inbox,
+        })
+    }
+
+    fn deliver(&self, state: &mut State, id: u32, data: Vec<u8>) {
+        // An end that ignores its window must not fill the memory here.
+        if state.unread + data.len() > MAX_UNREAD {
+            state.inboxes.remove(&id);
+        }
+
+        match state.inboxes.get(&id) {
+            Some(inbox) => {
+                state.unread += data.len();
+                let _ = inbox.send(data);
+            }
+            None => self.emit(FilePacket::Confirm(length(&data))),
+        }
+    }
+
+    fn confirm(&self, data: &[u8]) {
+        let mut state = lock(&self.state);
+        state.unread = state.unread.saturating_sub(data.len());
+        self.emit(FilePacket::Confirm(length(data)));
+    }
+
+    fn emit(&self, packet: FilePacket) {
+        let _ = self.outgoing.send(packet);
+    }
+}
+
+impl Port {
+    /// Sends `data`, which must fit a packet, as soon as the window has room.
+    pub fn send(&self, data: Vec<u8>, must_stop: impl Fn() -> bool) -> Result<(), TransferError> {
+        let channel = &self.channel;
+        let mut state = lock(&channel.state);
+        // Streams send in the order in which they have asked, so that none starves.
+        state.waiting.push_back(self.id);
+
+        let turn = loop {
+            if !state.inboxes.contains_key(&self.id) {
+                break Err(TransferError::Closed);
+            }
+            if must_stop() {
+                break Err(TransferError::Interrupted);
+            }
+            if state.waiting.front() == Some(&self.id) && state.window.has_room(Instant::now()) {
+                break Ok(());
+            }
+
+            let waited = channel.may_send.wait_timeout(state, POLL_INTERVAL);
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+        };
+
+        // Leave the line even after an error, or the streams behind this one would wait forever.
+        state.waiting.retain(|id| *id != self.id);
+        channel.may_send.notify_all();
+        turn?;
+
+        state.window.on_sent(data.len(), Instant::now());
+        channel.emit(FilePacket::Data(self.id, data));
+        Ok(())
+    }
+
+    /// Waits for the data of the next packet.
+    pub fn receive(&self, must_stop: impl Fn() -> bool) -> Result<Vec<u8>, TransferError> {
+        while !must_stop() {
+            match self.inbox.recv_timeout(POLL_INTERVAL) {
+                Ok(data) => {
+                    self.channel.confirm(&data);
+                    return Ok(data);
+                }
+                Err(RecvTimeoutError::Disconnected) => return Err(TransferError::Closed),
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+        }
+        Err(TransferError::Interrupted)
+    }
+
+    pub fn is_open(&self) -> bool {
+        lock(&self.channel.state).inboxes.contains_key(&self.id)
+    }
+}
+
+impl Drop for Port {
+    fn drop(&mut self) {
+        lock(&self.channel.state).inboxes.remove(&self.id);
+
+        // Unread data would occupy the other end's window for ever.
+        for data in self.inbox.try_iter() {
+            self.channel.confirm(&data);
+        }
+        self.channel.emit(FilePacket::Close(self.id));
+    }
+}

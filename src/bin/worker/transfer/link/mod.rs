@@ -1,0 +1,13 @@
+//! Carries many streams of bytes between the user's machine and one host.
+//!
+//! A `channel` splits its streams into each `packet`, and its `window` limits the bytes in transit. A `stream` gives
+//! an attempt blocking calls for its messages.
+
+mod channel;
+mod packet;
+mod stream;
+mod window;
+
+pub(super) use channel::Channel;
+pub use packet::FilePacket;
+pub(super) use stream::{MAX_BLOCK, MustStop, Stream};

@@ -1,0 +1,59 @@
+//! The unit in which the streams of `--transfer` cross an ssh session: a tag, a stream's ID, a number, and any data.
+
+use std::io::{self, Read};
+
+/// The maximum number of bytes of data in one packet. This is the size of a packet of ssh.
+pub(super) const MAX_DATA: usize = 32 * 1024;
+
+const OPEN: u8 = 0;
+const DATA: u8 = 1;
+const CLOSE: u8 = 2;
+const CONFIRM: u8 = 3;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FilePacket {
+    /// The host starts the stream with this ID.
+    Open(u32),
+    Data(u32, Vec<u8>),
+    /// The packet's sender neither writes nor reads this stream any more.
+    Close(u32),
+    /// The packet's sender has taken this many more bytes of data, from any streams.
+    Confirm(u32),
+}
+
+impl FilePacket {
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let (tag, id, count, data) = match self {
+            Self::Open(id) => (OPEN, *id, 0, &[][..]),
+            Self::Data(id, data) => (DATA, *id, length(data), &data[..]),
+            Self::Close(id) => (CLOSE, *id, 0, &[][..]),
+            Self::Confirm(count) => (CONFIRM, 0, *count, &[][..]),
+        };
+        [&[tag][..], &id.to_be_bytes(), &count.to_be_bytes(), data].concat()
+    }
+
+    pub fn read(from: &mut impl Read) -> io::Result<Self> {
+        let mut header = [0; 9];
+        from.read_exact(&mut header)?;
+        let [tag, id @ .., _, _, _, _] = header;
+        let [_, _, _, _, _, count @ ..] = header;
+        let id = u32::from_be_bytes(id);
+        let count = u32::from_be_bytes(count);
+
+        match tag {
+            OPEN => Ok(Self::Open(id)),
+            DATA if (1..=MAX_DATA).contains(&(count as usize)) => {
+                let mut data = vec![0; count as usize];
+                from.read_exact(&mut data)?;
+                Ok(Self::Data(id, data))
+            }
+            CLOSE => Ok(Self::Close(id)),
+            CONFIRM => Ok(Self::Confirm(count)),
+            _ => Err(io::Error::new(io::ErrorKind::InvalidData, "invalid packet")),
+        }
+    }
+}
+
+pub(super) fn length(data: &[u8]) -> u32 {
+    u32::try_from(data.len()).unwrap_or(u32::MAX)
+}

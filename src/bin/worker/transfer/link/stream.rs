@@ -1,0 +1,108 @@
+//! Sends and receives the blocks of one exchange. A block is a length and that many bytes, which are either a message
+//! in JSON or a piece of content.
+
+use super::channel::Port;
+use super::packet::{MAX_DATA, length};
+use crate::transfer::error::TransferError;
+use crate::transfer::traffic::Traffic;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::mem;
+
+/// The maximum size of a block. A message with two paths of the greatest length fits.
+pub const MAX_BLOCK: usize = 64 * 1024;
+
+/// A function that says whether a blocking call must give up.
+pub type MustStop<'a> = &'a (dyn Fn() -> bool + Sync);
+
+pub struct Stream<'a> {
+    port: Port,
+    pub must_stop: MustStop<'a>,
+    /// The start of the next packet to send. Small blocks share a packet.
+    unsent: Vec<u8>,
+    /// The last packet that has arrived, and how much of it has been read.
+    arrived: Vec<u8>,
+    consumed: usize,
+}
+
+impl<'a> Stream<'a> {
+    pub fn new(port: Port, must_stop: MustStop<'a>) -> Self {
+        Self {
+            port,
+            must_stop,
+            unsent: Vec::new(),
+            arrived: Vec::new(),
+            consumed: 0,
+        }
+    }
+
+    pub fn traffic(&self) -> &Traffic {
+        &self.port.channel.traffic
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.port.is_open()
+    }
+
+    /// Queues `message`. It leaves with the next full packet, or at [`Self::flush`].
+    pub fn send(&mut self, message: &impl Serialize) -> Result<(), TransferError> {
+        let json = serde_json::to_vec(message).map_err(|_| TransferError::invalid())?;
+        self.send_block(&json)
+    }
+
+    pub fn send_block(&mut self, block: &[u8]) -> Result<(), TransferError> {
+        self.write(&length(block).to_be_bytes())?;
+        self.write(block)
+    }
+
+    pub fn flush(&mut self) -> Result<(), TransferError> {
+        if self.unsent.is_empty() {
+            return Ok(());
+        }
+        self.port.send(mem::take(&mut self.unsent), self.must_stop)
+    }
+
+    pub fn receive<T: DeserializeOwned>(&mut self) -> Result<T, TransferError> {
+        serde_json::from_slice(&self.receive_block()?).map_err(|_| TransferError::invalid())
+    }
+
+    pub fn receive_block(&mut self) -> Result<Vec<u8>, TransferError> {
+        let size = self.read(size_of::<u32>())?;
+        let size = u32::from_be_bytes(size.try_into().unwrap_or_default()) as usize;
+
+        if size > MAX_BLOCK {
+            return Err(TransferError::invalid());
+        }
+        self.read(size)
+    }
+
+    fn write(&mut self, mut bytes: &[u8]) -> Result<(), TransferError> {
+        while !bytes.is_empty() {
+            let room = MAX_DATA - self.unsent.len();
+            let (fitting, rest) = bytes.split_at(bytes.len().min(room));
+            self.unsent.extend_from_slice(fitting);
+            bytes = rest;
+
+            if self.unsent.len() == MAX_DATA {
+                self.flush()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, count: usize) -> Result<Vec<u8>, TransferError> {
+        let mut bytes = Vec::with_capacity(count);
+        while bytes.len() < count {
+            if self.consumed == self.arrived.len() {
+                self.arrived = self.port.receive(self.must_stop)?;
+                self.consumed = 0;
+            }
+
+            let available = &self.arrived[self.consumed..];
+            let wanted = available.len().min(count - bytes.len());
+            bytes.extend_from_slice(&available[..wanted]);
+            self.consumed += wanted;
+        }
+        Ok(bytes)
+    }
+}

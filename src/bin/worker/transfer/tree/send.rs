@@ -1,0 +1,192 @@
+//! Reads files and directories, and sends them.
+
+use super::{Entry, Header, PERMISSIONS};
+use crate::output_file::{is_attempts_name, shown};
+use crate::transfer::error::TransferError;
+use crate::transfer::link::{MAX_BLOCK, Stream};
+use crate::transfer::names::stays_inside;
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind, Read as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+
+/// The setuid and setgid bits of a mode.
+const SET_ID: u32 = 0o6000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Destination {
+    /// A link travels as its content, unless it stays inside a directory that travels.
+    Host,
+    /// Everything travels as it is, and the user's machine judges it. The times since `started` do not travel, because
+    /// the two clocks may differ.
+    User { started: (i64, i64) },
+}
+
+/// Sends the files and directories with these `names` in `directory`. If one cannot be read, tells the receiver why.
+pub fn send_files(
+    stream: &mut Stream<'_>,
+    directory: &Path,
+    names: &[PathBuf],
+    destination: Destination,
+) -> Result<(), TransferError> {
+    let mut sender = TreeSender {
+        stream,
+        directory,
+        destination,
+        ancestors: Vec::new(),
+        buffer: vec![0; MAX_BLOCK],
+    };
+    let sent = names
+        .iter()
+        .try_for_each(|name| sender.send_entry(name, name.as_os_str(), None));
+
+    match &sent {
+        Ok(()) => stream.send(&Entry::End)?,
+        Err(TransferError::Failed(reason)) => stream.send(&Entry::Failed(reason.clone()))?,
+        Err(_) => return sent,
+    }
+    stream.flush().and(sent)
+}
+
+struct TreeSender<'a, 'b> {
+    stream: &'a mut Stream<'b>,
+    directory: &'a Path,
+    destination: Destination,
+    /// The device and inode of each directory that is being sent, from the outermost.
+    ancestors: Vec<(u64, u64)>,
+    buffer: Vec<u8>,
+}
+
+impl TreeSender<'_, '_> {
+    /// Sends whatever is at the relative `path`, under this `name`. `depth` counts the directories between the
+    /// entry and the innermost directory that was named or reached through a link. It is `None` for a named entry.
+    fn send_entry(
+        &mut self,
+        path: &Path,
+        name: &OsStr,
+        depth: Option<usize>,
+    ) -> Result<(), TransferError> {
+        let source = self.directory.join(path);
+        if let Some(target) = self.link_to_keep(&source, depth) {
+            let name = name.to_owned();
+            return self.stream.send(&Entry::Link { name, target });
+        }
+
+        // A directory of the user's may have sockets and dead links, which nobody can read there either.
+        let may_be_left_out = self.destination == Destination::Host && depth.is_some();
+        match source.metadata() {
+            Ok(file) if file.is_file() => self.send_file(path, self.header(name, &file)),
+            Ok(directory) if directory.is_dir() => {
+                let inner_depth = match depth {
+                    Some(depth) if !source.is_symlink() => depth + 1,
+                    _ => 0,
+                };
+                self.send_directory(path, name, &directory, inner_depth)
+            }
+            Ok(_) if may_be_left_out => Ok(()),
+            Ok(_) => Err(TransferError::Failed(format!(
+                "`{}` cannot travel, because it is neither a file nor a directory",
+                shown(path)
+            ))),
+            Err(error) if error.kind() == ErrorKind::NotFound && may_be_left_out => Ok(()),
+            Err(error) => Err(TransferError::cannot_read(path, &error)),
+        }
+    }
+
+    /// Returns the target of the link at `source`, if that is a link which travels as a link.
+    fn link_to_keep(&self, source: &Path, depth: Option<usize>) -> Option<OsString> {
+        let target = source.read_link().ok()?;
+        let is_inside = depth.is_some_and(|depth| stays_inside(&target, depth));
+        if is_inside || self.destination != Destination::Host {
+            return Some(target.into());
+        }
+        None
+    }
+
+    fn send_file(&mut self, path: &Path, header: Header) -> Result<(), TransferError> {
+        let cannot_read = |error| TransferError::cannot_read(path, &error);
+        let mut file = File::open(self.directory.join(path)).map_err(cannot_read)?;
+        self.stream.send(&Entry::File(header))?;
+
+        let result = loop {
+            match file.read(&mut self.buffer) {
+                Ok(0) => break Ok(()),
+                Ok(count) => {
+                    self.stream.send_block(&self.buffer[..count])?;
+                    let sent = &self.stream.traffic().sent;
+                    sent.fetch_add(count as u64, Ordering::Relaxed);
+                }
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => break Err(cannot_read(error)),
+            }
+        };
+
+        self.stream.send_block(&[])?;
+        result
+    }
+
+    fn send_directory(
+        &mut self,
+        path: &Path,
+        name: &OsStr,
+        directory: &Metadata,
+        inner_depth: usize,
+    ) -> Result<(), TransferError> {
+        let identity = (directory.dev(), directory.ino());
+        if self.ancestors.contains(&identity) {
+            return Err(TransferError::Failed(format!(
+                "`{}` cannot travel, because a link leads back to it",
+                shown(path)
+            )));
+        }
+
+        let names = list(&self.directory.join(path));
+        let names = names.map_err(|error| TransferError::cannot_read(path, &error))?;
+        let header = self.header(name, directory);
+        self.stream.send(&Entry::Directory(header))?;
+
+        self.ancestors.push(identity);
+        for name in names {
+            self.send_entry(&path.join(&name), &name, Some(inner_depth))?;
+        }
+        self.ancestors.pop();
+
+        self.stream.send(&Entry::End)
+    }
+
+    fn header(&self, name: &OsStr, file: &Metadata) -> Header {
+        let modified = (file.mtime(), file.mtime_nsec());
+        let mut header = Header {
+            name: name.to_owned(),
+            mode: file.mode() & PERMISSIONS,
+            modified: Some(modified),
+        };
+
+        if let Destination::User { started } = self.destination {
+            if modified >= started {
+                header.modified = None;
+            }
+            // A directory inherits setgid from its parent, so there the bit says nothing about the command.
+            if file.is_file() {
+                header.mode |= file.mode() & SET_ID;
+            }
+        }
+        header
+    }
+}
+
+/// Returns the names in `directory`, without the hidden directories in which outputs are being written.
+fn list(directory: &Path) -> io::Result<Vec<OsString>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let name = entry?.file_name();
+        if !is_attempts_name(name.as_encoded_bytes()) {
+            names.push(name);
+        }
+    }
+
+    names.sort();
+    Ok(names)
+}

@@ -1,0 +1,220 @@
+//! Answers one request of a host.
+
+use super::{Listing, Server, hint};
+use crate::output_file::{
+    Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Start, Target, Warning,
+};
+use crate::transfer::error::TransferError;
+use crate::transfer::link::Stream;
+use crate::transfer::messages::{CommandReport, ListedInput, Reply, Request};
+use crate::transfer::names;
+use crate::transfer::tree::{Destination, Source, receive_files, send_files};
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+/// The maximum size of an input. No broker takes a larger task.
+const MAX_BODY: usize = 512 * 1024 * 1024;
+
+/// How often a complete output checks whether its host has got its lease back.
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+const NOT_LISTED: &str = "--transfer sends files only for the inputs that the job has recorded from its list, and \
+    this task is not among them";
+
+const WITHOUT_CLAIM: &str = "its output belongs to another input";
+
+pub(super) struct Exchange<'a> {
+    pub server: &'a Server,
+    pub stream: Stream<'a>,
+    pub has_lease: &'a dyn Fn() -> bool,
+}
+
+impl Exchange<'_> {
+    pub fn serve(mut self) {
+        // The host has been told of any error that it can still hear of, and reports that error with its input.
+        let _ = self.answer().and_then(|()| self.stream.flush());
+    }
+
+    fn answer(&mut self) -> Result<(), TransferError> {
+        match self.stream.receive()? {
+            Request::Run(position) => {
+                let body = self.receive_body()?;
+                self.run(ListedInput {
+                    position,
+                    body: &body,
+                })
+            }
+            Request::Check(position) => {
+                let body = self.receive_body()?;
+                let must_run = self.must_run(ListedInput {
+                    position,
+                    body: &body,
+                });
+                self.stream.send(&must_run)
+            }
+            Request::Base => self.send_files(&names::outermost(self.server.settings.base())),
+        }
+    }
+
+    fn receive_body(&mut self) -> Result<Vec<u8>, TransferError> {
+        let mut body = Vec::new();
+        while body.len() <= MAX_BODY {
+            let block = self.stream.receive_block()?;
+            if block.is_empty() {
+                return Ok(body);
+            }
+            body.extend(block);
+        }
+        Err(TransferError::invalid())
+    }
+
+    fn must_run(&self, input: ListedInput<'_>) -> bool {
+        let is_listed = matches!((self.server.check)(input), Ok(Listing::Listed));
+        match &self.server.settings.output {
+            Some(settings) if is_listed => {
+                Target::new(settings, input.body).is_ok_and(|target| !target.is_skipped())
+            }
+            _ => is_listed,
+        }
+    }
+
+    /// Answers a host that wants to run `input`. Only an input from the job's list gets its files.
+    fn run(&mut self, input: ListedInput<'_>) -> Result<(), TransferError> {
+        let listing = match (self.server.check)(input) {
+            Ok(Listing::Unknown) => return self.refuse(NOT_LISTED.to_owned()),
+            Ok(listing) => listing,
+            Err(error) => {
+                let reason = format!("cannot read the job's list of inputs: {error}");
+                return self.stream.send(&Reply::Failed(reason));
+            }
+        };
+
+        let server = self.server;
+        let Some(settings) = &server.settings.output else {
+            return self.run_without_output(input.body);
+        };
+        let target = match Target::new(settings, input.body) {
+            Ok(target) => target,
+            Err(reason) => return self.refuse(reason),
+        };
+        // The output belongs to another input, so this input may be skipped, but must never write that output.
+        if listing == Listing::WithoutClaim && !target.is_skipped() {
+            return self.refuse(WITHOUT_CLAIM.to_owned());
+        }
+
+        let mut warnings = Vec::new();
+        let result = self.make(&target, input.body, &mut warnings);
+        for warning in &warnings {
+            server.warn(warning);
+        }
+        result
+    }
+
+    fn run_without_output(&mut self, body: &[u8]) -> Result<(), TransferError> {
+        let mut existing = self.server.settings.syntax.named_paths(body);
+        existing.retain(|name| self.server.directory.join(name).exists());
+
+        match names::of_input(&existing, body) {
+            Ok(names) => self.run_on_host(&names).map(drop),
+            Err(reason) => self.refuse(reason),
+        }
+    }
+
+    /// Lets the host make the output of `target`, unless that output is up to date.
+    fn make(
+        &mut self,
+        target: &Target<'_>,
+        body: &[u8],
+        warnings: &mut Vec<Warning>,
+    ) -> Result<(), TransferError> {
+        let attempt = match Attempt::start(target, warnings) {
+            Ok(Start::Run(attempt)) => attempt,
+            Ok(Start::Skip(skip)) => return self.stream.send(&Reply::Skip(skip)),
+            Err(CannotStart::Blocked(reason)) => return self.refuse(reason),
+            Err(CannotStart::Disk(error)) => {
+                let reason = format!("cannot write beside its output `{target}`: {error}");
+                return self.stream.send(&Reply::Failed(reason));
+            }
+        };
+
+        let names = match names::of_input(&attempt.sources(), body) {
+            Ok(names) => names,
+            Err(reason) => {
+                attempt.discard();
+                return self.refuse(reason);
+            }
+        };
+        // The host reports a failed command or a broken transfer itself, so no reply is due.
+        if self.run_on_host(&names) != Ok(CommandEnd::Succeeded) {
+            attempt.discard();
+            return Ok(());
+        }
+
+        let end = match self.receive_output(attempt.path()) {
+            Ok(()) => attempt.finish(CommandEnd::Succeeded, warnings),
+            Err(error) => {
+                attempt.discard();
+                report_for_host(error, target)?
+            }
+        };
+        self.stream.send(&end)
+    }
+
+    /// Sends the input's files with these `names`, and waits until its command has ended.
+    fn run_on_host(&mut self, names: &[PathBuf]) -> Result<CommandEnd, TransferError> {
+        self.stream.send(&Reply::Run)?;
+        self.send_files(names)?;
+
+        let CommandReport::Failed { stderr } = self.stream.receive()? else {
+            return Ok(CommandEnd::Succeeded);
+        };
+        let sent = names::outermost(names.iter().chain(self.server.settings.base()));
+        if let Some(name) = hint::missed_file(&stderr, &self.server.directory, &sent) {
+            self.server.suggest_base_file(name);
+        }
+        Ok(CommandEnd::Failed)
+    }
+
+    /// Receives the output into `staged`, and its extra files beside it. Returns once they may be committed.
+    fn receive_output(&mut self, staged: &Path) -> Result<(), TransferError> {
+        let keeps_extras = self.server.settings.extra_files == Some(ExtraFiles::Keep);
+        let is_wanted = |name: &OsStr| {
+            Some(name) == staged.file_name() || (keeps_extras && names::is_extra_of(name, staged))
+        };
+        let directory = staged.parent().unwrap_or(staged);
+        receive_files(&mut self.stream, directory, Source::Host(&is_wanted))?;
+
+        // Without a lease, the input may be running on another host by now.
+        while self.stream.is_open() {
+            if (self.has_lease)() {
+                return Ok(());
+            }
+            thread::sleep(LEASE_POLL_INTERVAL);
+        }
+        Err(TransferError::Closed)
+    }
+
+    fn send_files(&mut self, names: &[PathBuf]) -> Result<(), TransferError> {
+        let directory = &self.server.directory;
+        send_files(&mut self.stream, directory, names, Destination::Host)
+    }
+
+    fn refuse(&mut self, reason: String) -> Result<(), TransferError> {
+        self.stream.send(&Reply::Impossible(reason))
+    }
+}
+
+/// Returns what the host is told if the output of `target` has not arrived because of `error`.
+fn report_for_host(error: TransferError, target: &Target<'_>) -> Result<AttemptEnd, TransferError> {
+    match error {
+        TransferError::Failed(reason)
+        | TransferError::Disk(reason)
+        | TransferError::Shortage(reason) => Ok(AttemptEnd::Failed {
+            reason: Some(format!("cannot bring back its output `{target}`: {reason}")),
+            obstacle: None,
+        }),
+        other => Err(other),
+    }
+}

@@ -1,0 +1,131 @@
+//! Hosts, links and runs that die during a transfer, and full disks.
+
+use super::fleet::{Fleet, has_part_of};
+use crate::env::{self, Running};
+
+/// Makes an input of 2 MB. Its end cannot be in transit yet when the link stalls.
+const MAKE_INPUT: &str = "head -c 2000000 /dev/urandom > input; cp input ../original";
+
+const BYTES_BEFORE_STALL: usize = 300_000;
+
+/// Starts the job, or continues it.
+const COPY: &str = "run --resume -S a --transfer --output out/copy-of-{} cp {} {out} ::: input";
+
+/// Calls `disaster` in the middle of the upload, and again in the middle of the return. The job must still succeed.
+/// `disaster` returns the run that carries on.
+fn survive(disaster: impl Fn(&Fleet, Running) -> Running) {
+    let Some(fleet) = Fleet::new(&["a"]) else {
+        return;
+    };
+    fleet.sh(MAKE_INPUT);
+    let link = fleet.link("a");
+    link.to_host.stall_after(BYTES_BEFORE_STALL);
+    link.to_user.stall_after(BYTES_BEFORE_STALL);
+    let output = fleet.hosts.path("work/out/copy-of-input");
+
+    let run = fleet.start(COPY);
+    link.to_host.wait_until_stalled();
+    env::wait_for("a part of the input", || {
+        has_part_of(&fleet.files_on("a"), "input").then_some(())
+    });
+    let run = disaster(&fleet, run);
+    link.to_host.release();
+
+    link.to_user.wait_until_stalled();
+    env::wait_for("a part of the output", || {
+        has_part_of(&fleet.files_here("out"), "copy-of-input").then_some(())
+    });
+    assert!(!output.exists());
+    let run = disaster(&fleet, run);
+    assert!(!output.exists());
+    link.to_user.release();
+
+    run.ended().expect(0).says("1 done");
+    fleet.sh("cmp ../original input; cmp ../original out/copy-of-input");
+    assert_eq!(fleet.listing(""), "input out out/copy-of-input");
+    fleet.hosts.wait_until_idle("a", None);
+    fleet.assert_hosts_are_clean();
+}
+
+/// Kills the agent, which is the oldest process, and then the worker. The scratch directory stays behind.
+fn kill_host(fleet: &Fleet) {
+    fleet.hosts.signal("a", "KILL", "worker");
+    assert!(!fleet.files_on("a").is_empty());
+}
+
+#[test]
+fn a_host_may_crash_during_a_transfer() {
+    survive(|fleet, run| {
+        kill_host(fleet);
+        fleet.link("a").cut();
+        run
+    });
+}
+
+#[test]
+fn the_link_may_break_during_a_transfer() {
+    survive(|fleet, run| {
+        fleet.link("a").cut();
+        run
+    });
+}
+
+#[test]
+fn the_run_may_be_killed_during_a_transfer() {
+    survive(|fleet, mut run| {
+        run.kill();
+        fleet.start(COPY)
+    });
+}
+
+#[test]
+fn the_next_call_removes_what_a_power_cut_has_left() {
+    survive(|fleet, mut run| {
+        kill_host(fleet);
+        run.kill();
+        fleet.link("a").cut();
+        fleet.start(COPY)
+    });
+}
+
+#[test]
+fn a_host_with_a_full_disk_leaves_its_input_to_another() {
+    let Some(mut fleet) = Fleet::new(&["roomy"]) else {
+        return;
+    };
+    // One disk is too small for an input, and the other for an input and its output.
+    fleet.add("tiny", "200k");
+    fleet.add("small", "600k");
+    fleet.script(
+        "copy",
+        r#"cp "$1" "$2" || exit
+        until [ -e "$BOARD/go" ]; do sleep 0.05; done"#,
+    );
+    fleet.sh("for n in 1 2; do head -c 400000 /dev/urandom > $n; done; truncate -s 1M huge");
+
+    let options = "--transfer -j 1 --prefetch 1 --retries 0 --output out/{} ./copy {} {out}";
+
+    for host in ["tiny", "small"] {
+        fleet.sh("rm -rf out ../board/go");
+        let mut run = fleet.start(&format!("run -S roomy,{host} {options} ::: 1 2"));
+        let warning = run.message("this host leaves the job");
+        for text in [host, "No space left on device", "--workdir"] {
+            assert!(warning.contains(text), "{warning}");
+        }
+        fleet.post("go");
+
+        run.ended().expect(0).says("2 done");
+        fleet.sh("cmp 1 out/1; cmp 2 out/2");
+        assert_eq!(fleet.listing("out"), "1 2");
+    }
+
+    // An input that fits nowhere must not drive all hosts out of the job.
+    let ended = fleet.worker(&format!("run -S tiny,small {options} ::: huge"));
+    let ended = ended.expect(1).says("1 failed");
+    assert_eq!(
+        ended.stderr.matches("this host leaves the job").count(),
+        1,
+        "{ended}"
+    );
+    fleet.assert_hosts_are_clean();
+}

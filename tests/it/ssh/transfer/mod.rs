@@ -1,0 +1,25 @@
+//! `worker run --transfer`. The unit tests of `transfer` have the hosts that break the protocol.
+
+/// What the options accept and refuse before any login.
+mod command_line;
+
+/// Hosts, links and runs that die during a transfer, and full disks.
+mod failures;
+
+/// The fixture: a user, and hosts with disks of their own.
+mod fleet;
+
+/// What reaches a host, and where it is kept there.
+mod inputs;
+
+/// The fixture: a connection that can be slowed down, stalled and cut.
+mod link;
+
+/// Commands and tasks that cannot work with files that travel.
+mod mistakes;
+
+/// What comes back from a host.
+mod outputs;
+
+/// Transfers that take long: leases, timeouts, Ctrl+C and cancellations.
+mod slow_links;
