@@ -1,11 +1,12 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
-pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py and directories.py.
+pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py, directories.py and transfer.py.
 scripts/soak says how to use it."""
 
 import argparse
 import itertools
 import json
 import math
+import os
 import random
 import shutil
 import signal
@@ -52,11 +53,12 @@ class Soak:
         self.jobs = []  # those that are running
         self.figures = []  # the counts of each finished job
         threading.excepthook = self.thread_failed
-        self.folder = ROOT / f"target/soak/{self.seed}-{int(time.time())}"
+        self.folder = ROOT / f"target/soak/{self.seed}-{int(time.time())}-{os.getpid()}"
         self.folder.mkdir(parents=True)
         self.say(f"seed {self.seed}; logs: {self.folder}")
         self.site = Site(3 if options.cluster else 1, self.folder)
         records.cap_some_histories(self.site)
+        hosts.set_up(self.folder / "ssh")
 
     def chance(self, part):
         return random.Random(f"{self.seed} {part}")
@@ -130,7 +132,6 @@ class Soak:
             for _ in range(min(lanes, RUN_LANES))
         ]
         if bad_host_jobs:
-            hosts.set_up(self.folder / "ssh")
             threads.append(threading.Thread(target=crashes.run_until_ended, args=(self,), name="the crashing runs"))
         for thread in threads:
             thread.start()

@@ -35,6 +35,9 @@ DISASTERS = ["run killed", "terminal closed", "both killed", "disk full", "broke
 # Without hosts, with hosts behind the tunnel, and with hosts that reach the broker by a name that is no loopback name.
 PLACES = ["here", "tunnelled", "direct"]
 
+# How the files reach the hosts. Without --force, a resumed input whose output file is whole would print nothing.
+TRANSFERS = [None, "forced", None, "stdout"]
+
 MOUNT = 'mount -t tmpfs -o size=2m tmpfs "$0" && echo mounted && cat'
 
 
@@ -54,6 +57,7 @@ class CrashingRun(Run):
         super().__init__(soak, f"-crash{number}")
         self.site, self.disaster = site, DISASTERS[number % len(DISASTERS)]
         self.place = PLACES[(number + soak.seed) % len(PLACES)]
+        self.transfer_kind = TRANSFERS[(number + soak.seed) % len(TRANSFERS)]
         kinds = [*self.random.choices(["ok", "nap"], [10, 1], k=120), *["late"] * 30]
         self.inputs = [f"{self.name}-{place}-{kind}" for place, kind in enumerate(kinds)]
         url = site.url.replace("127.0.0.1", "127.1") if self.place == "direct" else site.url
@@ -71,9 +75,13 @@ class CrashingRun(Run):
             elif self.disaster == "disk full":
                 self.environment["XDG_STATE_HOME"] = str(disk)
             printed, starts = self.first_session(disk)
+            if self.transfer:
+                self.transfer.check_files()
             code, errors = self.call(["--resume"])
             if code:
                 self.wrong(f"the resumed job has ended with {code}: {errors[-600:]}")
+            elif self.transfer:
+                self.transfer.check_end()
             self.check_output()
             self.check_repeats(printed, starts)
             self.check_starts()
@@ -85,7 +93,8 @@ class CrashingRun(Run):
     def first_session(self, disk):
         """Returns what was printed before the disaster, and the number of starts until then."""
         hosts = ["-S", "a,b"] * (self.place != "here")
-        words = [*hosts, *["-k"] * self.keeps_order, "-j", self.random.choice("24"), "sh", "-c", SCRIPT, self.name]
+        command = self.command_on_hosts(SCRIPT, self.transfer_kind if hosts else None)
+        words = [*hosts, *["-k"] * self.keeps_order, "-j", self.random.choice("24"), *command]
         terminal, writer = pty.openpty() if self.disaster == "terminal closed" else (None, None)
         with self.out.open("a") as out, (self.folder / "errors").open("a") as errors:
             streams = {"stdin": subprocess.DEVNULL, "stdout": writer or out, "stderr": errors}

@@ -28,6 +28,9 @@ echo "$SOAK_PREFIX$1"
 
 FAULTS = ["silent", "reset", "killed"]
 
+# Six jobs in a row have each fault with and without --transfer.
+TRANSFERS = [None, "output", None, "stdout"]
+
 # Long enough for the launcher to notice, and shorter than the 40 s after which a free worker takes over.
 SILENCE = 8
 
@@ -51,6 +54,7 @@ class RunOnHosts(Run):
     def __init__(self, soak, number):
         super().__init__(soak, f"-hosts{number}")
         self.fault = FAULTS[number % len(FAULTS)]
+        self.transfer_kind = TRANSFERS[(number + soak.seed) % len(TRANSFERS)]
         self.inputs = [f"{self.name}-{place}-ok" for place in range(12)]
         self.environment |= {"PATH": f"{soak.folder}/ssh/bin:{os.environ['PATH']}", "SOAK_PREFIX": ""}
 
@@ -63,7 +67,7 @@ class RunOnHosts(Run):
         disturber = threading.Thread(target=self.disturb, daemon=True)
         disturber.start()
         options = self.host_options() + self.output_options()
-        words = [*options, *["--keep-order"] * self.keeps_order, "sh", "-c", SCRIPT, self.name]
+        words = [*options, *["--keep-order"] * self.keeps_order, *self.command_on_hosts(SCRIPT, self.transfer_kind)]
         code, errors = self.call([*words, ":::", *self.inputs])
         disturber.join()
         if code:

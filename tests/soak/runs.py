@@ -7,6 +7,7 @@ The same holds while `worker --job` works on the job.
 """
 
 import json
+import os
 import re
 import shutil
 import signal
@@ -17,6 +18,7 @@ from collections import Counter
 from pathlib import Path
 
 from broker import BIN, ENVIRONMENT
+from transfer import Transfer
 
 # Logs the run and the input. A bad input fails until the file `fixed` exists, and a flaky one at its first attempt.
 # An odd one succeeds with an exit code of --ok-exit.
@@ -79,6 +81,7 @@ class Run:
         self.environment = ENVIRONMENT | {"AMQP_URL": self.url, "XDG_STATE_HOME": str(soak.folder / "state")}
         self.figures = Counter(runs=1)
         self.is_wrong = False
+        self.transfer = None
 
     def wrong(self, text):
         self.is_wrong = True
@@ -92,6 +95,13 @@ class Run:
 
     def output_options(self):
         return self.random.choice([[], ["--line-buffer"]]) + self.random.choice([[], ["--tag"], ["--tagstring", "{#}"]])
+
+    def command_on_hosts(self, script, transfer):
+        """The command that runs `script`, with the options for this kind of `transfer`, which may be `None`."""
+        if not transfer:
+            return ["sh", "-c", script, self.name]
+        self.transfer = Transfer(self, transfer)
+        return self.transfer.command(script)
 
     def command(self):
         # In the line, `set` gives the script its input, and the job's name replaces `$0`.
@@ -112,7 +122,10 @@ class Run:
 
     def call(self, words, stdin="", signals=()):
         """Returns the exit code and stderr of one `worker run`."""
-        return self.execute(words, stdin, signals)
+        result = self.execute(words, stdin, signals)
+        if self.transfer:
+            self.transfer.check_files()
+        return result
 
     def execute(self, words, stdin, signals):
         line = [BIN / "worker", "run", *self.options, "-j", self.random.choice("124"), *words]
@@ -160,15 +173,22 @@ class Run:
         return self.figures
 
     def check_success(self):
+        if missing := set(self.inputs) - set(self.lines("succeeded")):
+            self.wrong(f"exit code 0, but these have not succeeded: {sorted(missing)[:3]}")
+        if self.transfer:
+            self.transfer.check_end()
+        if not (self.transfer and self.transfer.may_skip):
+            self.check_printed()
+        self.figures.update(runs_succeeded=1)
+
+    def check_printed(self):
         output = self.lines("out")
-        for what, found in [("succeeded", self.lines("succeeded")), ("been printed", output)]:
-            if missing := set(self.inputs) - set(found):
-                self.wrong(f"exit code 0, but these have not {what}: {sorted(missing)[:3]}")
+        if missing := set(self.inputs) - set(output):
+            self.wrong(f"exit code 0, but these have not been printed: {sorted(missing)[:3]}")
         # A dead letter that is run again comes after the tasks that were printed meanwhile.
         good = [task for task in dict.fromkeys(output) if not task.endswith("bad")]
         if self.keeps_order and good != [task for task in self.inputs if not task.endswith("bad")]:
             self.wrong("the output is out of order")
-        self.figures.update(runs_succeeded=1)
 
     def check_failure(self, errors):
         if (self.folder / "fixed").exists() or not any(task.endswith("bad") for task in self.inputs):
@@ -267,8 +287,21 @@ class JoinedRun(RunWithFiles):
         self.figures.update(joined_runs=int(has_worked))
 
 
+class RunWithTransfer(Run):
+    """A job on two hosts with --transfer."""
+
+    def __init__(self, soak, number):
+        super().__init__(soak, number)
+        self.environment["PATH"] = f"{soak.folder}/ssh/bin:{os.environ['PATH']}"
+
+    def command(self):
+        hosts = self.random.choice(["a,b", "a,:"])
+        return ["-S", hosts, *self.command_on_hosts(SCRIPT, self.random.choice(["stdout", "output", "forced"]))]
+
+
 def run_until_ended(soak, numbers):
     while not soak.ended.is_set():
         number = next(numbers)
-        [kind] = soak.chance(f"files{number}").choices([JoinedRun, RunWithFiles, Run], [3, 3, 14])
+        shares = {JoinedRun: 3, RunWithFiles: 3, Run: 11, RunWithTransfer: 3}
+        [kind] = soak.chance(f"files{number}").choices(list(shares), list(shares.values()))
         soak.figures.append(kind(soak, number).run())
