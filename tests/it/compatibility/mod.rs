@@ -1,7 +1,8 @@
 //! What scripts written for a released version rely on: stdout, exit codes, JSON events, metrics, and the
 //! arguments, stdin and environment of commands.
 //!
-//! The transcripts were recorded with release f87a397, and hold for a530c8f. Add to them, but never change a recorded line.
+//! The transcripts were recorded with release f87a397, and hold for a530c8f; `jobs.txt` is from 885bc159 (0.7.0). Add to
+//! them, but never change a recorded line.
 //! `SHELL_BIN_DIR=DIR cargo test --test it compatibility::` replays them with the binaries in DIR.
 
 /// Scripts that worked with release a530c8f, and need more than a transcript.
@@ -41,4 +42,12 @@ fn metric_series() {
 #[test]
 fn command_environment() {
     check(include_str!("commands.txt"));
+}
+
+#[test]
+fn jobs_and_output_files() {
+    let mut shell = Shell::new();
+    shell.run(AWAIT);
+    replay(&mut shell, include_str!("jobs.txt"));
+    shell.delete_jobs();
 }

@@ -1,4 +1,4 @@
-//! Data that the releases from 38230b5 to 9fa47e46 stored in queues and files must stay readable.
+//! Data that the releases from 38230b5 to 885bc159 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
@@ -19,6 +19,9 @@ mod release_81646b30;
 
 /// A named run's digests, second list, failed input and held output, as 9fa47e46 (0.6.0) stored them.
 mod release_9fa47e46;
+
+/// A killed attempt, an output without a stamp, and two jobs of one line, as 885bc159 (0.7.0) stored them.
+mod release_885bc159;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
