@@ -25,6 +25,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int)
     parser.add_argument("--minutes", type=int)
     parser.add_argument("--only", action="append", default=[])
+    parser.add_argument("--main", action="store_true")
     parser.add_argument("--list", action="store_true")
     parser.add_argument("--docs", action="store_true")
     parser.add_argument("--json", type=Path)
@@ -33,7 +34,7 @@ def parse_arguments() -> argparse.Namespace:
         if not any(row.key.startswith(prefix) for row in all_rows(args.quick)):
             parser.error(f"no row `{prefix}`; --list shows all rows")
     if args.docs and args.only:
-        parser.error("--docs needs all rows, so it cannot be used with --only")
+        parser.error("--docs needs all rows or the main rows, so it cannot be used with --only")
     return args
 
 
@@ -51,7 +52,7 @@ def measure(lab: Lab, rows: list[Row], rounds: int | None, minutes: int | None, 
     def log(text: str) -> None:
         print(f"{time.monotonic() - started:6.0f} s  {text}", file=sys.stderr, flush=True)
 
-    for number in range(max(rounds_of(row, rounds) for row in rows)):
+    for number in range(max((rounds_of(row, rounds) for row in rows), default=0)):
         for row in rows:
             if number >= rounds_of(row, rounds):
                 continue
@@ -64,6 +65,8 @@ def measure(lab: Lab, rows: list[Row], rounds: int | None, minutes: int | None, 
 def main() -> int:
     args = parse_arguments()
     rows = [row for row in all_rows(args.quick) if not args.only or row.key.startswith(tuple(args.only))]
+    if args.main:
+        rows = [row for row in rows if docs.is_main(row)]
     if args.list:
         for row in rows:
             print(f"{row.key:12} {row.title}")
@@ -87,7 +90,7 @@ def main() -> int:
     print(targets.all_targets(rows))
     # With fewer tasks, the results are not comparable.
     if not args.quick:
-        print("\n" + targets.regressions(rows, docs.results_page(lab.root, report)))
+        print("\n" + targets.regressions(rows, docs.results_pages(lab.root, report)))
     if args.docs:
         docs.write(lab.root, report)
     return code or int(any(row.has_failed for row in rows))

@@ -18,6 +18,7 @@ METRICS: dict[str, tuple[Callable[[Sample], float | None], str, str]] = {
     "s": (lambda s: s.seconds, ".2f", " s"),
     OVER: (lambda s: (s.extra or {}).get(OVER), "+.1f", " s"),
     "tasks/s": (lambda s: s.rate, ",.0f", "/s"),
+    "MB/s": (lambda s: (s.extra or {}).get("MB/s"), ",.1f", " MB/s"),
     "CPU": (lambda s: s.cpu_us, ",.1f", " µs"),
     "MiB": (lambda s: None if s.peak_kib is None else s.peak_kib / 1024, ".1f", " MiB"),
 }
@@ -47,6 +48,10 @@ class Goal:
     bound: float
     peer: str | None = None
     ours: str | None = None  # by default the first contender
+
+    def median(self, ratios: list[float]) -> float:
+        """The result of the median round. Of two middle rounds, the worse counts."""
+        return statistics.median_high(ratios) if self.sense == "<=" else statistics.median_low(ratios)
 
 
 @dataclass
@@ -103,7 +108,7 @@ class Row:
         ratios = self.ratios(goal)
         if not ratios:
             return None
-        median = statistics.median(ratios)
+        median = goal.median(ratios)
         return median <= goal.bound if goal.sense == "<=" else median >= goal.bound
 
 
@@ -113,8 +118,8 @@ def figures(metric: str, samples: list[Sample]) -> list[float]:
 
 
 def digits(metric: str, value: float) -> str:
-    """The value without its unit. A low rate keeps three significant digits."""
-    if metric not in METRICS or (metric == "tasks/s" and value < 100):
+    """The value without its unit. A low rate or a short time keeps three significant digits."""
+    if metric not in METRICS or (metric == "tasks/s" and value < 100) or (metric == "s" and value < 1):
         return f"{value:.3g}"
     return format(value, METRICS[metric][1])
 

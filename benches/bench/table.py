@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import statistics
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -20,7 +19,7 @@ class Pair:
 
     def cells(self, with_range: bool) -> list[str]:
         """The cells for work, ours, peer and ratio. A ratio above 1 means that ours is better."""
-        return [self.row.title, result(self.row, self.ours), result(self.row, self.peer), self.ratio(with_range)]
+        return [self.row.title, self.result(self.ours), self.result(self.peer), self.ratio(with_range)]
 
     @property
     def is_with_tool(self) -> bool:
@@ -31,14 +30,25 @@ class Pair:
     def is_loss(self) -> bool:
         return self.ratio(with_range=False).startswith("**")
 
+    @property
+    def goal(self) -> Goal:
+        """Being at least as good as the peer."""
+        top, bottom = (self.ours, self.peer) if self.row.is_higher_better else (self.peer, self.ours)
+        return Goal(self.row.metric, ">=", 1, bottom.name, top.name)
+
+    def result(self, contender: Contender) -> str:
+        """The contender's figure in the round with the median ratio, so that the figures agree with the ratio."""
+        samples = self.row.samples.get(contender.name, [])
+        if ratios := self.row.ratios(self.goal):
+            samples = [samples[ratios.index(self.goal.median(ratios))]]
+        return f"`{contender.name}` {show(self.row.metric, samples)}"
+
     def ratio(self, with_range: bool) -> str:
-        """The median of the ratios within each round, and optionally their range."""
-        row = self.row
-        top, bottom = (self.ours, self.peer) if row.is_higher_better else (self.peer, self.ours)
-        ratios = row.ratios(Goal(row.metric, ">=", 1, bottom.name, top.name))
+        """The ratio of the median round, and optionally the range of all rounds."""
+        ratios = self.row.ratios(self.goal)
         if not ratios:
             return "–"
-        middle = statistics.median(ratios)
+        middle = self.goal.median(ratios)
         text = number(middle) + (spread(ratios) if with_range else "")
         return f"**{text}**" if round(middle, 2) < 1 else text
 
@@ -61,18 +71,15 @@ def page(version: str, facts: dict[str, str], rows: list[Row]) -> str:
     other_rows = [row for row in rows if not row.is_job]
     compared = [pair for row in other_rows for pair in pairs(row)]
     tools = [pair for pair in compared if pair.is_with_tool]
-    bounds = [pair for pair in compared if pair.peer.is_bound]
     parts = [
         f"## Results on RabbitMQ {version}",
-        "### Job time against the ideal",
-        jobs(job_rows, is_detailed=True),
+        *(["### Job time against the ideal", jobs(job_rows)] if job_rows else []),
         "### Against other tools",
-        comparisons(tools, with_range=True),
+        comparisons(tools),
         *against_release(compared),
         "### Our commands in detail",
         our_commands(other_rows),
-        "### Distance from the upper bounds",
-        markdown(["work", "ours", "bound", "ratio"], (pair.cells(True) for pair in bounds)),
+        *against_bounds(compared),
         "### Conditions",
         conditions(facts, rows),
     ]
@@ -84,27 +91,51 @@ def against_release(compared: list[Pair]) -> list[str]:
     return ["### Against an earlier release", markdown(["work", "ours", "release", "ratio"], cells)] if cells else []
 
 
+def against_bounds(compared: list[Pair]) -> list[str]:
+    cells = [pair.cells(True) for pair in compared if pair.peer.is_bound]
+    return ["### Distance from the upper bounds", markdown(["work", "ours", "bound", "ratio"], cells)] if cells else []
+
+
+def main_rows(version: str, facts: dict[str, str], rows: list[Row]) -> str:
+    """The manual's section on the main rows. The only one without a peer measures memory."""
+    compared = [pair for row in rows for pair in pairs(row)]
+    parts = [
+        "## Whole jobs",
+        comparisons([pair for pair in compared if pair.is_with_tool]),
+        *against_bounds(compared),
+        "### Memory",
+        without_peers([row for row in rows if not pairs(row)]),
+        "### Conditions",
+        conditions({**facts, "broker": f"RabbitMQ {version}"}, rows),
+    ]
+    return "\n\n".join(parts)
+
+
 def selection(version: str, facts: dict[str, str], job_rows: list[Row], chosen: list[Pair], fleet: list[Row]) -> str:
-    """The part of a run that the manual shows."""
+    """The manual's section on the other rows."""
     compared = list({pair.row.key: pair.row for pair in chosen}.values())
-    times = (
-        [row.title, f"`{one.name}`", show(row.metric, row.samples.get(one.name, []), spread=True)]
-        for row in fleet
-        for one in row.contenders
-    )
     parts = [
         f"## Results on RabbitMQ {version}",
         "### Job time against the ideal",
-        jobs(job_rows, is_detailed=True),
+        jobs(job_rows),
         "### Against other tools",
-        comparisons([pair for pair in chosen if pair.is_with_tool], with_range=True),
+        comparisons([pair for pair in chosen if pair.is_with_tool]),
         *against_release(chosen),
         "### Many workers",
-        markdown(["work", "command", "result"], times),
+        without_peers(fleet),
         "### Conditions",
         conditions(facts, [*job_rows, *compared]),
     ]
     return "\n\n".join(parts)
+
+
+def without_peers(rows: list[Row]) -> str:
+    lines = (
+        [row.title, f"`{one.name}`", show(row.metric, row.samples.get(one.name, []), spread=True)]
+        for row in rows
+        for one in row.contenders
+    )
+    return markdown(["work", "command", "result"], lines)
 
 
 def our_commands(rows: list[Row]) -> str:
@@ -124,32 +155,30 @@ def conditions(facts: dict[str, str], rows: list[Row]) -> str:
     return "\n".join(notes)
 
 
-def headlines(job_rows: list[Row], chosen: list[Pair]) -> str:
-    """Two short tables, limited to each row's first command and those that are always compared."""
-    first = [pair for pair in chosen if pair.ours is pair.row.contenders[0] or pair.ours.is_always_compared]
-    return f"{jobs(job_rows, is_detailed=False)}\n\n{comparisons(first, with_range=False)}"
+def headlines(version: str, facts: dict[str, str], chosen: list[Pair]) -> str:
+    """The README's table, and where its figures are from."""
+    text = markdown(["work", "ours", "peer", "ratio"], (pair.cells(with_range=False) for pair in chosen))
+    return f"{text}\n\nMeasured with {facts['ours']} and RabbitMQ {version}, all on one machine: {facts['machine']}."
 
 
-def jobs(rows: list[Row], is_detailed: bool) -> str:
+def jobs(rows: list[Row]) -> str:
     """Each job's ideal time, and the seconds over it. A ratio of such small differences would mislead."""
     lines = []
     for row in rows:
         ours, peer = (row.samples.get(one.name, []) for one in row.contenders)
-        overs = [show(OVER, samples, spread=is_detailed) for samples in (ours, peer)]
+        overs = [show(OVER, samples, spread=True) for samples in (ours, peer)]
         if ours and peer and ideal(peer) != ideal(ours):
             overs[1] += f" over {ideal(peer)}, without retries"
-        rounds = [str(len(ours))] if is_detailed else []
-        lines.append([row.title.partition(", ideally")[0], ideal(ours), *overs, *rounds])
-    header = ["job", "ideal", "ours, over the ideal", "`xargs -P`, over the ideal"]
-    return markdown(header + (["rounds"] if is_detailed else []), lines)
+        lines.append([row.title.partition(", ideally")[0], ideal(ours), *overs, str(len(ours))])
+    return markdown(["job", "ideal", "ours, over the ideal", "`xargs -P`, over the ideal", "rounds"], lines)
 
 
 def ideal(samples: list[Sample]) -> str:
     return f"{round(samples[0].seconds - figures(OVER, samples)[0], 1):g} s" if samples else "–"
 
 
-def comparisons(chosen: list[Pair], with_range: bool) -> str:
-    lines = ([*pair.cells(with_range), pair.peer.lacks] for pair in chosen)
+def comparisons(chosen: list[Pair]) -> str:
+    lines = ([*pair.cells(with_range=True), pair.peer.lacks] for pair in chosen)
     return markdown(["work", "ours", "peer", "ratio", "note on the peer"], lines)
 
 
@@ -158,17 +187,13 @@ def peers_in_detail(rows: list[Row]) -> str:
     return "### Peers in detail\n\n" + markdown(["row", "peer", "result", "CPU per task", "peak memory"], peers)
 
 
-def result(row: Row, contender: Contender) -> str:
-    return f"`{contender.name}` {show(row.metric, row.samples.get(contender.name, []))}"
-
-
 def costs(row: Row, contender: Contender) -> list[str]:
     samples = row.samples.get(contender.name, [])
     return [show(row.metric, samples, spread=True), show("CPU", samples), show("MiB", samples)]
 
 
-def median(values: list[float]) -> str:
-    return number(statistics.median(values)) + spread(values) if values else "–"
+def median(goal: Goal, values: list[float]) -> str:
+    return number(goal.median(values)) + spread(values) if values else "–"
 
 
 def spread(values: list[float]) -> str:

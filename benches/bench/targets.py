@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-import statistics
+from collections.abc import Iterable
 from pathlib import Path
 
 from . import table
@@ -17,24 +17,24 @@ TOLERANCE = 0.1
 def all_targets(rows: list[Row]) -> str:
     verdicts = {True: "yes", False: "**no**", None: "not measured"}
     lines = (
-        [*name(row, goal), table.median(row.ratios(goal)), verdicts[row.verdict(goal)]]
+        [*name(row, goal), table.median(goal, row.ratios(goal)), verdicts[row.verdict(goal)]]
         for row in rows
         for goal in row.goals
     )
     return f"{HEADING}\n\n" + table.markdown(["row", "command", "target", "measured", "met"], lines)
 
 
-def regressions(rows: list[Row], page: Path) -> str:
-    """Compares each target's result with the result on the published `page`, whether or not the target is met."""
-    published = read(page)
+def regressions(rows: list[Row], pages: Iterable[Path]) -> str:
+    """Compares each target's result with the result on the published `pages`, whether or not the target is met."""
+    published = {target: cell for page in pages for target, cell in read(page).items()}
     lines = []
     for row in rows:
         for goal in row.goals:
             earlier, ratios = published.get(name(row, goal)), row.ratios(goal)
-            if earlier and ratios and is_worse(goal, statistics.median(ratios), earlier):
-                lines.append([*name(row, goal), table.median(ratios), earlier])
+            if earlier and ratios and is_worse(goal, goal.median(ratios), earlier):
+                lines.append([*name(row, goal), table.median(goal, ratios), earlier])
     if not published:
-        text = f"{page.name} has no published targets."
+        text = "No targets have been published."
     else:
         text = table.markdown(["row", "command", "target", "measured", "published"], lines) if lines else "Nothing."
     return f"### Worse than the published results\n\n{text}"

@@ -199,6 +199,7 @@ def rows(quick: bool) -> list[Row]:
             "s",
             [ours(naps, is_cold=False), ours(naps, is_cold=True), parallel(naps)],
             [Goal("s", "<=", 1.0, peer="parallel")],
+            note="The broker that `worker run` starts is the machine's own RabbitMQ, which may be another version.",
         ),
         Row(
             "run-true",

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from ..delay import DelayProxy
 from ..lab import PATH, Lab, Skip
 from ..measure import Failed, Process, Sample
 from ..row import Contender, Goal, Row
@@ -26,8 +27,8 @@ TIMEOUT = 300
 
 
 @contextmanager
-def hosts(lab: Lab) -> Iterator[list[str]]:
-    """Starts the servers. Yields a command prefix under which `ssh` finds them."""
+def hosts(lab: Lab, round_trip: float = 0) -> Iterator[Path]:
+    """Starts the servers, `round_trip` seconds away. Yields the home directory that they share."""
     if not SSHD.exists():
         raise Skip("sshd is not installed")
     if os.geteuid() == 0:
@@ -40,8 +41,6 @@ def hosts(lab: Lab) -> Iterator[list[str]]:
         for host in HOSTS.split(","):
             with socket.create_server(("127.0.0.1", 0)) as probe:
                 port = probe.getsockname()[1]
-            with (directory / "ssh_config").open("a") as config:
-                config.write(f"Host {host}\nHostName 127.0.0.1\nPort {port}\n")
             log = directory / f"{host}.log"
             log.touch()
             # A home of its own keeps the user's login scripts and cache out of the measurement.
@@ -53,7 +52,17 @@ def hosts(lab: Lab) -> Iterator[list[str]]:
                 if server.poll() is not None:
                     raise Failed(f"sshd: {log.read_text()}")
                 time.sleep(0.05)
-        yield ["env", f"PATH={name}/bin:{PATH}", f"HOME={name}"]
+
+            if round_trip:
+                port = servers.enter_context(DelayProxy(f"ssh://127.0.0.1:{port}", round_trip / 2)).port
+            with (directory / "ssh_config").open("a") as config:
+                config.write(f"Host {host}\nHostName 127.0.0.1\nPort {port}\n")
+        yield directory
+
+
+def shell(home: Path, line: str) -> list[str]:
+    """A command that runs `line` with an `ssh` that finds the hosts."""
+    return ["env", f"PATH={home}/bin:{PATH}", f"HOME={home}", f"XDG_STATE_HOME={home}/state", "sh", "-c", line]
 
 
 def count_of(lab: Lab) -> int:
@@ -70,8 +79,8 @@ def ours(lab: Lab) -> Sample:
 
 def job(lab: Lab, line: str) -> Sample:
     count = count_of(lab)
-    with hosts(lab) as prefix:
-        process = Process(lab, [*prefix, "sh", "-c", f"seq {count} | {line}"], queue=QUEUE)
+    with hosts(lab) as home:
+        process = Process(lab, shell(home, f"seq {count} | {line}"), queue=QUEUE)
         # The CPU time and the memory would leave out the hosts.
         return Sample(count, process.finish(count, timeout=TIMEOUT).seconds)
 
