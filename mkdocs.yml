@@ -56,17 +56,18 @@ nav:
       - Running:
           - docs/run.md
           - docs/resuming.md
-          - docs/commands.md
+          - docs/writing-commands.md
           - docs/output-files.md
           - docs/persistent-commands.md
           - docs/ssh.md
+          - docs/transfer.md
           - docs/retries.md
-          - docs/operations.md
+          - docs/stopping-and-throttling.md
       - Sending:
           - docs/sending.md
           - docs/results.md
       - Managing:
-          - docs/administration.md
+          - docs/watching-and-controlling.md
           - docs/waiting.md
           - docs/history.md
       - Deploying:

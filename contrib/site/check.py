@@ -20,6 +20,13 @@ from selenium.webdriver.support.wait import WebDriverWait
 SEARCHES = {"retry": "/docs/retries/", "ssh": "/docs/ssh/", "--until-done": "/docs/waiting/"}
 # Each query, and an anchor of the command reference that must be among its results.
 ANCHORS = {"--skip-sent": "new_task--skip-sent", "--cacert": "--cacert", "dead replay": "worker-dead-replay"}
+# Each address of an earlier release, and the address that it must lead to.
+OLD_ADDRESSES = {
+    "/docs/administration/": "/docs/watching-and-controlling/",
+    "/docs/commands/#placeholders": "/docs/writing-commands/#placeholders",
+    "/docs/operations/#signals": "/docs/stopping-and-throttling/#signals",
+    "/docs/operations/#long-tasks": "/docs/brokers/#long-tasks",
+}
 REFERENCE = "/docs/cli/"
 PICTURED = ["/", REFERENCE, "/docs/guide/several-machines/", "/docs/guide/morning-after/", "/docs/permissions/"]
 WIDE, LAPTOP, NARROW = 1400, 1300, 380
@@ -97,6 +104,13 @@ class Site:
         cut = self.browser.execute_script(script)
         self.check(not cut, f"at {LAPTOP} pixels, these parts of the command reference are cut off: {cut}")
 
+    def check_redirect(self, old: str, new: str) -> None:
+        self.browser.get(self.url + old)
+        WebDriverWait(self.browser, TIMEOUT).until(lambda browser: browser.find_elements(By.TAG_NAME, "h1"))
+        opened = self.browser.current_url.removeprefix(self.url)
+        has_section = "#" not in new or bool(self.browser.find_elements(By.CSS_SELECTOR, ":target"))
+        self.check(opened == new and has_section, f"{old} leads to {opened}")
+
     def check_anchor(self, query: str, anchor: str) -> None:
         self.search(query)
         links = [it.get_attribute("href") for it in self.browser.find_elements(By.CLASS_NAME, "md-search-result__link")]
@@ -135,6 +149,8 @@ def main(directory: Path, screenshots: Path) -> int:
             site.check_search(query, page)
         for query, anchor in ANCHORS.items():
             site.check_anchor(query, anchor)
+        for old, new in OLD_ADDRESSES.items():
+            site.check_redirect(old, new)
         site.check_reference()
         site.check_look("light", WIDE, "light", "default")
         site.check_look("dark", WIDE, "dark", "slate")

@@ -1,7 +1,12 @@
-"""MkDocs hooks that make the site show the pages as the repository's Markdown does, and format the help texts."""
+"""MkDocs hooks that make the site show the pages as the repository's Markdown does, and format the help texts.
+
+They also keep the old addresses of renamed pages working.
+"""
 
 import html
+import json
 import re
+from pathlib import Path
 from typing import Any
 
 REFERENCE = "docs/cli.md"
@@ -12,6 +17,24 @@ PREFORMATTED = ("exit status", "placeholders", "environment", "signals", "exampl
 # An option or argument with its indented description.
 ENTRY = re.compile(r"^ {2,6}([-<\[].*)\n((?:\n* {10}.*\n)+)", re.MULTILINE)
 SUBCOMMAND = re.compile(r"^  ([a-z][a-z-]*) {2,}(.*)$", re.MULTILINE)
+
+# The old and the new name of each renamed page in docs/.
+MOVED = {
+    "administration": "watching-and-controlling",
+    "commands": "writing-commands",
+    "operations": "stopping-and-throttling",
+}
+# The sections of a renamed page that went to another page than the rest.
+MOVED_SECTIONS = {"operations": {"#reconnecting": "brokers", "#long-tasks": "brokers", "#the-queue": "brokers"}}
+# The script keeps the address's anchor, which a refresh would drop.
+REDIRECT = """<!doctype html>
+<meta charset="utf-8">
+<title>This page has moved</title>
+<link rel="canonical" href="../{page}/">
+<script>location.replace("../" + ({sections}[location.hash] || "{page}") + "/" + location.hash)</script>
+<noscript><meta http-equiv="refresh" content="0; url=../{page}/"></noscript>
+<a href="../{page}/">This page has moved.</a>
+"""
 
 
 def on_page_markdown(markdown: str, page: Any, **_context: object) -> str:
@@ -26,6 +49,19 @@ def on_page_markdown(markdown: str, page: Any, **_context: object) -> str:
 def on_page_content(html: str, **_context: object) -> str:
     """Removes the backslash that escapes a `|` in a table cell. Python-Markdown keeps it in code spans."""
     return re.sub(r"<td>.*?</td>", lambda cell: cell[0].replace("\\|", "|"), html)
+
+
+def on_post_build(config: Any) -> None:
+    """Writes a redirect at the old address of each renamed page."""
+    docs = Path(config.site_dir, "docs")
+    for old, new in MOVED.items():
+        sections = MOVED_SECTIONS.get(old, {})
+        for page in (new, *sections.values()):
+            if not (docs / page / "index.html").exists():
+                raise FileNotFoundError(f"docs/{old} would redirect to docs/{page}, which does not exist")
+
+        (docs / old).mkdir()
+        (docs / old / "index.html").write_text(REDIRECT.format(page=new, sections=json.dumps(sections)))
 
 
 def help_section(match: re.Match[str]) -> str:

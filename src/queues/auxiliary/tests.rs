@@ -92,7 +92,7 @@ fn the_manual_grants_each_permission_to_some_command() {
 #[test]
 fn the_manual_states_the_longest_queue_name_that_can_be_steered() {
     let longest = crate::task::SHORT_STRING_MAX - Auxiliary::Requests(0).name("").len();
-    let page = include_str!("../../../docs/administration.md");
+    let page = include_str!("../../../docs/watching-and-controlling.md");
     assert!(page.contains(&format!("a queue name over {longest} bytes")));
 }
 

@@ -76,14 +76,14 @@ fn every_recipe_has_a_test() {
 #[test]
 fn tasks_copy_their_files_from_and_to_a_store() {
     env::require_program("rsync");
-    let [(local, _), (repeated, _)] = run("Machines without a shared disk");
+    let [(local, _), (repeated, _)] = run("Files in a central store");
     // Like ssh, this remote shell joins its arguments and has a shell split them again.
     let mut remote = Shell::new();
     remote.run(
         r#"echo 'echo "$1" >> hosts; shift; exec sh -c "$*"' > rsh
            export RSYNC_RSH='sh rsh' STORE=files.example:$PWD/store"#,
     );
-    let (remote, _) = run_in(remote, "Machines without a shared disk");
+    let (remote, _) = run_in(remote, "Files in a central store");
     assert_eq!(remote.read("hosts"), "files.example\n".repeat(8));
     for mut shell in [local, repeated, remote] {
         let compared = shell.run(

@@ -26,15 +26,22 @@ const NAMESPACES: [&str; 8] = [
     "--mount-proc",
 ];
 
-/// Creates the input, and a `gzip` that waits until both machines run it, so that they share each job. The one
+/// Creates the inputs, and a `gzip` that waits until both machines run it, so that they share each job. The one
 /// with which `-S` copies the worker does not wait.
 const PREPARATION: &str = r#"
 mkdir -p /srv/shared/data
 for n in $(seq 12); do seq "$n" > "/srv/shared/data/part $n.csv"; done
+cp -r /srv/shared/data data
 meet='touch "$0.$(hostname)"; until [ -e "$0.node1" ] && [ -e "$0.node2" ]; do sleep 0.1; done'
 printf '#!/bin/sh\n%s\n%s\n%s\n' '[ "$1" = -kf ] || exec /bin/gzip "$@"' "$meet" 'exec /bin/gzip -v "$@"' > /srv/bin/gzip
 chmod +x /srv/bin/gzip
 "#;
+
+/// Precedes each job of `gzip` on the hosts: both machines must meet again.
+const SEPARATION: &str = "rm -f /srv/bin/gzip.node?\n";
+
+/// Precedes the job in the background, whose outputs would be up to date after the first job.
+const SECOND_TRANSFER: &str = "mkdir first; mv data/*.gz first\n";
 
 /// Follows the batch job, which is submitted again when there is a further file.
 const RESUBMISSION: &str = "seq 13 > '/srv/shared/data/part 13.csv'; sbatch compress.sh 2>&1\n";
@@ -63,8 +70,11 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
 
     let mut script = PREPARATION.to_owned() + SBATCH;
     for block in blocks() {
+        if block.contains("-S node1,node2 -j 4") {
+            script += SEPARATION;
+        }
         if block.contains("nohup") {
-            script += "rm /srv/bin/gzip.node?\n";
+            script += SECOND_TRANSFER;
         }
         script += block;
         if block.contains("sbatch") {
@@ -91,12 +101,16 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
     for number in 1..=13 {
         assert!(read(&format!("shared/data/part {number}.csv.gz")).starts_with(b"\x1f\x8b"));
     }
-    assert!(
-        fs::read_dir(srv.path().join("shared/logs"))
-            .unwrap()
-            .count()
-            > 0
-    );
+    for number in 1..=12 {
+        for directory in ["first", "data"] {
+            let output = read(&format!("home/broker/{directory}/part {number}.csv.gz"));
+            assert!(output.starts_with(b"\x1f\x8b"));
+        }
+    }
+    for node in ["node1", "node2"] {
+        let logs = fs::read_dir(srv.path().join(format!("home/{node}/logs")));
+        assert!(logs.unwrap().count() > 0);
+    }
     let log = String::from_utf8(read("home/broker/job.log")).unwrap();
     assert!(
         log.contains("job compress: 12 done, after ") && !log.contains("warning"),
@@ -109,7 +123,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
         "\nnode2 ",
         "Deleted queue compress ",
         ": 1 done, 12 done earlier",
-        "12 /srv/shared/data/part 12.csv",
+        "12 data/part 12.csv",
     ] {
         assert!(ended.stdout.contains(text), "{text}: {ended}");
     }
