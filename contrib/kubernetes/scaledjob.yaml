@@ -3,7 +3,7 @@
 #
 # The secret is that of deployment.yaml; KEDA reads the length of the queue with the same URL. It takes
 # a single one: where workers have a list of nodes, give KEDA a key of its own in the secret. Tasks of
-# more than half an hour need a setting on brokers before 4.3: docs/operations.md.
+# more than half an hour need a setting on brokers before 4.3: docs/brokers.md.
 #
 # KEDA does not see `worker pause`, and would start maxReplicaCount idle pods. Pause KEDA instead:
 #
@@ -67,7 +67,7 @@ spec:
         containers:
           - name: worker
             # An image FROM the one of this project, with what your command needs.
-            image: work-queue:0.7.0
+            image: work-queue:0.8.0
             args:
               - worker
               - --log-format=json
