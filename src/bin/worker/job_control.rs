@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::{env, io};
 use work_queue::base::{Fault, Kind, is_ignored, lock, spawn};
-use work_queue::output::progress::JobBar;
+use work_queue::output::progress::{JobBar, is_in_background};
 
 /// A function that suspends the child processes, calls its argument to stop this process, and then continues the
 /// children.
@@ -69,6 +69,16 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
             }
         }
     })
+}
+
+/// Returns the line with which this process says on stdout that it waits for tasks.
+pub fn waiting_line() -> &'static str {
+    // Ctrl+C does not reach a background job. Files and pipes always get the whole line, which scripts wait for.
+    if is_in_background(io::stdout()) {
+        " [*] Waiting for messages."
+    } else {
+        " [*] Waiting for messages. To exit press CTRL+C"
+    }
 }
 
 /// Whether this process may suspend itself, which requires that another process can continue it.

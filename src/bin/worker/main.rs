@@ -22,7 +22,7 @@
 //! - [`observe`]: takes snapshots of a job's queues, workers and senders, and reads its history.
 //! - [`requests`]: the requests to running workers, and their replies.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
-//! - [`job_control`]: handles Ctrl+Z.
+//! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.
 //! - [`table`]: a compact map from numbers to small values.
 

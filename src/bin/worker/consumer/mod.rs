@@ -46,7 +46,6 @@ use crate::ssh::Uplink;
 use crate::template::Input;
 pub use args::{CommandArgs, WorkerArgs};
 pub use host::concurrency;
-pub use reporter::waiting_line;
 use slots::{CommandConfig, TaskCommand};
 pub use slots::{exported_function, find_program, run_if_watchdog};
 use std::env;

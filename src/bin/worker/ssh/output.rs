@@ -5,7 +5,7 @@
 
 use super::supervisor::{Change, Reason};
 use super::uplink::Message;
-use crate::consumer::waiting_line;
+use crate::job_control::waiting_line;
 use crate::sink;
 use crate::terms::{TASK, TERMINATES};
 use memchr::memrchr;

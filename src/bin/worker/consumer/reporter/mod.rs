@@ -9,17 +9,17 @@ use super::core::{Ack, DeliveredTask, Event, ExitStatus, Outcome, StopReason, Ta
 use super::counters::Counters;
 use super::run_output::{OutputStream, RunOutput};
 use super::simulator::simulated_duration;
+use crate::job_control::waiting_line;
 use crate::requests::WorkerState;
 use crate::terms::{A_TASK, TASK};
 use humantime::format_duration;
 use retries::{RetryFilter, RetryReport};
 use rustix::pipe::PIPE_BUF;
 use serde_json::json;
-use std::io;
 use std::time::Duration;
 use work_queue::base::{Fault, counted, rounded};
 use work_queue::output::marked::Tag;
-use work_queue::output::progress::{TaskBars, is_in_background};
+use work_queue::output::progress::TaskBars;
 use work_queue::output::{Fields, Report, SpillBuffer};
 use work_queue::queues::QueueName;
 use work_queue::task::headers;
@@ -391,15 +391,5 @@ impl<'a> Reporter<'a> {
     /// Returns the error that keeps the worker from writing to stdout, if any. See [`Report::output_loss`].
     pub fn write_error(&self) -> Option<Fault> {
         self.report.output_loss().cloned()
-    }
-}
-
-/// Returns the line with which this process says on stdout that it waits for tasks.
-pub fn waiting_line() -> &'static str {
-    // Ctrl+C does not reach a background job. Files and pipes always get the whole line, which scripts wait for.
-    if is_in_background(io::stdout()) {
-        " [*] Waiting for messages."
-    } else {
-        " [*] Waiting for messages. To exit press CTRL+C"
     }
 }
