@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// The lines of a stream, read on a thread as they come.
 pub(super) struct Lines {
-    receiver: Receiver<String>,
+    receiver: Receiver<Vec<u8>>,
     seen: String,
 }
 
@@ -19,11 +19,10 @@ impl Lines {
             let mut stream = BufReader::new(stream);
             let mut line = Vec::new();
             while matches!(stream.read_until(b'\n', &mut line), Ok(count) if count > 0) {
-                let text = String::from_utf8_lossy(&line);
-                if sender.send(text.trim_end_matches('\n').to_owned()).is_err() {
+                // The line is passed on as it is, because converting a huge line could outlast the wait in `rest`.
+                if sender.send(std::mem::take(&mut line)).is_err() {
                     return;
                 }
-                line.clear();
             }
         });
         let seen = String::new();
@@ -37,17 +36,22 @@ impl Lines {
     /// Waits for the next line until `deadline`.
     pub(super) fn next_by(&mut self, deadline: Instant) -> Result<String, RecvTimeoutError> {
         let line = self.receiver.recv_deadline(deadline)?;
-        self.seen.push_str(&line);
+        Ok(self.record(&line))
+    }
+
+    /// Adds `line` to the lines that were seen, and returns its text.
+    fn record(&mut self, line: &[u8]) -> String {
+        let text = String::from_utf8_lossy(line.strip_suffix(b"\n").unwrap_or(line));
+        self.seen.push_str(&text);
         self.seen.push('\n');
-        Ok(line)
+        text.into_owned()
     }
 
     /// All lines, those already seen included, until the stream ends.
     pub(super) fn rest(&mut self) -> String {
         // A background child of the command may keep the stream open.
         while let Ok(line) = self.receiver.recv_timeout(Duration::from_secs(1)) {
-            self.seen.push_str(&line);
-            self.seen.push('\n');
+            self.record(&line);
         }
         std::mem::take(&mut self.seen)
     }
