@@ -4,7 +4,7 @@ use super::broker::declaration::Arguments;
 use super::broker::method::{ChannelId, Request, Settle};
 use super::claims::{confirms, consume, durable, passive, publish, quorum, settle};
 use super::{Comparison, Fault, Step};
-use crate::env::{Broker, unique};
+use crate::env::{Broker, unique, with_set_up};
 use std::time::Duration;
 
 /// Flushes queue metadata, which the broker otherwise writes to disk after a delay.
@@ -67,10 +67,8 @@ fn confirmed_messages_survive_a_restart_and_a_kill() {
 /// The broker persists a new quorum queue after a delay, which our publisher waits out.
 #[test]
 fn a_newly_declared_quorum_queue_may_lose_confirmed_messages() {
-    /// On a slow machine the kill can come too late, so the test retries.
-    const TRIES: u32 = 5;
     let broker = Broker::private("", "");
-    for _ in 0..TRIES {
+    with_set_up("a kill before the queue has reached the disk", || {
         let queue = unique("model");
         let mut comparison = Comparison::new(&broker);
         comparison.model.quiet = Duration::from_millis(50);
@@ -80,13 +78,14 @@ fn a_newly_declared_quorum_queue_may_lose_confirmed_messages() {
             (1, publish(&queue, "a")),
         ]);
         comparison.step(&Step::Fault(Fault::Killed));
+
         let admin = crate::env::Admin::new(&broker, "model");
-        if admin.ready_in(&queue) == 0 {
-            comparison.run([(2, passive(&queue))]);
-            return;
+        if admin.ready_in(&queue) > 0 {
+            return None;
         }
-    }
-    panic!("it was not lost in {TRIES} tries");
+        comparison.run([(2, passive(&queue))]);
+        Some(())
+    });
 }
 
 #[test]
