@@ -99,7 +99,9 @@ fn a_private_broker_keeps_its_url_and_tasks() {
     let url = first.stdout;
     assert_eq!((&url, url.lines().count()), (&second.stdout, 1));
     assert_eq!(
-        (first.stderr + &second.stderr).matches("starting").count(),
+        (first.stderr + &second.stderr)
+            .matches("starting RabbitMQ")
+            .count(),
         1
     );
 

@@ -217,7 +217,8 @@ fn many_leftover_jobs_are_mentioned_on_a_terminal_once_a_day() {
 #[test]
 fn inputs_that_wait_for_a_retry_are_mentioned() {
     let user = User::new();
-    let mut run = env::spawn(user.command("run --backoff 1h -j 1 test {} = a ::: b c a"));
+    let line = "run --verbose --backoff 1h -j 1 test {} = a ::: b c a";
+    let mut run = env::spawn(user.command(line));
     run.message("input `c` failed");
     run.stopped().expect(75);
     let hint = format!("worker history list --failed --job {}", user.latest_name());

@@ -123,7 +123,7 @@ fn wait_reports_no_success_while_letters_may_be_hidden() {
         .unwrap();
     let ignoring = start(&admin, "wait --ignore-unknown");
     run(&admin, "wait").expect(1).says("cannot be counted");
-    ignoring.ended().expect(0).says("ignoring");
+    ignoring.ended().expect(0).says("may not be counted");
 }
 
 #[test]
