@@ -55,6 +55,12 @@ fn joining_refuses_what_would_run_the_inputs_in_another_way() {
     user.wait_until_ran("a");
     let name = user.latest_name();
     user.worker("--job last").expect(78).says("variable PLACE");
+    let mut with_transfer = user.command("--job last -S : --transfer");
+    with_transfer.env("PLACE", "");
+    env::spawn(with_transfer)
+        .ended()
+        .expect(78)
+        .says("--transfer cannot be added");
     user.worker(&format!("run --resume {name} -S node9"))
         .expect(75)
         .says(&format!("  worker --job {name} -S node9\n"));
