@@ -3,7 +3,7 @@
 mod id_list;
 
 use super::config::Config;
-use super::recording::{record, unconfirmed, worker_name};
+use super::recording::{store_and_broadcast, unconfirmed, worker_name};
 use crate::requests::Survey;
 use id_list::IdList;
 use serde_json::json;
@@ -113,11 +113,12 @@ pub(super) fn run(
     };
 
     // An interrupted cancellation may have been stored, and covers all tasks that are sent in the current second.
-    let survey = record(config, &Change::Cancel(tasks), report).inspect_err(|fault| {
-        if fault.kind == Kind::Interrupted {
-            sleep_until_next_second();
-        }
-    })?;
+    let survey =
+        store_and_broadcast(config, &Change::Cancel(tasks), report).inspect_err(|fault| {
+            if fault.kind == Kind::Interrupted {
+                sleep_until_next_second();
+            }
+        })?;
 
     report.json_event("cancel", || fields);
     report.flush();
@@ -126,10 +127,10 @@ pub(super) fn run(
         config.queue.name
     ));
 
-    let terminated = survey
+    let terminated_count = survey
         .as_ref()
         .map_or(0, |survey| report_replies(survey, syntax, report));
-    if terminated > 0 {
+    if terminated_count > 0 {
         return Ok(());
     }
 
@@ -232,7 +233,8 @@ fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) ->
     }
     report.flush();
 
-    match unconfirmed(survey) {
+    let unconfirmed_consumers = unconfirmed(survey);
+    match unconfirmed_consumers {
         0 if count == 0 => report.note("no running task was terminated"),
         0 => {}
         consumers => report.warn(&format!(

@@ -4,8 +4,8 @@ mod find;
 mod guard;
 
 use super::config::{Config, Consent};
-use find::{Contents, Found, find_queues, is_own_exchange};
-use guard::Guard;
+use find::{Contents, ExchangeOwnership, Found, exchange_ownership, find_queues};
+use guard::{Deletion, Guard};
 use serde_json::json;
 use work_queue::amqp::Connection;
 use work_queue::base::{Fault, Kind, counted, escape};
@@ -116,7 +116,7 @@ fn delete_all(
 
     let mut guard = Guard::new(config, queues);
     // Without consent, everything is still listed, and a failure of this check is reported at the end.
-    let unused_check = guard.check_all(&connection, queues);
+    let unused_check = guard.ensure_unused(&connection, queues);
     if consent == Consent::Given {
         unused_check.clone()?;
     }
@@ -150,9 +150,12 @@ fn delete_queues(
     report: &mut Report,
 ) -> Result<(), Fault> {
     for queue in queues {
-        let (expected, deleted) = match consent {
+        let Deletion { expected, deleted } = match consent {
             Consent::Given => guard.delete(connection, queue)?,
-            Consent::Missing => (queue.counts.ready, queue.counts.ready),
+            Consent::Missing => Deletion {
+                expected: queue.counts.ready,
+                deleted: queue.counts.ready,
+            },
         };
 
         let noun = queue.contents.noun();
@@ -203,24 +206,25 @@ fn delete_exchanges(
     let exchanges = objects.filter(|object| object.object_type() == ObjectType::Exchange);
     let results = connection.batch(exchanges, |connection, exchange| {
         let name = exchange.name(work);
-        let is_own = is_own_exchange(connection, work, &name)?;
-        if is_own == Some(true) && consent == Consent::Given {
+        let ownership = exchange_ownership(connection, work, &name)?;
+        if ownership == ExchangeOwnership::Own && consent == Consent::Given {
             connection.channel()?.delete_exchange(&name)?;
         }
-        Ok::<_, Fault>((name, is_own))
+        Ok::<_, Fault>((name, ownership))
     });
 
     // An exchange holds none of the user's data, so a person need not read about it. Scripts get every line.
     let is_listed = !report.is_terminal() || report.is_json() || report.is_verbose();
     for result in results {
         match result? {
-            (name, Some(true)) if is_listed => emit(report, consent, "exchange", &name, None),
-            (name, Some(false)) => report.warn(&format!(
+            (name, ExchangeOwnership::Own) if is_listed => {
+                emit(report, consent, "exchange", &name, None);
+            }
+            (name, ExchangeOwnership::Foreign) => report.warn(&format!(
                 "keeping exchange `{}`, which does not appear to belong to `{work}`",
                 escape(name.as_bytes())
             )),
-            // The exchange is not listed, or does not exist.
-            (_, Some(true) | None) => {}
+            (_, ExchangeOwnership::Own | ExchangeOwnership::Missing) => {}
         }
     }
     Ok(())

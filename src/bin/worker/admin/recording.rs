@@ -15,7 +15,7 @@ pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Stores `change` (a cancellation, pause or resume) durably in the broker, and asks the workers to
 /// apply it. Returns their replies, or `None` if they could not be asked.
-pub(super) fn record(
+pub(super) fn store_and_broadcast(
     config: &Config,
     change: &Change,
     report: &Report,
@@ -40,8 +40,8 @@ pub(super) fn record(
 
     match survey {
         Ok(survey) => {
-            let unconfirmed = survey.replies.iter().filter(|reply| !reply.applied);
-            if let Some(text) = not_obeying::warning(unconfirmed.map(|reply| &reply.status)) {
+            let not_applied = survey.replies.iter().filter(|reply| !reply.applied);
+            if let Some(text) = not_obeying::warning(not_applied.map(|reply| &reply.status)) {
                 report.warn(&escape(text.as_bytes()));
             }
             Ok(Some(survey))

@@ -1,7 +1,7 @@
 //! `worker pause`, `resume`, `concurrency` and `stop`.
 
 use super::config::Config;
-use super::recording::{REPLY_TIMEOUT, record, unconfirmed, worker_name};
+use super::recording::{REPLY_TIMEOUT, store_and_broadcast, unconfirmed, worker_name};
 use crate::requests::{Client, MAX_TARGETS, Survey, Target, WorkerRequest, WorkerStatus};
 use serde_json::{Value, json};
 use std::num::NonZeroU16;
@@ -36,7 +36,7 @@ pub(super) fn run(config: &Config, steering: &Steering, report: &mut Report) -> 
 
 fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
     let host = report.host().to_owned();
-    let survey = record(config, &Change::Pause { host }, report)?;
+    let survey = store_and_broadcast(config, &Change::Pause { host }, report)?;
     summarize(config, "pause", "paused", survey.as_ref(), report);
 
     if let Some(count @ 1..) = survey.as_ref().map(unconfirmed) {
@@ -60,7 +60,7 @@ fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
     })?;
 
     let survey = if has_stream {
-        record(config, &Change::Resume, report)?
+        store_and_broadcast(config, &Change::Resume, report)?
     } else {
         None
     };
@@ -79,7 +79,7 @@ fn summarize(
     report: &mut Report,
 ) {
     let queue = &config.queue.name;
-    let workers = survey.map(|survey| applied(survey).count() as u64);
+    let workers = survey.map(|survey| workers_that_applied(survey).count() as u64);
     let running = survey.map(|survey| survey.workers().map(|worker| worker.running).sum::<u64>());
 
     let line = match workers.zip(running) {
@@ -109,11 +109,11 @@ fn concurrency(
 ) -> Result<(), Fault> {
     let request = WorkerRequest::Concurrency {
         slots,
-        targets: checked(targets)?,
+        targets: within_target_limit(targets)?,
     };
     let survey = broadcast(config, &request, report)?;
 
-    for worker in applied(&survey) {
+    for worker in workers_that_applied(&survey) {
         let line = format!(
             "{}: {}, {} running",
             worker_name(worker),
@@ -123,8 +123,8 @@ fn concurrency(
         report.event("concurrency", || Some(line), || fields(worker));
     }
 
-    check_reached(config, &survey, targets, report)?;
-    let refusals = applied(&survey)
+    ensure_targets_reached(config, &survey, targets, report)?;
+    let refusals = workers_that_applied(&survey)
         .filter(|worker| worker.slots != u64::from(slots.get()))
         .count();
     let text = match refusals {
@@ -140,11 +140,11 @@ fn concurrency(
 
 fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), Fault> {
     let request = WorkerRequest::Stop {
-        targets: checked(targets)?,
+        targets: within_target_limit(targets)?,
     };
     let survey = broadcast(config, &request, report)?;
 
-    for worker in applied(&survey) {
+    for worker in workers_that_applied(&survey) {
         let name = worker_name(worker);
         let line = match worker.running {
             0 => format!("{name}: stopping"),
@@ -156,14 +156,14 @@ fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), 
         report.event("stop", || Some(line), || fields(worker));
     }
 
-    check_reached(config, &survey, targets, report)?;
+    ensure_targets_reached(config, &survey, targets, report)?;
     if survey.replies.is_empty() {
         report.note(&format!("queue `{}` has no workers", config.queue.name));
     }
     Ok(())
 }
 
-fn checked(targets: &[Target]) -> Result<Vec<Target>, Fault> {
+fn within_target_limit(targets: &[Target]) -> Result<Vec<Target>, Fault> {
     if targets.len() > MAX_TARGETS {
         let text = format!("--worker can be given at most {MAX_TARGETS} times");
         return Err(Fault::new(Kind::Config, text));
@@ -193,7 +193,7 @@ fn broadcast(config: &Config, request: &WorkerRequest, report: &Report) -> Resul
 /// Fails if a worker that `targets` addresses may not have received the request. That is so if no worker that matches
 /// some target has replied. If `targets` is empty or names a whole host, it is also so if any consumer has not replied,
 /// because that consumer may be an addressed worker.
-fn check_reached(
+fn ensure_targets_reached(
     config: &Config,
     survey: &Survey,
     targets: &[Target],
@@ -204,7 +204,8 @@ fn check_reached(
     let missing: Vec<String> = targets
         .iter()
         .filter(|target| {
-            !applied(survey).any(|worker| target.matches(&worker.host, &worker.alias, worker.pid))
+            !workers_that_applied(survey)
+                .any(|worker| target.matches(&worker.host, &worker.alias, worker.pid))
         })
         .map(|target| format!("`{target}`"))
         .collect();
@@ -235,7 +236,7 @@ fn check_reached(
 }
 
 /// Returns the workers that have carried out the request.
-fn applied(survey: &Survey) -> impl Iterator<Item = &WorkerStatus> {
+fn workers_that_applied(survey: &Survey) -> impl Iterator<Item = &WorkerStatus> {
     survey
         .replies
         .iter()

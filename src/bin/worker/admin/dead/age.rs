@@ -35,11 +35,11 @@ pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<Str
 fn read_ages(config: &Config, count: u64, report: &Report) -> Result<Option<String>, Fault> {
     let all = Selection::default();
     let session = Session::open(config, &config.dead_letters, report)?;
-    if !session.can_look_harmlessly() {
+    if !session.can_read_without_loss() {
         return Ok(None);
     }
 
-    let mut letters = session.letters(&all, Purpose::Look, report)?;
+    let mut letters = session.letters(&all, Purpose::Read, report)?;
     if u64::from(letters.total()) != count {
         return Ok(None);
     }

@@ -43,15 +43,15 @@ pub fn list_bodies(
     report: &mut Report,
 ) -> Result<(), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
-    let mut letters = session.letters(selection, Purpose::Look, report)?;
+    let mut letters = session.letters(selection, Purpose::Read, report)?;
 
     let mut copies = Copies::default();
-    let mut empty = 0;
+    let mut empty_items = 0;
     let mut left_out = 0;
-    let mut with_options = 0;
+    let mut with_headers_or_priority = 0;
     while let Some(mut batch) = letters.next_batch()? {
         batch.retain(|Letter { task, .. }| !copies.record(task).is_repeat);
-        with_options += batch
+        with_headers_or_priority += batch
             .iter()
             .filter(|letter| has_options(&letter.task))
             .count() as u64;
@@ -63,28 +63,29 @@ pub fn list_bodies(
             } else if terminator.can_end(item) {
                 list.extend(item);
                 list.push(terminator.byte());
-                empty += u64::from(item.is_empty());
+                empty_items += u64::from(item.is_empty());
             } else {
                 left_out += 1;
             }
         }
 
         let mut stdout = io::stdout();
-        let written = letters.print(|| stdout.write_all(&list).and_then(|()| stdout.flush()));
+        let written =
+            letters.with_bar_hidden(|| stdout.write_all(&list).and_then(|()| stdout.flush()));
         written.map_err(|error| stdout_fault(&error))?;
     }
     letters.finish(report)?;
 
-    if with_options > 0 && !report.is_terminal() {
+    if with_headers_or_priority > 0 && !report.is_terminal() {
         report.warn_always(&format!(
             "the list lacks the headers or priority of {}; `dead replay` keeps them",
-            counted(with_options, "dead letter")
+            counted(with_headers_or_priority, "dead letter")
         ));
     }
-    if empty > 0 {
+    if empty_items > 0 {
         report.warn_always(&format!(
             "the list has {}, which new_task sends only with --keep-empty",
-            counted(empty, "empty task")
+            counted(empty_items, "empty task")
         ));
     }
 

@@ -268,7 +268,7 @@ impl<'a> Cursor<'a> {
 
     /// Frees the client's memory for the deliveries with these `tokens`, whose messages stay in the
     /// queue and will be requeued. All tokens must be from one batch.
-    pub(super) fn keep(&self, tokens: &[AckToken]) {
+    pub(super) fn forget_deliveries(&self, tokens: &[AckToken]) {
         // The first token is skipped because its message may be held by the `Marker` consumer, which requeues that
         // message separately from the rest of the batch.
         self.channel
@@ -316,6 +316,7 @@ impl<'a> Cursor<'a> {
         } else if is_marker_last {
             self.channel.requeue(marker.token)?;
         }
+        // Unless the marker's message was the last, the groups are still to be requeued.
         self.requeue_groups()?;
 
         // Wait until our consumers are gone from the count. A quorum queue counts a cancelled

@@ -24,7 +24,7 @@ pub fn discard(
 
     let purpose = match consent {
         Consent::Given => Purpose::Remove,
-        Consent::Missing => Purpose::Look,
+        Consent::Missing => Purpose::Read,
     };
     let mut letters = session.letters(selection, purpose, report)?;
 
@@ -44,7 +44,7 @@ pub fn discard(
                 );
             }
 
-            letters.print(|| report.flush());
+            letters.with_bar_hidden(|| report.flush());
             report.result()?;
             letters.acknowledge(group.iter().map(|letter| letter.token).collect())?;
         }

@@ -13,7 +13,7 @@ use work_queue::task::headers;
 /// Whether a command only reads the dead letters that it selects, or removes them from their queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    Look,
+    Read,
     Remove,
 }
 
@@ -113,7 +113,7 @@ impl<'a> Letters<'a> {
             let is_foreign = origin.is_some_and(|origin| origin != self.scope.work.as_str());
             self.foreign += u32::from(is_selected && is_foreign);
 
-            if !is_selected || self.scope.purpose == Purpose::Look {
+            if !is_selected || self.scope.purpose == Purpose::Read {
                 to_requeue.push(letter.token);
             }
             if is_selected {
@@ -121,7 +121,7 @@ impl<'a> Letters<'a> {
             }
         }
 
-        cursor.keep(&to_requeue);
+        cursor.forget_deliveries(&to_requeue);
         Ok(Some(selected))
     }
 
@@ -133,7 +133,7 @@ impl<'a> Letters<'a> {
     }
 
     /// Hides the progress bar while `print` writes to the terminal.
-    pub(super) fn print<T>(&self, print: impl FnOnce() -> T) -> T {
+    pub(super) fn with_bar_hidden<T>(&self, print: impl FnOnce() -> T) -> T {
         self.bar.suspend(print)
     }
 

@@ -2,7 +2,7 @@
 
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::Purpose;
-use super::pending::point_to_retries;
+use super::pending::note_pending_retries;
 use super::session::Session;
 use super::summary::note_total;
 use crate::admin::config::Config;
@@ -20,7 +20,7 @@ const LAST_LINES: usize = 3;
 /// Lists the selected dead letters and leaves them in their queue.
 pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
-    let mut letters = session.letters(selection, Purpose::Look, report)?;
+    let mut letters = session.letters(selection, Purpose::Read, report)?;
 
     let mut copies = Copies::default();
     // Only the text to print is kept for each dead letter, because all their bodies may not fit in memory.
@@ -39,7 +39,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
             }
         }
 
-        letters.print(|| report.flush());
+        letters.with_bar_hidden(|| report.flush());
         report.result()?;
     }
     letters.requeue()?;
@@ -48,7 +48,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
 
     note_total(config, letters.total(), report);
     if letters.total() == 0 {
-        point_to_retries(config, report);
+        note_pending_retries(config, report);
     }
     letters.finish(report)
 }

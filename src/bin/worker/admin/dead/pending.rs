@@ -10,7 +10,7 @@ use work_queue::output::Report;
 
 /// Prints a note on where to find the errors of tasks that may be waiting for a retry. Prints nothing if no task
 /// remains, or if the queue cannot be observed.
-pub(super) fn point_to_retries(config: &Config, report: &Report) {
+pub(super) fn note_pending_retries(config: &Config, report: &Report) {
     if report.is_quiet() {
         return;
     }

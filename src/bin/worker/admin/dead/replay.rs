@@ -45,7 +45,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         letters,
         unsent: Some(Vec::new().into_iter()),
         copies: Copies::default(),
-        finished: Vec::new(),
+        to_acknowledge: Vec::new(),
         counts: Counts::default(),
         fault: None,
     };
@@ -53,11 +53,12 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
     // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
     let mut core = Core::new(publisher_config(session.work_queue()), Instant::now());
     core.prepare(&Destination::Work);
-    let (mut core, ended) = Driver::new(session.connector().clone(), core, &mut replay).run();
+    let (mut core, publish_result) =
+        Driver::new(session.connector().clone(), core, &mut replay).run();
 
     let unfinished = core.take_unfinished().into_iter();
-    let undecided = unfinished.filter(|(_, _, sent)| *sent == Sent::Perhaps);
-    replay.finish(ended, undecided.count() as u64)
+    let unconfirmed = unfinished.filter(|(_, _, sent)| *sent == Sent::Perhaps);
+    replay.finish(publish_result, unconfirmed.count() as u64)
 }
 
 fn publisher_config(work: WorkQueue) -> publishing::Config {
@@ -108,7 +109,7 @@ struct Replay<'a> {
     unsent: Option<std::vec::IntoIter<Letter>>,
     copies: Copies,
     /// The dead letters that can be acknowledged, because their task was confirmed or they are duplicates.
-    finished: Vec<AckToken>,
+    to_acknowledge: Vec<AckToken>,
     counts: Counts,
     /// The first error that kept a dead letter from being replayed.
     fault: Option<Fault>,
@@ -123,22 +124,24 @@ impl Replay<'_> {
     }
 
     fn acknowledge_finished(&mut self) -> Result<(), Fault> {
-        if self.finished.is_empty() {
+        if self.to_acknowledge.is_empty() {
             return Ok(());
         }
-        let acknowledged = self.letters.acknowledge(std::mem::take(&mut self.finished));
-        self.letters.print(|| self.report.flush());
+        let acknowledged = self
+            .letters
+            .acknowledge(std::mem::take(&mut self.to_acknowledge));
+        self.letters.with_bar_hidden(|| self.report.flush());
         acknowledged
     }
 
     fn warn(&self, text: &str) {
-        self.letters.print(|| self.report.warn(text));
+        self.letters.with_bar_hidden(|| self.report.warn(text));
     }
 
     /// Acknowledges the replayed dead letters, requeues the others, and prints the totals.
-    /// `undecided` is the number of tasks that were sent but not confirmed.
-    fn finish(mut self, ended: Result<(), Fault>, undecided: u64) -> Result<(), Fault> {
-        let settled = self
+    /// `unconfirmed` is the number of tasks that were sent but not confirmed.
+    fn finish(mut self, publish_result: Result<(), Fault>, unconfirmed: u64) -> Result<(), Fault> {
+        let settle_result = self
             .acknowledge_finished()
             .and_then(|()| self.letters.requeue());
 
@@ -153,16 +156,16 @@ impl Replay<'_> {
         if copies > 0 {
             text = format!("{text}; {copies} removed as duplicates of those tasks");
         }
-        self.letters.print(|| self.report.note(&text));
+        self.letters.with_bar_hidden(|| self.report.note(&text));
 
         // If settling failed, even the letters of confirmed tasks may still be in the dead-letter queue.
-        let in_both = if settled.is_err() {
-            confirmed + undecided
+        let in_both_queues = if settle_result.is_err() {
+            confirmed + unconfirmed
         } else {
-            undecided
+            unconfirmed
         };
-        if in_both > 0 {
-            let tasks = counted(in_both, "task");
+        if in_both_queues > 0 {
+            let tasks = counted(in_both_queues, "task");
             self.warn(&format!("up to {tasks} may be in both the work queue and the dead-letter queue, and would run \
                 twice after another replay"));
         }
@@ -170,8 +173,8 @@ impl Replay<'_> {
         if let Some(fault) = self.fault.take() {
             return Err(fault);
         }
-        ended?;
-        settled?;
+        publish_result?;
+        settle_result?;
         self.letters.finish(self.report)
     }
 }
@@ -202,7 +205,7 @@ impl MessageSource for Replay<'_> {
             // the earlier letter stays in the queue until the broker has confirmed its replay.
             if self.copies.record(&task).is_repeat {
                 self.counts.copies += 1;
-                self.finished.push(token);
+                self.to_acknowledge.push(token);
                 continue;
             }
 
@@ -245,7 +248,7 @@ impl ConfirmHandler<Replayed> for Replay<'_> {
         match outcome {
             PublishOutcome::Confirmed { payload, .. } => {
                 self.counts.confirmed += 1;
-                self.finished.push(payload.letter);
+                self.to_acknowledge.push(payload.letter);
                 let fields = json!({ "id": payload.task.id(), "attempts": payload.attempts });
                 emit(self.report, "Replayed", &payload.task, fields);
             }

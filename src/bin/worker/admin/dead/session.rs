@@ -101,7 +101,7 @@ impl<'a> Session<'a> {
         report: &Report,
     ) -> Result<Letters<'_>, Fault> {
         let Turn { cursor, has_waited } = match &self.channel {
-            Some(channel) => self.take_turn(channel, report)?,
+            Some(channel) => self.wait_for_turn(channel, report)?,
             None => Turn::default(),
         };
 
@@ -110,7 +110,7 @@ impl<'a> Session<'a> {
         // on the workers' clocks, is needless.
         let failed_before = match purpose {
             Purpose::Remove if has_waited => Some(self.began),
-            Purpose::Remove | Purpose::Look => None,
+            Purpose::Remove | Purpose::Read => None,
         };
 
         let scope = Scope {
@@ -133,14 +133,14 @@ impl<'a> Session<'a> {
         }
 
         Ok(self
-            .cursor(channel)?
+            .open_cursor(channel)?
             .and_then(|cursor| cursor.peek().cloned()))
     }
 
     /// Whether the dead letters can be read without the risk of losing them, which is so for a classic queue or from
     /// RabbitMQ 4.3 on. In earlier versions, a quorum queue counts each read as a delivery and may drop a message under
     /// a `delivery-limit` policy, which clients cannot see.
-    pub(super) fn can_look_harmlessly(&self) -> bool {
+    pub(super) fn can_read_without_loss(&self) -> bool {
         let is_classic = |channel: Channel| {
             let arguments = Destination::Dead(self.queue.clone())
                 .arguments(&self.config.queue, QueueType::Classic);
@@ -188,7 +188,11 @@ impl<'a> Session<'a> {
     }
 
     /// Waits until no other client reads the queue, and opens a cursor. The turn has no cursor if the queue is empty.
-    fn take_turn<'s>(&'s self, channel: &'s Channel, report: &Report) -> Result<Turn<'s>, Fault> {
+    fn wait_for_turn<'s>(
+        &'s self,
+        channel: &'s Channel,
+        report: &Report,
+    ) -> Result<Turn<'s>, Fault> {
         let queue = self.queue.as_str();
         let started = Instant::now();
         let mut has_waited = false;
@@ -210,10 +214,13 @@ impl<'a> Session<'a> {
 
             // Start reading if no other client is. If another command turns out to have started at the same moment, the
             // filter below drops the cursor, which requeues the letter that it has received.
-            let cursor = if is_free { self.cursor(channel)? } else { None };
-            if let Some(cursor) =
-                cursor.filter(|cursor| cursor.other_consumers() <= counts.consumers)
-            {
+            let cursor = if is_free {
+                self.open_cursor(channel)?
+            } else {
+                None
+            };
+            let is_only_reader = |cursor: &Cursor<'_>| cursor.other_consumers() <= counts.consumers;
+            if let Some(cursor) = cursor.filter(is_only_reader) {
                 return Ok(Turn {
                     cursor: Some(cursor),
                     has_waited,
@@ -245,7 +252,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn cursor<'s>(&'s self, channel: &'s Channel) -> Result<Option<Cursor<'s>>, Fault> {
+    fn open_cursor<'s>(&'s self, channel: &'s Channel) -> Result<Option<Cursor<'s>>, Fault> {
         Cursor::open(&self.connection, channel, self.queue)
     }
 }

@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::letter::{Copies, Letter, Selection, exit_code};
 use super::letters::{Letters, Purpose};
-use super::pending::point_to_retries;
+use super::pending::note_pending_retries;
 use super::session::Session;
 use crate::admin::config::Config;
 use crate::terms;
@@ -25,7 +25,7 @@ const MAX_EXAMPLES: usize = 3;
 
 /// Prints the causes of the selected dead letters, the most frequent first.
 pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
-    let (groups, letters) = read_groups(config, selection, report)?;
+    let (groups, total_letters) = read_groups(config, selection, report)?;
 
     for (rank, group) in groups.iter().enumerate() {
         let text = || {
@@ -50,9 +50,9 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
         report.note(&format!("not shown: {tasks} with {causes}; see `{hint}`"));
     }
 
-    note_total(config, letters, report);
-    if letters == 0 {
-        point_to_retries(config, report);
+    note_total(config, total_letters, report);
+    if total_letters == 0 {
+        note_pending_retries(config, report);
     }
     Ok(())
 }
@@ -96,7 +96,7 @@ fn read_groups(
     report: &mut Report,
 ) -> Result<(Vec<Group>, u32), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
-    let mut letters = session.letters(selection, Purpose::Look, report)?;
+    let mut letters = session.letters(selection, Purpose::Read, report)?;
 
     let groups = group_by_pattern(&mut letters)?;
     let total = letters.total();

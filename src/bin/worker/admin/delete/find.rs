@@ -60,19 +60,26 @@ impl Contents {
     }
 }
 
-/// Whether the exchange `name` has the properties with which workers declare it. Returns `None` if the exchange does
-/// not exist.
-pub(super) fn is_own_exchange(
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ExchangeOwnership {
+    /// The exchange has the properties with which workers declare it.
+    Own,
+    /// The exchange has other properties.
+    Foreign,
+    Missing,
+}
+
+pub(super) fn exchange_ownership(
     connection: &mut Connection,
     work: &QueueName,
     name: &str,
-) -> Result<Option<bool>, Fault> {
+) -> Result<ExchangeOwnership, Fault> {
     let has_code = |fault: &Fault, code| fault.reply().is_some_and(|reply| reply.code == code);
     if check_name(name).is_err() {
-        return Ok(None);
+        return Ok(ExchangeOwnership::Missing);
     }
     match connection.channel()?.inspect_exchange(name) {
-        Err(fault) if has_code(&fault, 404) => return Ok(None),
+        Err(fault) if has_code(&fault, 404) => return Ok(ExchangeOwnership::Missing),
         result => result?,
     }
 
@@ -86,10 +93,10 @@ pub(super) fn is_own_exchange(
     for &kind in kinds {
         match connection.channel()?.declare_exchange(name, kind) {
             Err(fault) if has_code(&fault, 406) => {}
-            result => return result.map(|()| Some(true)),
+            result => return result.map(|()| ExchangeOwnership::Own),
         }
     }
-    Ok(Some(false))
+    Ok(ExchangeOwnership::Foreign)
 }
 
 /// Returns the existing queues that belong to the work queue, with their counts. Omits the queue named `without`.
@@ -130,8 +137,8 @@ pub(super) fn find_queues(
 
     let mut queues = Vec::new();
     for ((candidate, counts), is_own) in existing.into_iter().zip(ownership) {
-        let has_letters = candidate.contents == Contents::DeadLetters;
-        if is_own? && (!has_letters || has_only_own_letters()?) {
+        let is_dead_letter_queue = candidate.contents == Contents::DeadLetters;
+        if is_own? && (!is_dead_letter_queue || has_only_own_letters()?) {
             queues.push(Found {
                 name: candidate.name,
                 contents: candidate.contents,

@@ -10,6 +10,13 @@ use work_queue::amqp::{Connection, Declared};
 use work_queue::base::{Fault, Kind, counted, escape};
 use work_queue::queues::{Auxiliary, QueueName, inspect_all, inspect_briefly};
 
+/// The message counts of a deleted queue.
+pub(super) struct Deletion {
+    /// The number of messages that the last check before the deletion counted.
+    pub expected: u32,
+    pub deleted: u32,
+}
+
 pub(super) struct Guard<'a> {
     work: &'a QueueName,
     delays: DelayFinder,
@@ -41,28 +48,31 @@ impl<'a> Guard<'a> {
     }
 
     /// Fails if a worker is connected, if tasks have arrived, or if a client consumes from `queues`.
-    pub(super) fn check_all(&self, connection: &Connection, queues: &[Found]) -> Result<(), Fault> {
+    pub(super) fn ensure_unused(
+        &self,
+        connection: &Connection,
+        queues: &[Found],
+    ) -> Result<(), Fault> {
         self.check_work_queue(connection)?;
         queues
             .iter()
             .try_for_each(|queue| self.check_consumers(queue, queue.counts.consumers))
     }
 
-    /// Deletes `queue`, unless a client has started to use the queues or messages have arrived. Returns the number of
-    /// messages that the last check counted, and the number of messages that were deleted.
+    /// Deletes `queue`, unless a client has started to use the queues or messages have arrived.
     pub(super) fn delete(
         &mut self,
         connection: &mut Connection,
         queue: &Found,
-    ) -> Result<(u32, u32), Fault> {
+    ) -> Result<Deletion, Fault> {
         if queue.name == self.work.as_str() {
-            self.check_delay_queues(connection)?;
+            self.ensure_no_new_delay_queue(connection)?;
         }
 
         // Always check the work queue. If `queue` is another queue with the user's messages, recount it too.
         let needs_recount =
             queue.name != self.work.as_str() && queue.contents != Contents::Bookkeeping;
-        let (work_check, recount) = connection.overlap(
+        let (waiting_tasks, recount) = connection.overlap(
             |connection| self.check_work_queue(connection),
             |connection| {
                 if needs_recount {
@@ -73,7 +83,7 @@ impl<'a> Guard<'a> {
             },
         );
 
-        let mut seen = work_check?;
+        let mut expected = waiting_tasks?;
         if let Some(recount) = recount {
             let counts = recount?.unwrap_or_default();
             self.check_consumers(queue, counts.consumers)?;
@@ -82,19 +92,19 @@ impl<'a> Guard<'a> {
             if counts.ready > queue.counts.ready {
                 return Err(self.refusal_for_growth(&queue.name));
             }
-            seen = counts.ready;
+            expected = counts.ready;
         }
 
         let deleted = connection.channel()?.delete(&queue.name)?;
         if queue.contents == Contents::Tasks {
             self.tasks = self.tasks.saturating_sub(deleted.into());
         }
-        Ok((seen, deleted))
+        Ok(Deletion { expected, deleted })
     }
 
     /// Fails if a sender has created a new delay queue since this command deleted the delay queues. The work queue must
     /// then be kept, because the new queue's tasks move to it when their delay is over.
-    fn check_delay_queues(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+    fn ensure_no_new_delay_queue(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let delays = self.delays.search(connection)?.found;
         for delay in delays.into_keys().map(Auxiliary::Delay) {
             let name = delay.name(self.work);

@@ -24,17 +24,17 @@ pub struct Recorded {
 
 pub struct Follower {
     reader: Reader,
-    missed_at: Option<Instant>,
+    found_missing_at: Option<Instant>,
     /// The number of sent tasks that the history showed at the previous read.
-    sent: Option<u64>,
+    previous_sent: Option<u64>,
 }
 
 impl Follower {
     pub fn new(queue: &QueueName) -> Self {
         Self {
             reader: Reader::new(queue, Scope::default()),
-            missed_at: None,
-            sent: None,
+            found_missing_at: None,
+            previous_sent: None,
         }
     }
 
@@ -44,7 +44,7 @@ impl Follower {
         let mut workers = snapshot.workers.iter();
         workers.any(|worker| worker.history_records.is_some())
             || self
-                .missed_at
+                .found_missing_at
                 .is_none_or(|at| at.elapsed() >= SEARCH_INTERVAL)
     }
 
@@ -64,13 +64,13 @@ impl Follower {
             Ok(exists) => !exists,
             Err(fault) => !fault.is_transient(),
         };
-        self.missed_at = if is_missing {
+        self.found_missing_at = if is_missing {
             Some(Instant::now())
         } else {
             None
         };
         // After a transient error, the records from earlier reads are still used.
-        let has_never_read = read.is_err() && self.sent.is_none();
+        let has_never_read = read.is_err() && self.previous_sent.is_none();
         if is_missing || has_never_read {
             return None;
         }
@@ -78,7 +78,7 @@ impl Follower {
         // `Balance` compares the number of sent tasks with that of the previous read, to see whether it still changes.
         let (totals, _) = accounts.account(&[]);
         let sent = totals.sent;
-        let sent_before = self.sent.replace(sent).unwrap_or(sent);
+        let sent_before = self.previous_sent.replace(sent).unwrap_or(sent);
         let balance = Balance::new(accounts, Some(snapshot), sent_before);
 
         let not_yet_recorded = accounts.late_successes(&snapshot.workers);

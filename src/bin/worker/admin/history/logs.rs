@@ -66,7 +66,7 @@ impl Found {
 
 struct Search<'a> {
     text: String,
-    wholes: Vec<RecordedBody<'a>>,
+    whole_bodies: Vec<RecordedBody<'a>>,
     /// The last recorded attempt of each matching task, keyed by `Attempt::task_number`. It is
     /// stored with its [`Attempt::sequence`], which tells which of two attempts is later.
     recorded: HashMap<u128, ((u64, u64, u64), Found)>,
@@ -74,7 +74,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn quality(&self, id: &str, body: &str, is_whole_body: bool) -> Option<Match> {
+    fn match_quality(&self, id: &str, body: &str, is_whole_body: bool) -> Option<Match> {
         if id == self.text {
             Some(Match::Id)
         } else if is_whole_body {
@@ -91,8 +91,8 @@ impl Search<'_> {
             return;
         }
 
-        let is_whole_body = self.wholes.iter().any(|whole| whole.matches(attempt));
-        let Some(quality) = self.quality(&attempt.id, &attempt.body, is_whole_body) else {
+        let is_whole_body = self.whole_bodies.iter().any(|whole| whole.matches(attempt));
+        let Some(quality) = self.match_quality(&attempt.id, &attempt.body, is_whole_body) else {
             return;
         };
 
@@ -129,8 +129,11 @@ impl Search<'_> {
             .iter()
             .flat_map(|worker| worker.tasks.iter().map(move |task| (worker, task)));
         for (worker, task) in running {
-            let is_whole_body = self.wholes.iter().any(|whole| whole.start == task.body);
-            let Some(quality) = self.quality(&task.id, &task.body, is_whole_body) else {
+            let is_whole_body = self
+                .whole_bodies
+                .iter()
+                .any(|whole| whole.start == task.body);
+            let Some(quality) = self.match_quality(&task.id, &task.body, is_whole_body) else {
                 continue;
             };
 
@@ -173,7 +176,7 @@ impl Search<'_> {
 pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<(), Fault> {
     let mut search = Search {
         text: String::from_utf8_lossy(text).into_owned(),
-        wholes: RecordedBody::named_by(text),
+        whole_bodies: RecordedBody::named_by(text),
         recorded: HashMap::new(),
         has_cut_bodies: false,
     };
@@ -197,7 +200,7 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
 
     let text = line(text);
     let problem = match &found[..] {
-        [found] => return print(config, found, report),
+        [found] => return print_attempt_log(config, found, report),
         [] => not_found(&text, has_cut_bodies, &reading.balance.gaps),
         several => {
             if !report.is_json() {
@@ -222,11 +225,11 @@ fn not_found(text: &str, has_cut_bodies: bool, gaps: &[Gap]) -> String {
 }
 
 fn table(found: &[Found]) -> Vec<String> {
-    let (width, room) = match terminal_size() {
+    let (width, max_rows) = match terminal_size() {
         Some((_, width)) => (width, MAX_LISTED),
         None => (usize::MAX, usize::MAX),
     };
-    let (hidden, shown) = found.split_at(found.len().saturating_sub(room));
+    let (hidden, shown) = found.split_at(found.len().saturating_sub(max_rows));
 
     let columns = [
         ("AGE", Column::Number),
@@ -250,9 +253,10 @@ fn table(found: &[Found]) -> Vec<String> {
 
     // If several tasks share an ID, the user can tell them apart only by the paths of their log files.
     let ids: HashSet<_> = found.iter().map(|task| &task.id).collect();
+    let has_shared_ids = ids.len() < found.len();
     for (row, task) in rows.zip(shown) {
         lines.push(row);
-        if ids.len() < found.len() {
+        if has_shared_ids {
             let log = task
                 .log
                 .as_ref()
@@ -267,7 +271,7 @@ fn table(found: &[Found]) -> Vec<String> {
     lines
 }
 
-fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Fault> {
+fn print_attempt_log(config: &Config, found: &Found, report: &mut Report) -> Result<(), Fault> {
     let Found { attempt, host, .. } = found;
     let body = line(found.body.as_bytes());
     let name = format!(

@@ -119,7 +119,7 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
 
         // If the broker is far away, save time by opening the observer's connection during the first read.
         let is_distant = connection.hide_latency();
-        let ((), read) = connection.overlap(
+        let ((), first_read) = connection.overlap(
             |_| {
                 if is_distant {
                     let _ = observer.client().connection();
@@ -127,9 +127,10 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
             },
             |connection| self.read_new(connection),
         );
-        read?;
+        first_read?;
 
-        let sent_before = self.reader.accounts().account(&[]).0.sent;
+        let (totals_before, _) = self.reader.accounts().account(&[]);
+        let sent_before = totals_before.sent;
         let snapshot = self.snapshot(&mut observer, connection)?;
 
         // The first read may have skipped the records of the job's earlier input lists. If workers are running, read
@@ -141,9 +142,9 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
 
         // Read a second time, and meanwhile close the observer's connection, which takes a round trip.
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-        let ((), read) =
+        let ((), second_read) =
             connection.overlap(|_| drop(observer), |connection| self.read_new(connection));
-        read?;
+        second_read?;
 
         // Keep reading until the records that the workers have reported are stored, or the deadline passes.
         loop {

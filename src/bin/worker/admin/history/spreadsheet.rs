@@ -51,14 +51,15 @@ pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result
     let mut selector = Selector::new(filter);
     let mut rows = Vec::new();
     // The last attempt of each task. All attempts are tracked here, because the filter may exclude the last one.
-    let mut last = HashMap::new();
+    let mut last_attempts = HashMap::new();
     let mut position = 0;
 
     let reading = read(config, &filter.period, report, |_, header, attempt| {
         position += 1;
         let task = attempt.task_number();
+        // Of two attempts with the same sequence, the attempt that was stored later counts as the last.
         let rank = (attempt.sequence(), position);
-        let latest = last.entry(task).or_insert(rank);
+        let latest = last_attempts.entry(task).or_insert(rank);
         *latest = rank.max(*latest);
 
         if selector.selects(header, attempt) {
@@ -72,7 +73,8 @@ pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result
     })?;
 
     let is_last = |row: &Row| {
-        last.get(&row.task)
+        last_attempts
+            .get(&row.task)
             .is_some_and(|(_, position)| *position == row.position)
     };
     write(&rows, is_last).map_err(|error| stdout_fault(&error))?;

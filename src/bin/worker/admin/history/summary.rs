@@ -115,8 +115,8 @@ fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
         with_noun(balance.totals.retried, "task"),
     );
     let percentile = |percent| statistics.percentile_us(percent).map(precise);
-    if let (Some(median), Some(slow)) = (percentile(50), percentile(95)) {
-        attempts = format!("{attempts}; median {median}, 95th percentile {slow}");
+    if let (Some(median), Some(p95)) = (percentile(50), percentile(95)) {
+        attempts = format!("{attempts}; median {median}, 95th percentile {p95}");
     }
 
     vec![format!("from {start} to {end}, wall time {wall}"), attempts]
@@ -142,24 +142,24 @@ fn host_table(
     let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
 
     let typical = statistics.typical_host_us();
-    let is_job_sound = hosts.values().any(|host| !host.mostly_fails());
-    let faults: Vec<_> = hosts
+    let any_host_succeeds = hosts.values().any(|host| !host.mostly_fails());
+    let problems: Vec<_> = hosts
         .values()
-        .map(|host| fault(host, typical, is_job_sound))
+        .map(|host| host_problem(host, typical, any_host_succeeds))
         .collect();
 
     let rows = hosts
         .iter()
         .zip(&charts)
-        .zip(&faults)
-        .map(|(((name, host), chart), fault)| {
+        .zip(&problems)
+        .map(|(((name, host), chart), problem)| {
             [
                 name.clone(),
                 count(host.done() as u64).to_string(),
                 count(host.failed).to_string(),
                 host.median_us().map_or_else(|| "-".to_owned(), precise),
                 chart.iter().map(|tasks| bar(tasks / peak)).collect(),
-                fault.clone().unwrap_or_default(),
+                problem.clone().unwrap_or_default(),
             ]
         });
     let columns = [
@@ -172,9 +172,9 @@ fn host_table(
     ];
     let mut lines = columns::render(columns, rows, width);
 
-    // Highlight the hosts that have a fault. The first line is the header.
-    for (line, fault) in lines.iter_mut().skip(1).zip(&faults) {
-        if fault.is_some() {
+    // Highlight the hosts that have a problem. The first line is the header.
+    for (line, problem) in lines.iter_mut().skip(1).zip(&problems) {
+        if problem.is_some() {
             *line = format!("{alert}{line}{alert:#}");
         }
     }
@@ -183,9 +183,9 @@ fn host_table(
 }
 
 /// Returns a remark if most attempts on `host` fail, or if its tasks take much longer than `typical_us`. Failures are
-/// remarked on only if some other host mostly succeeds (`is_job_sound`), because otherwise the job is at fault.
-fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<String> {
-    if is_job_sound && host.mostly_fails() {
+/// remarked on only if some other host mostly succeeds (`any_host_succeeds`), because otherwise the job is at fault.
+fn host_problem(host: &Host, typical_us: Option<u64>, any_host_succeeds: bool) -> Option<String> {
+    if any_host_succeeds && host.mostly_fails() {
         return Some("mostly fails".to_owned());
     }
 

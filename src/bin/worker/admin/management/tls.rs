@@ -38,6 +38,7 @@ impl<In: Transport> Connector<In> for TlsConnector {
         let Some(transport) = chained else {
             return Ok(None);
         };
+        // `Either::A` is the plain transport, and `Either::B` the transport with TLS.
         if !details.needs_tls() {
             return Ok(Some(Either::A(transport)));
         }
@@ -49,6 +50,7 @@ impl<In: Transport> Connector<In> for TlsConnector {
         let clock = Arc::clone(&details.current_time);
         let mut socket = TransportAdapter::new(transport.boxed(), clock);
         socket.set_timeout(details.timeout);
+        // On a new session, `complete_io` performs the handshake.
         session
             .complete_io(&mut socket)
             .map_err(|error| explain(&self.peer, error))?;

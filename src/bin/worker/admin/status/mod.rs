@@ -52,14 +52,15 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             return Ok(());
         }
 
-        let failures = failure_log.line(view.seen.failed(), view.seen.latest_failures().first());
+        let failure_line =
+            failure_log.line(view.seen.failed(), view.seen.latest_failures().first());
         let text = || match (refresh, terminal_size()) {
             (Refresh::Once, None) => screen::render(&view, Layout::Unlimited, alert).join("\n"),
             (Refresh::Once, Some((_, width))) => {
                 screen::render(&view, Layout::Scrolling { width }, alert).join("\n")
             }
-            (Refresh::Watch, None) => match &failures {
-                Some(failures) => format!("{}\n{failures}", screen::log_line(&view)),
+            (Refresh::Watch, None) => match &failure_line {
+                Some(line) => format!("{}\n{line}", screen::log_line(&view)),
                 None => screen::log_line(&view),
             },
             (Refresh::Watch, Some((height, width))) => {

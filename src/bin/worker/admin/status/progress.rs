@@ -68,7 +68,7 @@ impl ProgressDisplay {
                         report
                             .bar()
                             .draw(|size| rows(&view, &clock, size, lists_workers));
-                    } else if clock.take_note() {
+                    } else if clock.restart_note_timer_if_due() {
                         notes.detail(&standstill(&view, &clock));
                     }
                 }
@@ -110,7 +110,7 @@ impl Clock {
 
     /// Returns whether a note about the lack of progress is due, which is the case after each
     /// [`QUIET_TIME`] in which no attempt ends. If so, restarts that interval.
-    fn take_note(&mut self) -> bool {
+    fn restart_note_timer_if_due(&mut self) -> bool {
         let is_due = self.last_end.max(self.last_note).elapsed() >= QUIET_TIME;
         if is_due {
             self.last_note = Instant::now();

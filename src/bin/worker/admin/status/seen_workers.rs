@@ -42,7 +42,7 @@ pub struct SeenWorkers {
     replying: Vec<LastReply>,
     unresponsive: Vec<LastReply>,
     /// The number of connected consumers that have never replied.
-    anonymous: usize,
+    never_replied: usize,
     /// The latest counts of every worker that was ever seen, by worker ID. They are kept so that the progress does not
     /// go backwards when a worker exits.
     figures: HashMap<String, Figures>,
@@ -65,8 +65,8 @@ impl SeenWorkers {
             .sort_by_key(|last| last.status.state == WorkerState::Draining);
         let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);
         self.unresponsive
-            .truncate(silent.saturating_sub(self.anonymous));
-        self.anonymous = silent - self.unresponsive.len();
+            .truncate(silent.saturating_sub(self.never_replied));
+        self.never_replied = silent - self.unresponsive.len();
 
         let now_ms = now_ms();
         for worker in &snapshot.workers {
@@ -123,7 +123,7 @@ impl SeenWorkers {
             .values()
             .map(of_worker)
             .fold(0, u64::saturating_add);
-        let all_reply = self.anonymous == 0 && self.figures.len() == self.replying.len();
+        let all_reply = self.never_replied == 0 && self.figures.len() == self.replying.len();
 
         match self.recorded.as_ref().map(of_history) {
             Some(Count::AtLeast(recorded)) => Count::AtLeast(recorded.max(sum)),

@@ -21,7 +21,8 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     // With `--watch`, there is room for only one log path. It is shown for the oldest task, which
     // is the most likely to be stuck.
     let is_live = matches!(layout, Layout::Live { .. });
-    let live_log_rows = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
+    let (_, oldest) = &tasks[0];
+    let live_log_rows = usize::from(is_live && max_rows > 2 && oldest.log.is_some());
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
     let max_tasks = max_rows - live_log_rows;
     if running > max_tasks as u64 {
