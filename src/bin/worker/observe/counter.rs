@@ -34,7 +34,7 @@ pub(super) struct Counter {
     dead_letter_queues: BTreeSet<String>,
     /// Tracks which of the queues for counting workers exist. These queues hold no messages: a worker registers by
     /// consuming from one, so its consumer count is a number of workers.
-    lists: Presence,
+    worker_lists: Presence,
     dead: Presence,
     has_counted: bool,
 }
@@ -45,7 +45,7 @@ impl Counter {
             work: queues.work.clone(),
             delays: DelayFinder::new(&queues.work, &queues.retry_delays),
             dead_letter_queues: BTreeSet::from([queues.dead_letters.as_str().to_owned()]),
-            lists: Presence::default(),
+            worker_lists: Presence::default(),
             dead: Presence::default(),
             has_counted: false,
         }
@@ -53,7 +53,8 @@ impl Counter {
 
     /// Adds the delay queues and the dead-letter queue that `worker` uses to the queues that are counted.
     pub fn remember_queues(&mut self, worker: &WorkerStatus) {
-        self.lists.expect(&Auxiliary::Roster.name(&self.work));
+        self.worker_lists
+            .expect(&Auxiliary::Roster.name(&self.work));
         self.delays.hint(worker);
 
         let queue = &worker.dead_letter_queue;
@@ -84,13 +85,21 @@ impl Counter {
         let work = self.work.clone();
         // `count_tasks` borrows all of `self`, so the steps that run beside it work on locals, which are stored
         // afterwards.
-        let mut lists = take(&mut self.lists);
+        let mut worker_lists = take(&mut self.worker_lists);
         let mut index = self.delays.index.clone();
-        let mut workers = Snapshot::default();
+        let mut worker_counts = Snapshot::default();
         let ((workers_result, ()), early_tasks) = connection.overlap(
             |connection| {
                 connection.overlap(
-                    |connection| count_workers(connection, &work, &mut lists, scope, &mut workers),
+                    |connection| {
+                        count_workers(
+                            connection,
+                            &work,
+                            &mut worker_lists,
+                            scope,
+                            &mut worker_counts,
+                        )
+                    },
                     |connection| index.update(connection, scope),
                 )
             },
@@ -105,7 +114,7 @@ impl Counter {
 
         let has_no_new_queue = index.adds_nothing_to(&self.delays.index.content);
         self.delays.index = index;
-        self.lists = lists;
+        self.worker_lists = worker_lists;
         workers_result?;
 
         let tasks = match early_tasks {
@@ -113,9 +122,9 @@ impl Counter {
             _ => self.count_tasks(connection, plan)?,
         };
         Ok(Snapshot {
-            roster: workers.roster,
-            paused: workers.paused,
-            unlisted: workers.unlisted,
+            roster: worker_counts.roster,
+            paused: worker_counts.paused,
+            unlisted: worker_counts.unlisted,
             delays: tasks.delays.with_index(&self.delays.index.content),
             ..tasks
         })

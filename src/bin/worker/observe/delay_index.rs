@@ -21,7 +21,7 @@ pub(super) struct DelayIndex {
     /// The content of the index when it was last read, without task counts.
     pub content: DelayQueues,
     /// The number of messages in the index queue when it was last read. `None` forces the next update to read it again.
-    entries: Option<u32>,
+    last_message_count: Option<u32>,
     presence: Presence,
 }
 
@@ -30,7 +30,7 @@ impl DelayIndex {
         Self {
             work: work.clone(),
             content: DelayQueues::default(),
-            entries: None,
+            last_message_count: None,
             presence: Presence::default(),
         }
     }
@@ -45,7 +45,7 @@ impl DelayIndex {
     /// Makes the next `update` read the index queue even if its message count is unchanged, because that update may use
     /// another connection.
     pub fn forget(&mut self) {
-        self.entries = None;
+        self.last_message_count = None;
         self.presence = Presence::default();
     }
 
@@ -58,7 +58,7 @@ impl DelayIndex {
 
     pub fn update(&mut self, connection: &mut Connection, scope: Scope) {
         if let Err(fault) = self.read(connection, scope) {
-            self.entries = None;
+            self.last_message_count = None;
             self.content.index_fault = Some(fault);
             self.content.markers.clear();
         }
@@ -73,11 +73,11 @@ impl DelayIndex {
 
         let Some(counts) = self.presence.count(connection, &name, Scope::Listed)? else {
             self.content = DelayQueues::default();
-            self.entries = None;
+            self.last_message_count = None;
             return Ok(());
         };
 
-        let is_unchanged = self.entries == Some(counts.ready) && counts.consumers == 0;
+        let is_unchanged = self.last_message_count == Some(counts.ready) && counts.consumers == 0;
         if is_unchanged && scope < Scope::Guessed {
             return Ok(());
         }
@@ -102,7 +102,7 @@ impl DelayIndex {
         // another client is reading the queue or a `HOLD_NOTICE` is in it: that notice expires, which could cancel out
         // an added entry in the count.
         let is_stable = counts.consumers == 0 && !self.content.has_hold_notice;
-        self.entries = if is_stable { Some(counts.ready) } else { None };
+        self.last_message_count = if is_stable { Some(counts.ready) } else { None };
         Ok(())
     }
 }

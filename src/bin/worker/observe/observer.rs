@@ -88,17 +88,18 @@ impl Observer {
             ..
         } = self;
 
-        let mut read_and_ask = || {
+        let mut read_senders_and_survey = || {
             // Read the history stream over the connection for worker requests, so as not to risk the main connection:
             // RabbitMQ 4.3 closes a connection that reads a stream too soon after a restart.
-            let for_history = if reads_senders {
+            let history_connection = if reads_senders {
                 Some(client.connection().map(|connection| connection.share()))
             } else {
                 None
             };
-            let read =
-                || for_history.map(|connection| recent_senders(&mut connection?, work, *feeds));
-            let mut ask = || match plan.workers {
+            let read_senders = || {
+                history_connection.map(|connection| recent_senders(&mut connection?, work, *feeds))
+            };
+            let mut survey_workers = || match plan.workers {
                 Workers::Surveyed(timeout) => {
                     Some(client.broadcast(&WorkerRequest::Status, timeout))
                 }
@@ -106,17 +107,17 @@ impl Observer {
             };
 
             if is_concurrent {
-                concurrently(read, ask)
+                concurrently(read_senders, survey_workers)
             } else {
-                (read(), ask())
+                (read_senders(), survey_workers())
             }
         };
 
         let mut count = || counter.count(connection, plan);
         let ((senders, survey), mut count_result) = if is_concurrent {
-            concurrently(read_and_ask, count)
+            concurrently(read_senders_and_survey, count)
         } else {
-            (read_and_ask(), count())
+            (read_senders_and_survey(), count())
         };
 
         let named_before = self.counter.named_queues();
@@ -141,7 +142,7 @@ impl Observer {
             None => {}
         }
 
-        snapshot.senders = senders.map_or_else(Senders::default, |read| self.judge_senders(read));
+        snapshot.senders = senders.map_or_else(Senders::default, |read| self.update_senders(read));
         snapshot.lost_sender = self.lost_sender.take();
         Ok(snapshot)
     }
@@ -151,7 +152,7 @@ impl Observer {
         let connection = self.client.connection();
         let read =
             connection.and_then(|connection| recent_senders(connection, &self.work, self.feeds));
-        self.judge_senders(read)
+        self.update_senders(read)
     }
 
     pub fn pause_state(
@@ -162,7 +163,7 @@ impl Observer {
         self.pause.read(connection, &self.work, workers)
     }
 
-    fn judge_senders(&mut self, read: Result<RecentSenders, Fault>) -> Senders {
+    fn update_senders(&mut self, read: Result<RecentSenders, Fault>) -> Senders {
         match read {
             Ok(RecentSenders { active, finished }) => {
                 let earlier = self

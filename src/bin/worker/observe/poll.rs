@@ -60,6 +60,7 @@ impl<'a> Poller<'a> {
                 Some(result) => return result,
                 None => {}
             }
+            // Only a transient fault or the channel limit leads here.
             self.connection.discard();
         }
 

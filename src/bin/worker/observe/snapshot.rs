@@ -258,8 +258,8 @@ impl Snapshot {
         };
 
         let lost_consumers = self.lost_node.map_or(0, |node| node.consumers);
-        let connected = u64::from(self.work.consumers).saturating_sub(lost_consumers);
-        let surveyed = self
+        let connected_consumers = u64::from(self.work.consumers).saturating_sub(lost_consumers);
+        let surveyed_consumers = self
             .total(|worker| worker.consumers)
             .saturating_add(self.silent);
         let delay_fault = self.delays.count_fault.as_ref();
@@ -274,7 +274,7 @@ impl Snapshot {
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,
-            has_unsurveyed_consumers: self.saw_movement || connected > surveyed,
+            has_unsurveyed_consumers: self.saw_movement || connected_consumers > surveyed_consumers,
             has_unknown_count: (self.work_fault.is_some() && !self.may_lack_leader)
                 || self.has_uncounted_consumers
                 || delay_fault.is_some_and(Fault::is_unavailable),

@@ -130,8 +130,8 @@ impl Accounts {
         // the number that is expected. Records between the two were lost, or are repeated and must be skipped.
         writer.lost += header.first.saturating_sub(writer.next);
         writer.next = writer.next.max(header.first);
-        let repeated = usize::try_from(writer.next - header.first).unwrap_or(usize::MAX);
-        let flow = lines.skip(repeated).try_for_each(|line| {
+        let repeated_records = usize::try_from(writer.next - header.first).unwrap_or(usize::MAX);
+        let flow = lines.skip(repeated_records).try_for_each(|line| {
             writer.next += 1;
             let Some(attempt) = Attempt::decode(line) else {
                 self.unreadable += 1;
@@ -150,7 +150,7 @@ impl Accounts {
         });
 
         // Keep the most advanced header, because a duplicate of an earlier message may arrive late.
-        if progress(&header) >= progress(&writer.header) {
+        if message_order(&header) >= message_order(&writer.header) {
             writer.header = header;
         }
         self.writers.insert(writer.header.writer.clone(), writer);
@@ -207,7 +207,7 @@ fn failure(header: &Header, attempt: &Attempt<'_>) -> FailedAttempt {
 }
 
 /// Returns a key that orders the history messages of one process from earliest to latest.
-fn progress(header: &Header) -> (bool, Option<(u64, u64)>) {
+fn message_order(header: &Header) -> (bool, Option<(u64, u64)>) {
     let batch = header.batch.as_ref();
     let counts = batch.map(|batch| (batch.confirmed, batch.published));
     (header.last, counts)

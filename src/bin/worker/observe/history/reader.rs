@@ -96,12 +96,12 @@ impl Reader {
         first: Option<u64>,
         on_attempt: &mut impl FnMut(&Header, &Attempt<'_>) -> ControlFlow<()>,
     ) -> Result<bool, Fault> {
-        let start = self.position.as_ref().map(|position| position.offset);
-        let mut is_continuous = start.is_none();
+        let last_offset = self.position.as_ref().map(|position| position.offset);
+        let mut is_continuous = last_offset.is_none();
         read_from(
             connection,
             &self.stream,
-            start.or(first),
+            last_offset.or(first),
             |offset, message| {
                 let first_line = message.split(|byte| *byte == b'\n').next();
                 let first_line = first_line.unwrap_or_default();
@@ -120,6 +120,7 @@ impl Reader {
                     _ => {}
                 }
 
+                // The message has not been read before.
                 let first_line = first_line.to_vec();
                 self.position = Some(Position { offset, first_line });
                 self.accounts.add(message, &mut *on_attempt)

@@ -51,7 +51,7 @@ impl Accounts {
         let mut unconfirmed = 0_u64;
         for (sender, batch) in self.senders() {
             let header = &sender.header;
-            let attempted = number(batch).and_then(|id| tasks_per_batch.remove(&id));
+            let attempted = batch_number(batch).and_then(|id| tasks_per_batch.remove(&id));
             let mut sent = attempted.unwrap_or(0);
             if self.covers_batch_of(sender) {
                 sent = sent.max(batch.confirmed);
@@ -59,14 +59,20 @@ impl Accounts {
                 if header.last {
                     unconfirmed = unconfirmed.saturating_add(batch.published.saturating_sub(sent));
                 } else {
-                    gaps.push(Gap::SenderUnfinished(name(&header.host, header.pid)));
+                    gaps.push(Gap::SenderUnfinished(process_name(
+                        &header.host,
+                        header.pid,
+                    )));
                 }
             } else if self.scope.has_time(header.time_ms) {
-                gaps.push(Gap::SenderBeganEarlier(name(&header.host, header.pid)));
+                gaps.push(Gap::SenderBeganEarlier(process_name(
+                    &header.host,
+                    header.pid,
+                )));
             }
 
             if batch.cut_short && self.scope.has_time(header.time_ms) {
-                let sender = name(&header.host, header.pid);
+                let sender = process_name(&header.host, header.pid);
                 gaps.push(Gap::CutShort(CutShort::new(
                     header.time_ms,
                     batch.confirmed,
@@ -108,20 +114,20 @@ impl Accounts {
 
     /// Returns the totals of the tasks that the user has asked about, and the number of these tasks in each batch.
     fn count_tasks(&self) -> (Totals, HashMap<u64, u64>) {
-        let covered: HashSet<u64> = self
+        let covered_batches: HashSet<u64> = self
             .senders()
             .filter(|(sender, _)| self.covers_batch_of(sender))
-            .filter_map(|(_, batch)| number(batch))
+            .filter_map(|(_, batch)| batch_number(batch))
             .collect();
 
         let mut totals = Totals::default();
-        let mut seen: HashMap<u64, u64> = HashMap::new();
+        let mut tasks_per_batch: HashMap<u64, u64> = HashMap::new();
         for (number, task) in &self.tasks {
-            if !task.is_in_scope && !covered.contains(&batch_of(*number)) {
+            if !task.is_in_scope && !covered_batches.contains(&batch_of(*number)) {
                 continue;
             }
 
-            *seen.entry(batch_of(*number)).or_default() += 1;
+            *tasks_per_batch.entry(batch_of(*number)).or_default() += 1;
             totals.retried += u64::from(task.was_retried);
             match task.outcome {
                 Outcome::Done => totals.done += 1,
@@ -132,7 +138,7 @@ impl Accounts {
                 Outcome::Interrupted => {}
             }
         }
-        (totals, seen)
+        (totals, tasks_per_batch)
     }
 
     /// Returns the senders of the batches that the user has asked about, regardless of `--since`.
@@ -180,15 +186,15 @@ impl Accounts {
             // Only a sender's header has a batch.
             let is_unfinished_worker = !header.last && header.batch.is_none();
             if is_unfinished_worker && !workers.iter().any(|worker| worker.id == *id) {
-                gaps.push(Gap::WorkerGone(name(&header.host, header.pid)));
+                gaps.push(Gap::WorkerGone(process_name(&header.host, header.pid)));
             }
             if *lost > 0 {
-                gaps.push(Gap::Lost(name(&header.host, header.pid), *lost));
+                gaps.push(Gap::Lost(process_name(&header.host, header.pid), *lost));
             }
         }
 
         for worker in workers {
-            let name = name(&worker.host, worker.pid);
+            let name = process_name(&worker.host, worker.pid);
             match self.late_records(worker) {
                 None => gaps.push(Gap::NotRecording(name)),
                 Some(0) => {}
@@ -241,10 +247,10 @@ impl Accounts {
     }
 }
 
-fn number(batch: &Batch) -> Option<u64> {
+fn batch_number(batch: &Batch) -> Option<u64> {
     u64::from_str_radix(&batch.id, 16).ok()
 }
 
-fn name(host: &str, pid: u32) -> String {
+fn process_name(host: &str, pid: u32) -> String {
     format!("{host}:{pid}")
 }
