@@ -64,7 +64,9 @@ pub fn await_verdict<C: Caller>(
 
     let mut wakes_at = Instant::now();
     loop {
-        core.set_worker_busy(caller.sleep_until(wakes_at)?);
+        let is_busy = caller.sleep_until(wakes_at)?;
+        core.set_worker_busy(is_busy);
+
         let now = Instant::now();
         wakes_at = now;
         match core.next_step(now) {

@@ -98,7 +98,7 @@ pub struct Completion {
     marker: Option<u64>,
     /// Whether a marker (a non-persistent message that reveals a broker restart by vanishing) has been published since
     /// the connection was last lost.
-    has_marked: bool,
+    has_published_marker: bool,
     /// Whether to skip the sleep before the next check, so that all workers learn of a new marker before any outage. A
     /// marker is a non-persistent message: if it survives an outage, the broker has not restarted.
     spreads_marker: bool,
@@ -126,7 +126,7 @@ impl Completion {
             is_worker_busy: false,
             expects_end: true,
             marker: None,
-            has_marked: false,
+            has_published_marker: false,
             spreads_marker: false,
             steps: VecDeque::new(),
         }
@@ -162,22 +162,23 @@ impl Completion {
             self.outages.on_lost(during.start);
             self.settling.on_connection_lost();
             self.marker = None;
-            self.has_marked = false;
+            self.has_published_marker = false;
         }
         if disruption.was_unreachable || answer.as_ref().is_err_and(Fault::is_outage) {
             self.outages.on_unreachable();
         }
 
-        let applied = match answer {
+        let result = match answer {
             Ok(Answer::Busy(workers)) => {
                 self.outages.on_replies(&during, &workers);
-                self.on_announced(!workers.is_empty());
+                let is_any_busy = !workers.is_empty();
+                self.on_announced(is_any_busy);
                 Ok(())
             }
             Ok(Answer::Snapshot(snapshot)) => self.on_snapshot(&during, snapshot),
             Err(fault) => self.on_fault(fault, now),
         };
-        if let Err(fault) = applied {
+        if let Err(fault) = result {
             self.steps.push_back(Step::End(Err(fault)));
         }
     }
@@ -199,10 +200,10 @@ impl Completion {
         if self.was_queue_empty && !self.is_worker_busy && !self.asks_busy_first() {
             return self.ask_for_status(Depth::Survey);
         }
-        self.count_known(Stage::Count);
+        self.count_known_queues(Stage::Count);
     }
 
-    fn count_known(&mut self, stage: Stage) {
+    fn count_known_queues(&mut self, stage: Stage) {
         let plan = Plan {
             workers: Workers::Omitted,
             scope: Scope::Known,
@@ -284,29 +285,35 @@ impl Completion {
         self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
 
         // Only a `Look` has the workers' replies, so only a `Look` is judged. A recount that finds no task leads to the
-        // final check at `until`. All other snapshots go on to the second `match`.
+        // final check at `until`.
         match self.stage {
             Stage::Look(depth) => return self.judge(during, depth, seen),
             Stage::Recount(until)
                 if self.was_queue_empty && !seen.observation().has_unknown_count =>
             {
                 self.steps.push_back(Step::Sleep { until });
-                return Ok(());
             }
-            Stage::Recount(_) => self.settling.record_tasks(),
-            Stage::Count | Stage::Announce | Stage::AskBusy => {}
+            Stage::Recount(_) => {
+                self.settling.record_tasks();
+                self.ask_workers_or_end_round(during.end);
+            }
+            Stage::Count | Stage::Announce | Stage::AskBusy => {
+                self.ask_workers_or_end_round(during.end);
+            }
         }
+        Ok(())
+    }
 
-        // The snapshot was only a count of the queues, so decide whether to ask the workers next.
+    /// Queues the step that follows a count of the queues without the workers' replies.
+    fn ask_workers_or_end_round(&mut self, now: Instant) {
         match self.role {
-            Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
+            Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, now) => {
                 self.ask_for_status(Depth::Survey);
             }
             _ if !self.was_queue_empty || self.is_worker_busy => self.end_unfinished_round(),
             _ if self.asks_busy_first() => self.announce(Stage::AskBusy),
             _ => self.ask_for_status(Depth::Survey),
         }
-        Ok(())
     }
 
     /// Remembers the marker that `seen` shows, or has one written. A new marker must reach the workers soon.
@@ -319,8 +326,8 @@ impl Completion {
         self.marker = marker;
 
         let lacks_marker = marker.is_none() && seen.delays.index_fault.is_none();
-        if seen.delays.has_index && lacks_marker && !self.has_marked {
-            self.has_marked = true;
+        if seen.delays.has_index && lacks_marker && !self.has_published_marker {
+            self.has_published_marker = true;
             self.steps.push_back(Step::Mark);
             self.spreads_marker = true;
         }
@@ -369,12 +376,14 @@ impl Completion {
             {
                 let recount_at = until.checked_sub(RECOUNT_LEAD).unwrap_or(until);
                 self.steps.push_back(Step::Sleep { until: recount_at });
-                self.count_known(Stage::Recount(until));
+                self.count_known_queues(Stage::Recount(until));
             }
             JobState::Settling { until } => {
-                let is_held =
+                let waits_for_held_tasks =
                     seen.hides_held_delays() && self.role.on_unknown() == OnUnknown::KeepWaiting;
-                if is_held && is_due(self.latest.hold_notice, HOLD_NOTICE_INTERVAL, now) {
+                if waits_for_held_tasks
+                    && is_due(self.latest.hold_notice, HOLD_NOTICE_INTERVAL, now)
+                {
                     self.latest.hold_notice = Some(now);
                     self.steps
                         .push_back(Step::NoteHold(2 * HOLD_NOTICE_INTERVAL));

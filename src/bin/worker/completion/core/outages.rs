@@ -173,10 +173,10 @@ impl Outages {
             .map(|restart| restart.ended)
             .max()?;
 
-        let is_cleared = |delay: &Duration| {
-            self.is_newer(*delay, queues, ended) || self.was_empty(*delay, &(began..ended))
+        let is_unaffected = |delay: &Duration| {
+            self.was_created_after(*delay, queues, ended) || self.was_empty(*delay, &(began..ended))
         };
-        if queues.found.keys().all(is_cleared) {
+        if queues.found.keys().all(is_unaffected) {
             return None;
         }
         Some(ended + queues.hold_time())
@@ -240,7 +240,7 @@ impl Outages {
     /// Whether the queue for `delay` was created after the outage that was over at `ended`, so that the outage cannot
     /// have affected it. Each delay queue is added to a list on the broker before it is created. The queue is therefore
     /// newer if it is in that list now, but was not when some process read the list after the outage.
-    fn is_newer(&self, delay: Duration, queues: &DelayQueues, ended: Instant) -> bool {
+    fn was_created_after(&self, delay: Duration, queues: &DelayQueues, ended: Instant) -> bool {
         let ms = milliseconds(delay);
         let mut earlier = self
             .seen_after(ended)
@@ -272,12 +272,12 @@ impl Outages {
         };
 
         let mut reconnected = 0;
-        let mut is_for_retries = false;
+        let mut is_retry_queue = false;
         for (id, worker) in &self.witnesses {
-            let since_count = worker
+            let interruption_since_count = worker
                 .interruption
                 .filter(|interruption| id != OWN && interruption.ended > count.at);
-            match since_count {
+            match interruption_since_count {
                 Some(interruption)
                     if interruption
                         .retry_due
@@ -289,7 +289,7 @@ impl Outages {
                     // Count this reconnected worker only if it was already running when the workers were counted. A
                     // newer worker would otherwise make up for an older one that has not reconnected.
                     reconnected += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
-                    is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
+                    is_retry_queue |= worker.retry_delays.contains(&milliseconds(delay));
                 }
                 // This worker was connected before the outage and has not replied since. It may have left retries in
                 // the delay queue, so the queue is not known to have been empty.
@@ -299,7 +299,7 @@ impl Outages {
                 _ => {}
             }
         }
-        is_for_retries && reconnected >= count.workers
+        is_retry_queue && reconnected >= count.workers
     }
 }
 

@@ -212,7 +212,7 @@ impl Settling {
         };
         // Each entry is the time until which one cause may keep tasks invisible.
         let hidden_until = [
-            self.hidden_until(seen.lost_node, now),
+            self.lost_node_hides_until(seen.lost_node, now),
             held_until,
             self.senders_hidden_until(seen, now),
             self.reconnected_at.map(|at| at + RECOVERY_TIME),
@@ -238,12 +238,12 @@ impl Settling {
                 // Restart the wait if a worker has exited, because it may have requeued a task that is now on its way
                 // to another worker. The exception is when no worker or consumer remains (`is_deserted`): a requeued
                 // task would then show in the queue's count.
-                let has_left = counters.deliveries.len() < idle.counters.deliveries.len();
+                let has_worker_exited = counters.deliveries.len() < idle.counters.deliveries.len();
                 let is_deserted =
                     idle.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
                 if seen.may_lack_leader
                     || seen.has_unsurveyed_consumers
-                    || (has_left && !is_deserted)
+                    || (has_worker_exited && !is_deserted)
                 {
                     idle.settled_at = idle.settled_at.max(now + settle_time(seen));
                 }
@@ -286,7 +286,7 @@ impl Settling {
 
     /// Returns the time until which the lost cluster `node` may hide tasks, or `None` if no node is lost or hidden
     /// tasks are ignored.
-    fn hidden_until(&mut self, node: Option<LostNode>, now: Instant) -> Option<Instant> {
+    fn lost_node_hides_until(&mut self, node: Option<LostNode>, now: Instant) -> Option<Instant> {
         let (Some(node), OnUnknown::KeepWaiting) = (node, self.on_unknown) else {
             self.lost_since.clear();
             return None;

@@ -21,8 +21,10 @@ pub const ENDLESS_SENDER_HINT: &str = "; if its input never ends, run that new_t
 #[derive(Default)]
 pub(super) struct Warnings {
     printed: BTreeSet<String>,
-    /// The number of consumers that did not reply, and of workers that did, in the previous snapshot of the job.
-    previous: (u64, usize),
+    /// The number of consumers that did not reply in the previous snapshot of the job.
+    previous_silent: u64,
+    /// The number of workers that replied in the previous snapshot.
+    previous_workers: usize,
     /// Whether the work queue seemed to have no leader (no broker node serving it) in the previous snapshot.
     lacked_leader: bool,
     /// Whether the history stream, which lists the active senders, was unreadable in the previous snapshot.
@@ -37,25 +39,23 @@ impl Warnings {
             Role::Wait(_) => HINT,
             Role::Watcher { .. } => "",
         };
-        let (mut warnings, mut about_silent) =
+        let (mut warnings, mut silent_consumer_warnings) =
             warnings_for(queue, snapshot, role.on_unknown(), hint);
         self.warn_only_on_second_sighting(snapshot, &mut warnings);
         // Once all problems are gone, a problem that comes back is worth a new warning.
-        if warnings.is_empty() && about_silent.is_empty() {
+        if warnings.is_empty() && silent_consumer_warnings.is_empty() {
             self.printed.clear();
         }
 
-        let (silent_before, workers_before) = replace(
-            &mut self.previous,
-            (snapshot.silent, snapshot.workers.len()),
-        );
+        let silent_before = replace(&mut self.previous_silent, snapshot.silent);
+        let workers_before = replace(&mut self.previous_workers, snapshot.workers.len());
         let has_silent_consumer_left = snapshot.silent < silent_before
             && snapshot.lost_node.is_none()
             && snapshot.workers.len() <= workers_before;
         if has_silent_consumer_left && snapshot.stats.is_none() {
             let text = "a consumer that did not reply has stopped consuming; if it still runs \
                         tasks, only `worker wait --management` sees them";
-            about_silent.push(text.to_owned());
+            silent_consumer_warnings.push(text.to_owned());
         }
         warnings.extend(snapshot.lost_sender.iter().map(|name| {
             format!(
@@ -73,7 +73,7 @@ impl Warnings {
 
         // Keep only the new warnings, and remember them as printed.
         warnings.retain(|warning| self.printed.insert(warning.clone()));
-        about_silent.retain(|warning| self.printed.insert(warning.clone()));
+        silent_consumer_warnings.retain(|warning| self.printed.insert(warning.clone()));
 
         let waits_for_hidden = role.on_unknown() == OnUnknown::KeepWaiting;
         let step = |text: String| {
@@ -84,8 +84,14 @@ impl Warnings {
                 Step::Warn(text)
             }
         };
-        let about_silent = about_silent.into_iter().map(Step::WarnOfSilentConsumer);
-        warnings.into_iter().map(step).chain(about_silent).collect()
+        let silent_consumer_warnings = silent_consumer_warnings
+            .into_iter()
+            .map(Step::WarnOfSilentConsumer);
+        warnings
+            .into_iter()
+            .map(step)
+            .chain(silent_consumer_warnings)
+            .collect()
     }
 
     /// Leaves in `warnings` the conditions that are often false alarms only if the previous snapshot had them too.
@@ -120,13 +126,14 @@ fn warnings_for(
     hint: &str,
 ) -> (Vec<String>, Vec<String>) {
     let seen = snapshot.observation();
-    let blind = format!("waiting, because there may be tasks that cannot be seen{hint}");
-    let held = format!("waiting that long{hint}");
+    let waiting_for_unseen =
+        format!("waiting, because there may be tasks that cannot be seen{hint}");
+    let waiting_for_held = format!("waiting that long{hint}");
     let consequence = match on_unknown {
         _ if seen.has_unknown_count => "waiting",
         OnUnknown::Ignore => "ignoring any unseen tasks",
-        OnUnknown::KeepWaiting if seen.has_blind_spot() => &blind,
-        OnUnknown::KeepWaiting if snapshot.hides_held_delays() => &held,
+        OnUnknown::KeepWaiting if seen.has_blind_spot() => &waiting_for_unseen,
+        OnUnknown::KeepWaiting if snapshot.hides_held_delays() => &waiting_for_held,
         OnUnknown::KeepWaiting => AWAITS_NODE,
     };
 
@@ -142,11 +149,11 @@ fn warnings_for(
     }
 
     let may_hide_tasks = seen.lost_node.is_some() || snapshot.hides_held_delays();
-    let mut about_silent = Vec::new();
+    let mut silent_consumer_warnings = Vec::new();
     if seen.has_blind_spot() || seen.has_unknown_count || may_hide_tasks {
         let explain = |spot| format!("{spot}; {consequence}");
         warnings.extend(snapshot.other_blind_spots().into_iter().map(explain));
-        about_silent.extend(snapshot.describe_silent_consumers().map(explain));
+        silent_consumer_warnings.extend(snapshot.describe_silent_consumers().map(explain));
     }
-    (warnings, about_silent)
+    (warnings, silent_consumer_warnings)
 }
