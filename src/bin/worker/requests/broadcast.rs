@@ -181,7 +181,7 @@ impl<'a> Broadcast<'a> {
         loop {
             self.publish(channel)?;
             let confirm_timeout = self.confirm_timeout(connection);
-            if let Some(outcome) = self.collect(&mut confirms, confirm_timeout)? {
+            if let Some(outcome) = self.await_confirm_and_replies(&mut confirms, confirm_timeout)? {
                 if matches!(outcome, BroadcastOutcome::Alarm(_)) {
                     self.headcount.set_routing(Routing::Nowhere);
                     // Drop the connection, because during an alarm it can neither cancel its
@@ -192,7 +192,7 @@ impl<'a> Broadcast<'a> {
             }
 
             // A confirm or a reply is missing. Workers may have exited, so count them again before repeating.
-            self.recount(connection)?;
+            self.recount_workers(connection)?;
             if self.is_complete() || self.has_timed_out() {
                 if self.headcount.routing() == Routing::Unconfirmed {
                     // The confirm is missing, probably because a cluster node is frozen. Drop the
@@ -220,7 +220,7 @@ impl<'a> Broadcast<'a> {
     /// If the broker's counts have fallen, all workers must reply again. Otherwise the reply of a worker that has since
     /// exited, even a reply still in transit, would make up for a worker that has not replied. Repeating is safe
     /// because every request is idempotent.
-    fn recount(&mut self, connection: &Connection) -> Result<(), Fault> {
+    fn recount_workers(&mut self, connection: &Connection) -> Result<(), Fault> {
         if self.round.number == MAX_ROUNDS {
             return Ok(());
         }
@@ -246,7 +246,7 @@ impl<'a> Broadcast<'a> {
 
     /// Receives the broker's confirm of the request and the workers' replies. Returns `None` if the wait times out
     /// while the confirm or a reply is still missing.
-    fn collect(
+    fn await_confirm_and_replies(
         &mut self,
         confirms: &mut Confirms<'_>,
         confirm_timeout: Duration,
@@ -267,7 +267,7 @@ impl<'a> Broadcast<'a> {
                     if delivery.properties.correlation_id() == Some(&self.round.id) {
                         self.count_reply(&reply.status);
                     }
-                    if self.accept(reply).is_break() {
+                    if self.store_reply(reply).is_break() {
                         break;
                     }
                     // While the confirm is missing, its deadline stays in force, unless the request is hurried.
@@ -312,7 +312,8 @@ impl<'a> Broadcast<'a> {
         }
     }
 
-    fn accept(&mut self, reply: Reply) -> ControlFlow<()> {
+    /// Stores `reply` if it is the first of its worker. Returns `Break` if no further replies are wanted.
+    fn store_reply(&mut self, reply: Reply) -> ControlFlow<()> {
         if self.replies.len() >= MAX_REPLIES {
             return ControlFlow::Break(());
         }
