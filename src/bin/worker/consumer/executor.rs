@@ -95,7 +95,7 @@ impl Executor {
     }
 
     /// Removes a finished simulated task and returns its slot.
-    pub fn take_simulated(&mut self) -> Option<usize> {
+    pub fn take_finished_simulation(&mut self) -> Option<usize> {
         match self {
             Self::Commands(_) => None,
             Self::Simulated(simulator) => simulator.take_finished(),

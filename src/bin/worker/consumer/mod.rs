@@ -119,9 +119,11 @@ fn run_with(
     for hint in args.command.hints() {
         report.warn(&hint);
     }
-    // A run has warned before it started its workers.
-    if let (Some(warning), None) = (args.command.unreplaced_out_warning(), &sink) {
-        report.warn_always(warning);
+    // A `worker run` has already printed this warning before it started its workers.
+    if sink.is_none() {
+        if let Some(warning) = args.command.unreplaced_out_warning() {
+            report.warn_always(warning);
+        }
     }
 
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {

@@ -133,8 +133,8 @@ impl Publishing {
             is_closed: false,
             outbox: self.outbox.clone(),
             declare: self.queue.declare,
-            unprepared: self.short_delays.clone().unwrap_or_default(),
-            losses: 0,
+            undeclared_delays: self.short_delays.clone().unwrap_or_default(),
+            connection_losses: 0,
             has_reported_limit: false,
         };
 
@@ -172,9 +172,9 @@ struct Relay {
     declare: Declare,
     /// The retry delays whose queues (one per delay) have not been declared yet. Creating a queue is slow, so all of
     /// them are declared together as soon as any delay queue is needed.
-    unprepared: Vec<Duration>,
+    undeclared_delays: Vec<Duration>,
     /// How many connections were lost since the broker last confirmed a message.
-    losses: u32,
+    connection_losses: u32,
     /// Whether the user has been warned of a broker limit since the broker last confirmed a message.
     has_reported_limit: bool,
 }
@@ -188,7 +188,7 @@ impl Relay {
                 ..
             })
         ) {
-            for delay in self.unprepared.drain(..) {
+            for delay in self.undeclared_delays.drain(..) {
                 core.prepare(&Destination::Delay(delay));
             }
         }
@@ -259,7 +259,7 @@ impl ConfirmHandler<Payload> for Relay {
         use publishing::PublishOutcome::{Confirmed, Refused, Withdrawn};
         match outcome {
             Confirmed { number, queue, .. } => {
-                self.losses = 0;
+                self.connection_losses = 0;
                 self.has_reported_limit = false;
                 self.report(number, PublishOutcome::Confirmed(queue.to_string()));
             }
@@ -296,13 +296,13 @@ impl ConfirmHandler<Payload> for Relay {
     }
 
     fn on_notice(&mut self, notice: Notice) {
-        self.losses += u32::from(matches!(notice, Notice::Lost { .. }));
+        self.connection_losses += u32::from(matches!(notice, Notice::Lost { .. }));
 
         let warning = match notice {
             Notice::Lost {
                 fault,
                 republished: 1..,
-            } if self.losses == LOSSES_BEFORE_WARNING => {
+            } if self.connection_losses == LOSSES_BEFORE_WARNING => {
                 format!("{SUBJECT} are waiting: {fault}; retrying")
             }
             Notice::Refused { queue, refusal, .. } => {

@@ -62,7 +62,7 @@ impl Reconnector {
     /// Returns the error to exit with if the worker has lost its connection, and has not started a new consumer within
     /// `--retry-for`. A new connection alone is not enough, because connecting can succeed while the broker node that
     /// holds the queue is down.
-    pub fn exhausted(&self) -> Option<Fault> {
+    pub fn fault_if_expired(&self) -> Option<Fault> {
         let outage = self.outage.as_ref()?;
         match self.connector.retry_for {
             RetryFor::AtMost(limit) if outage.since.elapsed() > limit.max(MIN_RETRY_TIME) => {

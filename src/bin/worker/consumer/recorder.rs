@@ -154,9 +154,11 @@ impl Recorder {
         }
 
         match event {
-            TaskEvent::Received => self.begin(job),
+            TaskEvent::Received => self.begin_run(job),
             TaskEvent::Done { elapsed, .. } => {
-                if let Some(run) = self.take_with_duration(job, *elapsed, &ExitStatus::Exit(0)) {
+                if let Some(run) =
+                    self.remove_run_with_duration(job, *elapsed, &ExitStatus::Exit(0))
+                {
                     self.record_if_ended(run, Outcome::Done);
                 }
             }
@@ -164,20 +166,19 @@ impl Recorder {
                 elapsed,
                 status,
                 disposition,
-            } => match (
-                self.take_with_duration(job, *elapsed, status),
-                self.ack,
-                disposition,
-            ) {
-                // The record waits for the task's next event, because the broker may yet refuse the dead letter.
-                (Some(run), Ack::After, Disposition::DeadLetter | Disposition::Drop) => {
-                    self.settling.push(run);
+            } => {
+                let Some(run) = self.remove_run_with_duration(job, *elapsed, status) else {
+                    return;
+                };
+                let is_final = matches!(disposition, Disposition::DeadLetter | Disposition::Drop);
+                match self.ack {
+                    // The record waits for the task's next event, because the broker may yet refuse the dead letter.
+                    Ack::After if is_final => self.settling.push(run),
+                    Ack::Auto => self.record_if_ended(run, Outcome::Dropped),
+                    Ack::After | Ack::Never => self.record_if_ended(run, Outcome::Failed),
                 }
-                (Some(run), Ack::Auto, _) => self.record_if_ended(run, Outcome::Dropped),
-                (Some(run), ..) => self.record_if_ended(run, Outcome::Failed),
-                (None, ..) => {}
-            },
-            TaskEvent::Cancelled => match self.take(job).filter(|run| run.end.is_some()) {
+            }
+            TaskEvent::Cancelled => match self.remove_run(job).filter(|run| run.end.is_some()) {
                 Some(run) => self.record_if_ended(run, Outcome::Cancelled),
                 None => self.record_without_run(job, Outcome::Cancelled, None),
             },
@@ -186,7 +187,7 @@ impl Recorder {
             }
             TaskEvent::Dropped => self.record_without_run(job, Outcome::Dropped, None),
             TaskEvent::Returned => {
-                if let Some(run) = self.take(job) {
+                if let Some(run) = self.remove_run(job) {
                     self.record_if_ended(run, Outcome::Interrupted);
                 }
             }
@@ -204,7 +205,7 @@ impl Recorder {
         batches.is_some_and(|batches| batches.is_stale(&job.task))
     }
 
-    fn begin(&mut self, job: &DeliveredTask) {
+    fn begin_run(&mut self, job: &DeliveredTask) {
         let slot = job.slot.unwrap_or_default();
         if self.slots.len() <= slot {
             self.slots.resize_with(slot + 1, || None);
@@ -222,19 +223,19 @@ impl Recorder {
         }
     }
 
-    fn take(&mut self, job: &DeliveredTask) -> Option<Run> {
+    fn remove_run(&mut self, job: &DeliveredTask) -> Option<Run> {
         self.slots.get_mut(job.slot?)?.take_if(|run| run.is_of(job))
     }
 
     /// Removes and returns the attempt of `job`, with its duration set to the `elapsed` time that the worker has
     /// measured. The recorder cannot time attempts itself, because the events of short tasks arrive in batches.
-    fn take_with_duration(
+    fn remove_run_with_duration(
         &mut self,
         job: &DeliveredTask,
         elapsed: Duration,
         status: &ExitStatus,
     ) -> Option<Run> {
-        let mut run = self.take(job)?;
+        let mut run = self.remove_run(job)?;
         if run.end.is_none() {
             // Simulated work has no command whose exit was recorded, so the attempt is ended here.
             run.finish(&status.clone().into());

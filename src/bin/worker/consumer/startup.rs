@@ -55,13 +55,13 @@ pub fn run(
     if let Some(hint) = log_path.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
         report.warn_always(hint);
     }
-    let open = |path: &Path| {
+    let open_log_dir = |path: &Path| {
         let path = path.to_owned();
         let outbox = outbox.clone();
         let interrupt = &config.connector.options.when_interrupted;
         interruptible(interrupt, move || LogDir::open(&path, outbox))
     };
-    let logs = log_path.map(open).transpose()?;
+    let logs = log_path.map(open_log_dir).transpose()?;
 
     let executor = start_executor(&config, command, logs, sink, report, outbox.clone())?;
     Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)
@@ -83,14 +83,21 @@ fn start_executor(
         .metrics
         .as_ref()
         .map_or(0, |_| super::monitoring::OPEN_FILES);
-    let count = config.core.slots;
+    let slot_count = config.core.slots;
     let replies = config.core.replies.clone();
     let mut output = OutputPlan::new(command.protocol(), replies, report).with_logs(logs);
     if let Some(sink) = sink {
-        output = output.for_run(sink.settings(), count, &command);
+        output = output.for_run(sink.settings(), slot_count, &command);
     }
 
-    let slots = Slots::open(count, command, output, other_files, report, outbox.clone())?;
+    let slots = Slots::open(
+        slot_count,
+        command,
+        output,
+        other_files,
+        report,
+        outbox.clone(),
+    )?;
     if config.hosted.is_some() {
         forward_suspension_signals(slots.suspension(), outbox)?;
     } else if sink.is_some() {

@@ -454,9 +454,12 @@ impl CommandArgs {
         // What remains is a command such as `sh -c SCRIPT`. First choose the placeholder that the message names: if the
         // task's own placeholders cause no mistake, only `{out}` can.
         let default = if self.fields { "{name}" } else { "{}" };
-        let placeholder = match script_mistake(&self.command, &self.input_syntax()) {
-            Some(_) => self.replace.as_deref().unwrap_or(default),
-            None => "{out}",
+        let misuses_task_placeholder =
+            script_mistake(&self.command, &self.input_syntax()).is_some();
+        let placeholder = if misuses_task_placeholder {
+            self.replace.as_deref().unwrap_or(default)
+        } else {
+            "{out}"
         };
         let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
 

@@ -79,7 +79,7 @@ impl Worker {
         if self.health.blocks_starts() {
             return Err(Blocker::CircuitBreaker);
         }
-        if self.has_lone_task() && !self.is_vacated() {
+        if self.has_lone_task() && !self.may_start_lone_task() {
             return Err(Blocker::LoneTask);
         }
         if !self.is_full() && !self.ramp.allows_more_than(self.running()) {
@@ -89,7 +89,9 @@ impl Worker {
             return Err(Blocker::RateLimit);
         }
 
-        if self.settings.start_interval.is_some() || self.health.is_probing() {
+        let starts_one_at_a_time =
+            self.settings.start_interval.is_some() || self.health.is_probing();
+        if starts_one_at_a_time {
             return Ok(1);
         }
         Ok(remaining)
@@ -132,7 +134,7 @@ impl Worker {
             && !self.tasks.has(COPYING)
     }
 
-    fn is_vacated(&self) -> bool {
+    fn may_start_lone_task(&self) -> bool {
         let vacated_at = self.admission.vacated_at;
         let has_waited = vacated_at.is_some_and(|at| at + LONE_TASK_DELAY <= self.now);
         self.holds_one_task() && (has_waited || self.admission.follows_lone_task)
@@ -183,7 +185,7 @@ impl Worker {
         let is_pause = matches!(cause, HoldCause::Paused | HoldCause::HostBusy);
         if previous.is_none() && is_pause && !self.is_stopping() {
             self.admission.paused_at.get_or_insert(self.now);
-            self.announce_if_due();
+            self.report_consuming_if_due();
             self.exit.restart_check();
             self.report(Event::Paused { reason });
         }

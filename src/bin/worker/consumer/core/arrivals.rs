@@ -96,13 +96,13 @@ impl Worker {
         // A task without a token was delivered on a lost connection, so the broker redelivers it even if it still runs
         // here.
         let may_be_original =
-            |other: &Held| other.token.is_none() && is_same_task(&other.job.task, task);
+            |in_slot: &Held| in_slot.token.is_none() && is_same_task(&in_slot.job.task, task);
         if !self.stop.allows_starts() {
             self.put(Stage::Ready, held);
         } else if self.tasks.iter(IN_SLOT).any(may_be_original) {
             self.put(Stage::Duplicate, held);
-        } else if self.recently_finished.take(self.now, task) {
-            // The task has finished here, but its acknowledgement was lost. `take` matches each such task only once.
+        } else if self.recently_finished.remove_if_finished(self.now, task) {
+            // The task has finished here, but its acknowledgement was lost.
             self.report_task(&held, TaskEvent::Skipped);
             let text = "already done; removed from the queue without running it again";
             self.report(Event::Note(format!("{text}: {}", task.line())));

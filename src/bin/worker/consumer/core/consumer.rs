@@ -151,7 +151,7 @@ impl Worker {
         }
     }
 
-    pub(super) fn announce_if_due(&mut self) {
+    pub(super) fn report_consuming_if_due(&mut self) {
         if self.readiness.take_due(self.is_paused(), self.now) {
             self.announce();
         }

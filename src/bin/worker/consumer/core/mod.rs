@@ -270,13 +270,13 @@ impl Worker {
             return;
         }
 
-        self.announce_if_due();
-        self.health.on_time(self.probe(), self.now);
+        self.report_consuming_if_due();
+        self.health.on_time(self.probe_state(), self.now);
         self.apply_health_decisions();
 
         if self.is_suspended() {
             self.cancel_consumer();
-            self.release_unstarted();
+            self.free_slots_of_unstarted();
         }
 
         self.handle_overdue_tasks();
@@ -289,7 +289,7 @@ impl Worker {
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_prefetched();
-            return self.check_for_exit();
+            return self.check_for_exit_if_idle();
         }
         // The consumer stays cancelled while a task must run alone.
         if self.has_lone_task() {
@@ -306,10 +306,10 @@ impl Worker {
             self.adjust_consumer();
         }
 
-        self.check_for_exit();
+        self.check_for_exit_if_idle();
     }
 
-    fn check_for_exit(&mut self) {
+    fn check_for_exit_if_idle(&mut self) {
         if self.is_idle() {
             self.exit.check_idle(self.situation());
             self.apply_exit_decisions();

@@ -27,10 +27,10 @@ impl Worker {
             self.cancel(held);
         } else if self.was_stopped_with_worker(&outcome)
             || (outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0))
-            || self.may_lack_program(&held, &outcome)
+            || self.detect_missing_program(&held, &outcome)
         {
-            // The task is not to blame, so the attempt does not count. `may_lack_program` also records the outcome,
-            // which may lead to a decision to stop the worker.
+            // The task is not to blame, so the attempt does not count. `detect_missing_program` also records the
+            // outcome, which may lead to a decision to stop the worker.
             self.apply_health_decisions();
             self.budget.refund();
             self.release(held);
@@ -39,11 +39,11 @@ impl Worker {
         }
     }
 
-    fn may_lack_program(&mut self, held: &Held, outcome: &Outcome) -> bool {
+    fn detect_missing_program(&mut self, held: &Held, outcome: &Outcome) -> bool {
         let task = &held.job.task;
         let has_failed_earlier = self.finished_inputs.has_failed_earlier(task);
         self.health
-            .may_lack_program(task, outcome, has_failed_earlier)
+            .detect_missing_program(task, outcome, has_failed_earlier)
     }
 
     /// Whether the signal that stops the worker also seems to have ended the command. This happens under systemd, which

@@ -43,7 +43,7 @@ impl Worker {
         }
     }
 
-    pub(super) fn probe(&self) -> Probe {
+    pub(super) fn probe_state(&self) -> Probe {
         let Some(slot) = self.health.probe_slot() else {
             return Probe::None;
         };

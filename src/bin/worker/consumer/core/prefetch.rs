@@ -185,10 +185,8 @@ impl Estimator {
         } else {
             NEGLIGIBLE_RATIO
         };
-        let Some(times) = self
-            .run_times()
-            .filter(|times| times.p90 <= self.round_trip * ratio)
-        else {
+        let are_short = |times: &RunTimes| times.p90 <= self.round_trip * ratio;
+        let Some(times) = self.run_times().filter(are_short) else {
             return 0;
         };
 

@@ -102,7 +102,7 @@ impl RecentlyFinished {
 
     /// Returns whether the redelivered `task` has already finished here. The task is then forgotten, so it matches only
     /// once.
-    pub fn take(&mut self, now: Instant, task: &Task) -> bool {
+    pub fn remove_if_finished(&mut self, now: Instant, task: &Task) -> bool {
         if self.expected.is_empty() || !task.has_generated_id() {
             return false;
         }

@@ -42,7 +42,7 @@ impl Worker {
             }
 
             let is_cancelled = self.cancelled.has(&next.job.task);
-            let need = self.output_check.need(&next.job.task);
+            let rate_need = self.output_check.need(&next.job.task);
 
             // An arm that neither returns nor continues lets the task be taken below, to be started or discarded.
             match self.may_start() {
@@ -63,15 +63,16 @@ impl Worker {
                 Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
                 Ok(_) => {}
                 // A task whose `--output` file is up to date starts no command, so it needs no permit from `--rate`.
-                Err(Blocker::RateLimit) if self.settings.has_outputs => match need {
-                    None => return self.check_output(stages),
+                Err(Blocker::RateLimit) if self.settings.has_outputs => match rate_need {
+                    // No slot has been asked to check the file yet.
+                    None => return self.request_output_check(stages),
                     // A slot is still checking the file.
                     Some(Need::Unknown) => return,
                     Some(Need::Turn) => return self.request_permit(),
                     Some(Need::Nothing) => {}
                 },
                 Err(Blocker::RateLimit) => return self.request_permit(),
-                Err(Blocker::Memory) => return self.explain_ramp(),
+                Err(Blocker::Memory) => return self.note_memory_ramp_once(),
                 Err(_) => return,
             }
 
@@ -88,7 +89,7 @@ impl Worker {
         }
     }
 
-    fn explain_ramp(&mut self) {
+    fn note_memory_ramp_once(&mut self) {
         const RAMP: &str =
             "raising the number of running tasks in steps, as the memory allows (--min-memory)";
         if self.tally.warned.insert(RAMP) {
@@ -98,7 +99,7 @@ impl Worker {
 
     /// Asks a free slot whether the `--output` file of the first task in `stages` is up to date. If it is, the task
     /// starts no process and need not wait for `--rate`.
-    fn check_output(&mut self, stages: &'static [Stage]) {
+    fn request_output_check(&mut self, stages: &'static [Stage]) {
         if let Some(task) = self.tasks.first(stages).map(|held| held.job.task.clone()) {
             self.output_check.on_request(task.clone());
             self.act(WorkerAction::CheckOutput(self.tasks.free_slot(), task));
@@ -147,8 +148,9 @@ impl Worker {
                     self.defer(held);
                 }
             }
+            // The decision needs the status of the other workers.
             Placement::Unknown => {
-                self.health.survey(self.now);
+                self.health.start_survey(self.now);
                 self.apply_health_decisions();
                 return ControlFlow::Break(());
             }
@@ -302,7 +304,7 @@ impl Worker {
     }
 
     /// Frees the slots of the tasks whose command could not be started. Those tasks wait for a slot again.
-    pub(super) fn release_unstarted(&mut self) {
+    pub(super) fn free_slots_of_unstarted(&mut self) {
         for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
             self.budget.refund();
             held.job.slot = None;

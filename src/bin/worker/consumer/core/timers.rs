@@ -19,15 +19,15 @@ impl Worker {
                 self.readiness.wakes_at(),
                 self.exit.idle_deadline(self.situation()),
                 long_task_check,
-                self.health.wakes_at(self.probe()),
+                self.health.wakes_at(self.probe_state()),
                 self.permit_wait_deadline(),
                 self.lone_task_deadline(),
             ];
             timers.into_iter().flatten().min()
         };
 
-        let stages = self.stage_deadlines().map(|(_, at)| at);
-        stages
+        let stage_deadlines = self.stage_deadlines().map(|(_stage, at)| at);
+        stage_deadlines
             .chain(next_timer)
             .chain(self.exit.election_deadline())
             .min()

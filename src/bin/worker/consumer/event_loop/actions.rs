@@ -49,7 +49,7 @@ impl EventLoop<'_> {
                 if let Some(transition) = self.execute(action, subscription.as_deref_mut())? {
                     return Ok(Some(transition));
                 }
-            } else if let Some(slot) = self.executor.take_simulated() {
+            } else if let Some(slot) = self.executor.take_finished_simulation() {
                 self.reporter.clear_slot(slot);
                 self.input(Input::Finished(slot, ExitStatus::Exit(0).into()));
             } else {
@@ -67,6 +67,8 @@ impl EventLoop<'_> {
         self.execute_actions(None).unwrap_or(None)
     }
 
+    /// Executes `action`, unless it is a [`Transition`], which is returned for the caller to execute. `subscription` is
+    /// `None` while the worker has no channel.
     fn execute(
         &mut self,
         action: WorkerAction,
@@ -77,7 +79,7 @@ impl EventLoop<'_> {
             (WorkerAction::Consume(on), _) => return Ok(Some(Transition::Consume(on))),
             (WorkerAction::Exit(exit), subscription) => {
                 if let Some(subscription) = subscription {
-                    self.acknowledge_last(subscription);
+                    self.await_and_acknowledge_last(subscription);
                 }
                 return Ok(Some(Transition::Exit(exit)));
             }

@@ -48,8 +48,8 @@ impl EventLoop<'_> {
         self.statistics.forget_queue_length();
 
         self.input(Input::ConnectionLost(fault.clone()));
-        self.steer(Notice::Disconnected);
-        self.steer(Notice::Failed(fault));
+        self.notify_fleet(Notice::Disconnected);
+        self.notify_fleet(Notice::Failed(fault));
     }
 
     /// Waits for a connection while running tasks continue.
@@ -63,7 +63,7 @@ impl EventLoop<'_> {
             self.handle_control_timers();
             while let Some(transition) = self.execute_without_consumer() {
                 match transition {
-                    Transition::Connect => match self.reconnector.exhausted() {
+                    Transition::Connect => match self.reconnector.fault_if_expired() {
                         // `--retry-for` has expired.
                         Some(fault) => self.input(Input::Failed(fault)),
                         None => attempt_timer = after(Duration::ZERO),
@@ -134,7 +134,7 @@ impl EventLoop<'_> {
         self.fleet_threads
             .set_connection(connection.amqp(), self.queue_type);
         // Start to listen for control requests, cancellations and pauses.
-        self.steer(Notice::Connected);
+        self.notify_fleet(Notice::Connected);
         self.check_for_takeover();
 
         loop {
@@ -207,7 +207,7 @@ impl EventLoop<'_> {
 
             // The actions above may have changed the state of the worker, so update the thread that listens for control
             // requests (such as `worker status`).
-            self.update_visibility();
+            self.tell_fleet_if_uncounted();
             self.execute_fleet_actions();
             self.update_queue_length(&subscription)?;
             self.show_state();

@@ -83,7 +83,7 @@ fn kill_worker() {
 impl EventLoop<'_> {
     /// Marks `status` as busy while the commands are suspended. A worker that cannot start tasks must not appear
     /// free to take over the tasks of another worker.
-    pub(super) fn show_suspension(&self, status: &mut WorkerStatus) {
+    pub(super) fn mark_busy_if_suspended(&self, status: &mut WorkerStatus) {
         if self
             .suspension()
             .is_some_and(|suspension| suspension.is_active())
@@ -135,7 +135,7 @@ impl EventLoop<'_> {
         }
     }
 
-    pub(super) fn on_peers(&self, survey: &PeerSurvey) {
+    pub(super) fn resolve_held_suspension(&self, survey: &PeerSurvey) {
         match self.held_suspension() {
             Some(_) if !survey.peers.is_empty() => self.give_up(),
             Some(suspension) if self.core.is_connected() => suspension.release(),

@@ -70,7 +70,7 @@ impl EventLoop<'_> {
     /// Waits until the `worker run` has recorded the last outcomes, and acknowledges their tasks. A signal, or the end
     /// of the SSH session of `-S`, cuts the wait short. No recorded task runs twice because of that, since a resumed
     /// job skips recorded inputs even if they were not acknowledged.
-    pub(super) fn acknowledge_last(&mut self, subscription: &mut Subscription) {
+    pub(super) fn await_and_acknowledge_last(&mut self, subscription: &mut Subscription) {
         loop {
             self.apply_run_instructions();
             let is_connected = self.acknowledge_recorded(subscription).is_ok();

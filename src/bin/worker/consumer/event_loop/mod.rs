@@ -93,7 +93,8 @@ impl<'a> EventLoop<'a> {
         )?;
 
         let mut core = Worker::new(config.core.clone(), Moment::now());
-        for input in host::watch(config.host.clone(), outbox.clone())? {
+        let first_host_check = host::watch(config.host.clone(), outbox.clone())?;
+        for input in first_host_check {
             core.handle(Moment::now(), input);
         }
 
@@ -174,7 +175,7 @@ impl<'a> EventLoop<'a> {
         match incoming {
             Incoming::Input(Input::Concurrency(slots)) => self.set_concurrency(slots),
             Incoming::Input(Input::Peers(survey)) => {
-                self.on_peers(&survey);
+                self.resolve_held_suspension(&survey);
                 self.input(Input::Peers(survey));
             }
             Incoming::Input(input) => self.input(input),
@@ -205,7 +206,7 @@ impl<'a> EventLoop<'a> {
                 if let Some(recorder) = &self.recorder {
                     recorder.writer().release_connection();
                 }
-                self.steer(Notice::Failed(fault));
+                self.notify_fleet(Notice::Failed(fault));
             }
             Incoming::MemoryLow => self.executor.retire_persistent(),
             Incoming::RateOutage(fault) => {
@@ -213,7 +214,7 @@ impl<'a> EventLoop<'a> {
                     limiter.outage = fault;
                 }
             }
-            Incoming::Fleet(notice) => self.steer(notice),
+            Incoming::Fleet(notice) => self.notify_fleet(notice),
             Incoming::CommandClosed(_) => {}
         }
     }

@@ -266,7 +266,7 @@ impl EventLoop<'_> {
         delays.extend(self.config.core.policy.retry_delays());
 
         let mut status = self.core.status(now);
-        self.show_suspension(&mut status);
+        self.mark_busy_if_suspended(&mut status);
         for task in &mut status.tasks {
             task.log = self
                 .executor

@@ -100,14 +100,14 @@ impl EventLoop<'_> {
         // With `--until-done`, only the dead letters that are still in their queue count as failures. This worker's own
         // count is ignored, because the user may since have resent those tasks successfully.
         let counters = self.statistics.counters();
-        let relevant = match reason {
+        let judged_counters = match reason {
             StopReason::Done => Counters {
                 dead_lettered: 0,
                 ..*counters
             },
             _ => *counters,
         };
-        if self.config.fail && relevant.has_given_up(self.config.core.ack) {
+        if self.config.fail && judged_counters.has_given_up(self.config.core.ack) {
             self.reporter.explain_failure(counters);
             return Ok(ExitCode::FAILURE);
         }

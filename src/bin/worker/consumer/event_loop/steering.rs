@@ -8,7 +8,7 @@ use std::time::Instant;
 impl EventLoop<'_> {
     /// Passes a notice to the state machine for control requests, cancellations and pauses, and executes the resulting
     /// actions.
-    pub(super) fn steer(&mut self, notice: Notice) {
+    pub(super) fn notify_fleet(&mut self, notice: Notice) {
         self.fleet.handle(Instant::now(), notice);
         self.execute_fleet_actions();
     }
@@ -33,7 +33,7 @@ impl EventLoop<'_> {
 
     /// Tells `Fleet` (the state machine for control requests) whether this worker holds tasks without appearing in the
     /// broker's consumer count, if that has changed.
-    pub(super) fn update_visibility(&mut self) {
+    pub(super) fn tell_fleet_if_uncounted(&mut self) {
         let is_uncounted = self.core.is_uncounted(self.is_quorum());
         if is_uncounted != self.fleet.is_uncounted() {
             self.fleet
@@ -45,7 +45,7 @@ impl EventLoop<'_> {
     /// is then not even read.
     pub(super) fn handle_control_timers(&mut self) {
         if self.fleet.wakes_at().is_some() {
-            self.steer(Notice::Time);
+            self.notify_fleet(Notice::Time);
         }
     }
 }

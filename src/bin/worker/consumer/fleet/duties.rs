@@ -93,7 +93,7 @@ impl Schedule {
 
     /// Postpones `duty` to `until`, if that is later than planned. Does nothing if the duty is already due, or if its
     /// last attempt failed.
-    pub fn extend(&mut self, duty: Duty, until: Instant, now: Instant) {
+    pub fn postpone_if_waiting(&mut self, duty: Duty, until: Instant, now: Instant) {
         if self.failing.contains_key(&duty) {
             return;
         }
@@ -185,10 +185,10 @@ mod tests {
         let mut schedule = Schedule::new(now);
         schedule.assign([Duty::Probe].into());
         schedule.postpone(Duty::Probe, soon);
-        schedule.extend(Duty::Probe, later, now);
+        schedule.postpone_if_waiting(Duty::Probe, later, now);
         assert_eq!(schedule.next(|_| false), Some((later, Duty::Probe)));
         schedule.expedite(Duty::Probe);
-        schedule.extend(Duty::Probe, later, now);
+        schedule.postpone_if_waiting(Duty::Probe, later, now);
         assert_eq!(schedule.next(|_| false), Some((now, Duty::Probe)));
     }
 

@@ -100,7 +100,7 @@ impl Listener {
             current = self.next_connection.take().or(current);
             let Some(connection) = current.as_mut().filter(|_| self.needs_channel()) else {
                 match self.orders.recv() {
-                    Ok(order) => self.accept(order),
+                    Ok(order) => self.apply_request(order),
                     Err(_) => return,
                 }
                 continue;
@@ -123,7 +123,7 @@ impl Listener {
         self.schedule.has_duties() || self.topology.has_deletions()
     }
 
-    fn accept(&mut self, request: ListenerRequest) {
+    fn apply_request(&mut self, request: ListenerRequest) {
         match request {
             ListenerRequest::Connection {
                 connection,
@@ -160,7 +160,7 @@ impl Listener {
         loop {
             match self.orders.try_recv() {
                 Ok(order) => {
-                    self.accept(order);
+                    self.apply_request(order);
                     continue;
                 }
                 Err(TryRecvError::Disconnected) => return Closed::WorkerExited,
@@ -229,7 +229,7 @@ impl Listener {
             return self.handle(consumer.channel(), event);
         }
         if let Ok(order) = self.orders.recv_timeout(timeout) {
-            self.accept(order);
+            self.apply_request(order);
         }
         Ok(())
     }
@@ -246,7 +246,7 @@ impl Listener {
                     .ack_all([delivery.token])
                     .map_err(|_| Closed::Channel)?;
             }
-            ConsumerEvent::Inbox(order) => self.accept(order),
+            ConsumerEvent::Inbox(order) => self.apply_request(order),
             ConsumerEvent::Timeout => {}
             ConsumerEvent::Cancelled | ConsumerEvent::Ended(_) => return Err(Closed::Channel),
         }
@@ -277,7 +277,8 @@ impl Listener {
         } = request
         {
             let now = Instant::now();
-            self.schedule.extend(Duty::Probe, now + POLL_INTERVAL, now);
+            self.schedule
+                .postpone_if_waiting(Duty::Probe, now + POLL_INTERVAL, now);
         }
 
         // Only direct reply-to addresses are accepted, so that a request cannot make the worker publish into a queue.

@@ -52,11 +52,11 @@ fn check_forever(limits: &HostLimits, root: &Path, outbox: &Outbox) {
         // The order of the messages matters. A pause goes before the new memory reading, so that the reading cannot let
         // a task start on a busy host. The end of a pause goes after the reading, so that no task starts on the basis
         // of the old reading.
-        let verdict = debounce(&mut calm_polls, load.or(shortage));
+        let hold_change = debounce(&mut calm_polls, load.or(shortage));
         let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
-        match verdict {
-            Input::Hold(..) => inputs.insert(0, verdict),
-            _ => inputs.push(verdict),
+        match hold_change {
+            Input::Hold(..) => inputs.insert(0, hold_change),
+            _ => inputs.push(hold_change),
         }
         for input in inputs {
             outbox.input(input);

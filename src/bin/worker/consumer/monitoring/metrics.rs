@@ -163,7 +163,7 @@ fn register_counters(registry: &Registry, counters: &Counters) -> Result<()> {
 }
 
 fn register_gauges(registry: &Registry, snapshot: &Snapshot) -> Result<()> {
-    let is = |state| f64::from(snapshot.state == state);
+    let one_if_in = |state| f64::from(snapshot.state == state);
     let build_info = Opts::new("build_info", "Version of the worker")
         .const_label("version", env!("CARGO_PKG_VERSION"));
 
@@ -190,22 +190,22 @@ fn register_gauges(registry: &Registry, snapshot: &Snapshot) -> Result<()> {
                 "draining",
                 "Whether the worker exits after its running tasks",
             ),
-            is(WorkerState::Draining),
+            one_if_in(WorkerState::Draining),
         ),
         (
             Opts::new("paused", "Whether the host is too busy for more tasks"),
-            is(WorkerState::HostBusy),
+            one_if_in(WorkerState::HostBusy),
         ),
         (
             Opts::new("queue_paused", "Whether `worker pause` is in effect"),
-            is(WorkerState::Paused),
+            one_if_in(WorkerState::Paused),
         ),
         (
             Opts::new(
                 "circuit_open",
                 "Whether the worker backs off because its tasks keep failing",
             ),
-            is(WorkerState::BackingOff),
+            one_if_in(WorkerState::BackingOff),
         ),
     ] {
         let gauge = Gauge::with_opts(options)?;

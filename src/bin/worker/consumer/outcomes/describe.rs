@@ -28,16 +28,18 @@ pub(super) fn ending(job: &DeliveredTask, event: &TaskEvent) -> Option<Ending> {
 /// exit code 1.
 pub(super) fn attempt(job: &DeliveredTask, event: &TaskEvent, host: &str) -> Attempt {
     let nonzero_byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
-    let (elapsed, (exit_code, signal)) = match event {
-        TaskEvent::Done { elapsed, .. } => (*elapsed, (0, 0)),
-        TaskEvent::Failed {
-            elapsed, status, ..
-        } => match status {
-            ExitStatus::Exit(code) => (*elapsed, (nonzero_byte(code), 0)),
-            ExitStatus::Signal(signal) => (*elapsed, (0, nonzero_byte(signal))),
-            _ => (*elapsed, (1, 0)),
+    let elapsed = match event {
+        TaskEvent::Done { elapsed, .. } | TaskEvent::Failed { elapsed, .. } => *elapsed,
+        _ => Duration::ZERO,
+    };
+    let (exit_code, signal) = match event {
+        TaskEvent::Done { .. } => (0, 0),
+        TaskEvent::Failed { status, .. } => match status {
+            ExitStatus::Exit(code) => (nonzero_byte(code), 0),
+            ExitStatus::Signal(signal) => (0, nonzero_byte(signal)),
+            _ => (1, 0),
         },
-        _ => (Duration::ZERO, (1, 0)),
+        _ => (1, 0),
     };
 
     let body = TaskBody::repeated(&job.task.body);

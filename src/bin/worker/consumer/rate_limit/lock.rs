@@ -164,7 +164,7 @@ impl Ticket<'_> {
     }
 
     /// Fails if the broker is known to have taken the lock away.
-    pub fn verify(&mut self) -> Result<(), Fault> {
+    pub fn fail_if_lost(&mut self) -> Result<(), Fault> {
         match self.consumer.wait(&never::<Infallible>(), Duration::ZERO) {
             ConsumerEvent::Ended(fault) => Err(fault),
             ConsumerEvent::Cancelled => Err(self.lock.lost("deleted or moved")),
@@ -174,7 +174,7 @@ impl Ticket<'_> {
 
     /// Returns when the lock must be renewed, by a call of [`Self::hold_until`], or else released with
     /// [`Self::release_at`].
-    pub fn renewal(&self) -> Instant {
+    pub fn renewal_due_at(&self) -> Instant {
         self.renewal
     }
 

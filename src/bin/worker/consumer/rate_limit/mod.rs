@@ -79,7 +79,7 @@ impl RateLimiter {
             has_request: false,
             next_start: Instant::now(),
             has_warned: false,
-            has_worked: false,
+            has_set_up_lock: false,
         };
         spawn("rate limit", move || {
             pacer.run(&connector);
@@ -134,7 +134,7 @@ struct Pacer {
     /// Whether the user has been warned about the current failure of the rate limiter.
     has_warned: bool,
     /// Whether the `--rate` lock has been set up successfully at least once.
-    has_worked: bool,
+    has_set_up_lock: bool,
 }
 
 impl Pacer {
@@ -163,7 +163,7 @@ impl Pacer {
                 return;
             }
             // Give up only during the setup. Once the lock has worked, retry after any failure.
-            if !may_be_temporary && !self.has_worked {
+            if !may_be_temporary && !self.has_set_up_lock {
                 let text = format!("cannot set up --rate: {fault}");
                 self.outbox
                     .input(Input::Failed(Fault::new(fault.kind, text)));
@@ -205,7 +205,7 @@ impl Pacer {
                 Some(ticket) => ticket,
                 None => lock.join()?,
             };
-            self.has_worked = true;
+            self.has_set_up_lock = true;
 
             let asked_at = Instant::now();
             let is_acquired = ticket.acquire(&self.stop)?;
@@ -253,15 +253,15 @@ impl Pacer {
         self.next_start = Instant::now();
 
         let latency = lock.latency();
-        let turn = (latency * TURN_ROUND_TRIPS).clamp(MIN_TURN, MAX_TURN);
-        let lifetime = (self.interval / 100).clamp(MIN_PERMIT_LIFETIME, MAX_PERMIT_LIFETIME);
-        let mut turn_end = self.next_start + turn;
+        let turn_length = (latency * TURN_ROUND_TRIPS).clamp(MIN_TURN, MAX_TURN);
+        let permit_lifetime = (self.interval / 100).clamp(MIN_PERMIT_LIFETIME, MAX_PERMIT_LIFETIME);
+        let mut turn_end = self.next_start + turn_length;
 
         loop {
-            ticket.verify()?;
+            ticket.fail_if_lost()?;
             let now = Instant::now();
             self.outbox.input(Input::Permit {
-                expires: now + lifetime,
+                expires: now + permit_lifetime,
             });
             self.has_request = false;
 
@@ -273,10 +273,10 @@ impl Pacer {
             // A worker without competitors may keep the lock longer, because releasing it and joining the line again
             // would cost two more round trips.
             let may_extend = contention == Contention::Alone
-                && self.interval < turn
-                && now + turn < ticket.renewal();
+                && self.interval < turn_length
+                && now + turn_length < ticket.renewal_due_at();
             if self.next_start >= turn_end && may_extend && !lock.is_contended()? {
-                turn_end = now + turn;
+                turn_end = now + turn_length;
             }
 
             let request_deadline = match contention {
@@ -302,7 +302,7 @@ impl Pacer {
         if !self.has_request {
             self.has_request = self
                 .requests
-                .recv_deadline(deadline.min(ticket.renewal()))
+                .recv_deadline(deadline.min(ticket.renewal_due_at()))
                 .is_ok();
         }
         self.has_request

@@ -186,7 +186,7 @@ impl TaskCommand {
     }
 
     /// Whether `status` is one of the exit codes that `--ok-exit` declares to be a success.
-    pub(super) fn accepts(&self, status: &ExitStatus) -> bool {
+    pub(super) fn is_ok_exit(&self, status: &ExitStatus) -> bool {
         let mut codes = self.ok_exit.iter();
         codes.any(|code| *status == ExitStatus::Exit((*code).into()))
     }
@@ -239,7 +239,7 @@ impl TaskCommand {
         let words = words.map_err(io::Error::other)?;
         let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
 
-        let mut specific = self.environment.specific(slot, job);
+        let mut slot_variables = self.environment.specific(slot, job);
         let mut variables: Vec<&CStr> = self
             .environment
             .common()
@@ -248,9 +248,9 @@ impl TaskCommand {
             .collect();
         if let Some(directory) = paths.directory {
             variables.retain(|variable| !variable.to_bytes().starts_with(b"PWD="));
-            specific.push(variable("PWD", directory));
+            slot_variables.push(variable("PWD", directory));
         }
-        variables.extend(specific.iter().map(CString::as_c_str));
+        variables.extend(slot_variables.iter().map(CString::as_c_str));
 
         let start = || spawn(&self.path, &words, &variables, stdio);
         match paths.directory {

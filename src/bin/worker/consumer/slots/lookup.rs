@@ -47,6 +47,7 @@ fn candidates(name: &OsStr) -> Vec<PathBuf> {
 fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
     let shown = escape(name.as_bytes());
     let is_path = is_path(name);
+    let is_on_ssh_host = env::var_os(MARK_VARIABLE).is_some();
     let unusable = candidates.iter().find(|path| is_path || path.is_file());
     let path_and_reason = unusable.and_then(|path| {
         let reason = check_executable(path).err()?;
@@ -57,9 +58,7 @@ fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
         Some((path, reason)) if is_path && path.exists() => reason,
         Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
         _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),
-        Some((_, reason))
-            if Path::new(name).is_relative() && env::var_os(MARK_VARIABLE).is_some() =>
-        {
+        Some((_, reason)) if Path::new(name).is_relative() && is_on_ssh_host => {
             format!(
                 "{reason}; `worker run --transfer` sends the program and the inputs to the hosts"
             )
@@ -73,7 +72,7 @@ fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
         }
         // This worker runs on an SSH host of `worker -S`. The message is shown on the user's own machine, so "this
         // machine" in it means the user's machine, not the SSH host.
-        None if env::var_os(MARK_VARIABLE).is_some() => {
+        None if is_on_ssh_host => {
             format!(
                 "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"
             )

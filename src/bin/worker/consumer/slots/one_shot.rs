@@ -66,7 +66,7 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
         let mut next = match request {
             SlotRequest::Run(job) => Some(job),
             SlotRequest::CheckOutput(task) => {
-                report_check(slot, task);
+                check_output_and_report(slot, task);
                 None
             }
             SlotRequest::Prepare | SlotRequest::Retire => None,
@@ -80,15 +80,14 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
                 Ok(run) if run.output.size() >= LARGE_OUTPUT => SHORT_READ_DELAY,
                 _ => READ_DELAY,
             };
-            // This reports the result, and takes the next prefetched task if one is ready.
-            next = slot.complete(run);
+            next = slot.report_and_take_next(run);
         }
     }
 }
 
 /// Tells the event loop whether `task` would start a process, or be skipped because its `--output` file is up to date.
 /// The event loop needs to know because a skipped task does not count toward `--rate`.
-fn report_check(slot: &Slot, task: Arc<Task>) {
+fn check_output_and_report(slot: &Slot, task: Arc<Task>) {
     let needs_process = match slot.command().transfer() {
         Some(client) => transfer::must_run(slot, client, &task),
         None => output_file::must_run(slot, &task),
@@ -184,7 +183,7 @@ fn run(
 
     // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the
     // exit code may only mean that the command could not write its output.
-    if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
+    if command.is_ok_exit(&run.outcome.status) && !run.outcome.has_lost_terminal {
         run.outcome.status = ExitStatus::Exit(0);
     }
 
@@ -220,7 +219,7 @@ fn exchange(
         Some(Instant::now() + read_delay)
     };
     let mut unwritten = body;
-    let mut has_warned = false;
+    let mut has_warned_of_no_room = false;
 
     while !child.has_exited() {
         unwritten = child.write(unwritten);
@@ -234,11 +233,11 @@ fn exchange(
             read_at = if slot.awaits_start_line() {
                 Some(now + SHORT_READ_DELAY)
             } else if let Err(reason) = capture.make_room() {
-                if !has_warned {
+                if !has_warned_of_no_room {
                     slot.outbox()
                         .warn(reason + "; the command is blocked until there is room");
                 }
-                has_warned = true;
+                has_warned_of_no_room = true;
                 Some(now + DISK_RETRY_INTERVAL)
             } else {
                 read_output(child, buffer, capture);

@@ -92,7 +92,7 @@ fn finish(
         ExitStatus::Exit(0) => CommandEnd::Succeeded,
         _ => CommandEnd::Failed,
     };
-    apply(slot, attempt.finish(command, warnings), command, &mut run);
+    correct_outcome(slot, attempt.finish(command, warnings), command, &mut run);
     Ok(run)
 }
 
@@ -107,7 +107,12 @@ pub(super) fn refuse_if_interrupted(slot: &Slot, run: &mut RunOutput) -> bool {
 }
 
 /// Corrects the outcome of `run` to match the `end` of its attempt.
-pub(super) fn apply(slot: &Slot, end: AttemptEnd, command: CommandEnd, run: &mut RunOutput) {
+pub(super) fn correct_outcome(
+    slot: &Slot,
+    end: AttemptEnd,
+    command: CommandEnd,
+    run: &mut RunOutput,
+) {
     let outcome = &mut run.outcome;
     match end {
         AttemptEnd::Created => {}

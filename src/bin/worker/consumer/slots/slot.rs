@@ -229,7 +229,10 @@ impl Slot {
     }
 
     /// Reports the result of a task to the event loop. Returns the slot's next task, if a prefetched task is ready.
-    pub fn complete(&self, mut run: Result<RunOutput, CannotRun>) -> Option<DeliveredTask> {
+    pub fn report_and_take_next(
+        &self,
+        mut run: Result<RunOutput, CannotRun>,
+    ) -> Option<DeliveredTask> {
         if let Ok(run) = &mut run {
             if self.was_signalled_with_worker() {
                 run.outcome.status = ExitStatus::Signal(Signal::TERM.as_raw());

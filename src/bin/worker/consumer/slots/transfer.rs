@@ -35,7 +35,7 @@ pub(super) fn attempt(
     // A stopping worker waits for commands and their outputs, but an upload has done no work yet.
     let is_interrupted = || slot.control().is_interrupted();
     let is_stopping = || is_interrupted() || slot.is_draining();
-    let workspace = match client.fetch(listed(slot, task), output.as_deref(), &is_stopping) {
+    let workspace = match client.fetch(listed_input(slot, task), output.as_deref(), &is_stopping) {
         Ok(Fetched::Run(workspace)) => *workspace,
         Ok(Fetched::Skip(skip)) => return Ok(output_file::skipped(slot, skip)),
         // Only the worker's stop has ended the upload, so the task is not to blame.
@@ -63,7 +63,7 @@ pub(super) fn attempt(
 
 /// Whether the command would run for `task`, which it does not if the output is up to date.
 pub(super) fn must_run(slot: &Slot, client: &Client, task: &Task) -> bool {
-    client.must_run(listed(slot, task), &|| slot.is_draining())
+    client.must_run(listed_input(slot, task), &|| slot.is_draining())
 }
 
 /// Tells the user's machine how the command has ended. After a success, sends the output too, and corrects `run` if
@@ -80,7 +80,7 @@ fn send_back<'a>(
 
     let Returned { end, warning } = workspace.succeed(is_interrupted)?;
     if let Some(end) = end {
-        output_file::apply(slot, end, CommandEnd::Succeeded, run);
+        output_file::correct_outcome(slot, end, CommandEnd::Succeeded, run);
     }
     if let Some(warning) = warning {
         if slot.count_warning(FILES_LEFT) == 1 {
@@ -101,7 +101,7 @@ fn output_name(slot: &Slot, task: &Task) -> Result<Option<PathBuf>, String> {
 }
 
 /// Names `task` for the user's machine. No input has the position 0, so a task from outside the list is refused there.
-fn listed<'a>(slot: &Slot, task: &'a Task) -> ListedInput<'a> {
+fn listed_input<'a>(slot: &Slot, task: &'a Task) -> ListedInput<'a> {
     ListedInput {
         position: slot.position_in_any_list(task).unwrap_or(0),
         body: &task.body,
@@ -117,7 +117,7 @@ fn status_of(
     // An input that fits on no host must not drive all hosts out of the job.
     let has_been_tried = job.redelivered || headers::attempt(&job.task) > 1;
 
-    let reason = match error {
+    let reason_to_leave = match error {
         TransferError::Impossible(reason) => return Ok(ExitStatus::Impossible(reason)),
         TransferError::Failed(reason) => return Ok(ExitStatus::Refused(reason)),
         TransferError::Interrupted => return Ok(ExitStatus::Refused(INTERRUPTED.to_owned())),
@@ -137,6 +137,6 @@ fn status_of(
         TransferError::NoBase(reason) => format!("cannot fetch the base files: {reason}"),
     };
 
-    let text = format!("{reason}; this host leaves the job, and its inputs are requeued");
+    let text = format!("{reason_to_leave}; this host leaves the job, and its inputs are requeued");
     Err(CannotRun::Ever(Fault::new(Kind::InputOutput, text)))
 }

@@ -107,7 +107,7 @@ pub(super) struct Election {
     announced_at: Option<Instant>,
     /// The IDs of all other workers that have announced that they watch for the end of the job. There can be several at
     /// once if announcements are slow to arrive.
-    others: BTreeSet<u64>,
+    announced_watchers: BTreeSet<u64>,
     /// The number of dead letters when the job was found finished, if known.
     dead: Option<u64>,
 }
@@ -154,13 +154,13 @@ impl Election {
         }
 
         self.may_count = situation.phase == Phase::Consuming && situation.may_count;
-        if self.counts_at().is_some_and(|at| at <= now) {
+        if self.consumer_count_due_at().is_some_and(|at| at <= now) {
             self.consumers = Others::Counting;
             return Some(Decision::Count(Vec::new()));
         }
 
         // Start watching if it is time to take over. A worker that already watches reports only a change of occupation.
-        let occupation = match self.idle_at() {
+        let occupation = match self.considered_idle_at() {
             Some(at) if at <= now => Occupation::Idle,
             _ => Occupation::Busy,
         };
@@ -176,22 +176,26 @@ impl Election {
     /// Returns when [`Self::step`] must next be called.
     pub fn deadline(&self) -> Option<Instant> {
         match self.watching {
-            None => self.counts_at().or(self.takes_over_at()),
-            Some(Occupation::Busy) => self.idle_at(),
+            None => self.consumer_count_due_at().or(self.takes_over_at()),
+            Some(Occupation::Busy) => self.considered_idle_at(),
             Some(Occupation::Idle) => None,
         }
     }
 
-    fn idle_at(&self) -> Option<Instant> {
+    fn considered_idle_at(&self) -> Option<Instant> {
         Some(self.idle_since? + MIN_IDLE_TIME)
     }
 
     /// Returns when to count the queue's consumers, in order to find out whether there are only a few workers. Returns
     /// `None` if no count is needed.
-    fn counts_at(&self) -> Option<Instant> {
+    fn consumer_count_due_at(&self) -> Option<Instant> {
         let is_first = self.announced_at.is_none() && self.watching.is_none();
         let is_due = is_first && self.consumers == Others::Unknown && self.may_count;
-        if is_due { self.idle_at() } else { None }
+        if is_due {
+            self.considered_idle_at()
+        } else {
+            None
+        }
     }
 
     /// Returns when this worker becomes the watcher (the worker that checks whether the job is finished), unless
@@ -201,7 +205,9 @@ impl Election {
         let ranks = 1 << RANDOM_BITS;
         let rank = (self.id % ranks) as f64 / ranks as f64;
         let is_first = self.announced_at.is_none() && !self.is_limited;
-        if let (true, Others::Few(others), Some(at)) = (is_first, self.consumers, self.idle_at()) {
+        if let (true, Others::Few(others), Some(at)) =
+            (is_first, self.consumers, self.considered_idle_at())
+        {
             return Some(at + (SPREAD_PER_WORKER * others).mul_f64(rank));
         }
 
@@ -211,11 +217,11 @@ impl Election {
             None if (self.has_delay_queues || self.round_trip >= DISTANT) && !self.is_limited => {
                 listened
             }
-            None => listened.max(self.idle_at()?),
+            None => listened.max(self.considered_idle_at()?),
             Some(at) => {
                 let lateness = MAX_LATENESS + self.round_trip * LATE_ROUND_TRIPS;
                 let missed = at + WATCH_INTERVAL + lateness + extra + extra.mul_f64(rank);
-                listened.max(missed).max(self.idle_at()?)
+                listened.max(missed).max(self.considered_idle_at()?)
             }
         };
         Some(earliest + SPREAD.mul_f64(rank))
@@ -267,7 +273,7 @@ impl Election {
             return None;
         }
 
-        self.others.insert(watcher);
+        self.announced_watchers.insert(watcher);
         self.workers = workers;
 
         // Of two workers that check for the end of the job, the one with the higher ID stops if both are near the
@@ -292,14 +298,14 @@ impl Election {
         dead: Option<u64>,
         situation: Situation,
     ) -> Vec<Decision> {
-        let is_known = watcher == self.id || self.others.contains(&watcher);
-        if !is_known {
+        let has_announced_itself = watcher == self.id || self.announced_watchers.contains(&watcher);
+        if !has_announced_itself {
             // This worker ignores the report that the job is finished, but the other workers that were checking for the
             // job's end will exit on it. So this worker stops waiting for their periodic announcements.
             self.announced_at = None;
         }
 
-        if !is_known || situation.is_stopping {
+        if !has_announced_itself || situation.is_stopping {
             return Vec::new();
         }
 

@@ -71,7 +71,7 @@ impl EmptyCheck {
             if has_pending_retry {
                 return None;
             }
-            return Some(self.count(Progress::FirstCount, retries));
+            return Some(self.start_count(Progress::FirstCount, retries));
         }
 
         // Phase 2: once the consumer is cancelled, confirm with a final count.
@@ -88,7 +88,7 @@ impl EmptyCheck {
         if !is_due {
             return None;
         }
-        Some(self.count(Progress::FinalCount, retries))
+        Some(self.start_count(Progress::FinalCount, retries))
     }
 
     /// Returns when [`Self::step`] must next be called.
@@ -135,7 +135,7 @@ impl EmptyCheck {
         }
     }
 
-    fn count(&mut self, progress: Progress, retries: &Retries) -> Decision {
+    fn start_count(&mut self, progress: Progress, retries: &Retries) -> Decision {
         self.progress = progress;
         self.final_count_at = None;
         Decision::Count(retries.queues())

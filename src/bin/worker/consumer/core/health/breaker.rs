@@ -256,7 +256,8 @@ impl Breaker {
     /// Opens or closes the breaker according to the health of the other workers (`fleet`), if it has been waiting for
     /// that information. `probing_peers` is the number of other workers whose breakers are open.
     pub fn on_survey(&mut self, fleet: Fleet, probing_peers: usize, now: Instant) -> Option<Event> {
-        if !std::mem::take(&mut self.awaits_survey) {
+        let was_awaited = std::mem::take(&mut self.awaits_survey);
+        if !was_awaited {
             return None;
         }
         self.checks.is_any_done = true;

@@ -22,7 +22,7 @@ pub(super) struct MissingProgram {
     /// Hashes of the tasks that exited as if a program were missing.
     tasks: BTreeSet<u64>,
     /// How many times in a row a persistent command has exited before reading its task.
-    unread: usize,
+    unread_in_a_row: usize,
     fault: Option<Fault>,
 }
 
@@ -30,19 +30,19 @@ impl MissingProgram {
     /// Records the outcome of an attempt. Returns whether the attempt should not count, because a program may be
     /// missing on this host.
     pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
-        self.unread = 0;
+        self.unread_in_a_row = 0;
         // A shell exits with 126 or 127 if it cannot run a program. Any other end of a command that has started shows
         // for good that no program is missing. A command that has not started, or whose task is to blame, proves
         // nothing either way.
-        match outcome.status {
-            ExitStatus::Exit(126 | 127) if !blames_task => {}
-            ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
-                return false;
+        let suggests_missing_program = match outcome.status {
+            ExitStatus::Exit(126 | 127) => !blames_task,
+            ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => false,
+            _ => {
+                self.is_refuted = true;
+                false
             }
-            _ => self.is_refuted = true,
-        }
-
-        if self.is_refuted {
+        };
+        if !suggests_missing_program || self.is_refuted {
             return false;
         }
 
@@ -64,12 +64,12 @@ impl MissingProgram {
 
     /// Records a persistent command that has exited before reading a task.
     pub fn on_unread(&mut self, outcome: &Outcome) {
-        self.unread += 1;
-        if self.unread >= THRESHOLD && outcome.unread_for >= Outcome::STARTUP_GRACE {
+        self.unread_in_a_row += 1;
+        if self.unread_in_a_row >= THRESHOLD && outcome.unread_for >= Outcome::STARTUP_GRACE {
             let text = format!(
                 "COMMAND has exited {} times in a row before reading {A_TASK}, for at least {}s, and the \
                  {TASK}s are requeued; last error: {}",
-                self.unread,
+                self.unread_in_a_row,
                 Outcome::STARTUP_GRACE.as_secs(),
                 outcome.summary()
             );

@@ -196,7 +196,7 @@ impl HostHealth {
     /// Returns whether `outcome` suggests that this host lacks a program that the command runs. If so, the attempt does
     /// not count. `has_failed_earlier` says that the task also failed in an earlier invocation of `worker run`, in
     /// which case the task is blamed instead of the host.
-    pub fn may_lack_program(
+    pub fn detect_missing_program(
         &mut self,
         task: &Task,
         outcome: &Outcome,
@@ -271,7 +271,7 @@ impl HostHealth {
             if is_fresh && self.breaker.is_open() {
                 self.decide_breaker(now);
             } else {
-                self.survey(now);
+                self.start_survey(now);
             }
         }
 
@@ -280,7 +280,7 @@ impl HostHealth {
     }
 
     /// Starts a survey (a status request to the other workers of the queue), unless a survey is already pending.
-    pub fn survey(&mut self, now: Instant) {
+    pub fn start_survey(&mut self, now: Instant) {
         if self.peers.start_survey(now) {
             self.decisions.push_back(Decision::Survey);
         }
@@ -348,8 +348,11 @@ impl HostHealth {
     /// Decides whether `task` runs here, on another worker or later.
     pub fn placement(&self, task: &Task, now: Moment) -> Placement {
         // A priority task that has failed here is delayed, or it would be every trial task of the open circuit breaker.
-        let is_early = |since| now.instant < since + PRIORITY_DEFERRAL;
-        if self.breaker.awaits_probe_since().is_some_and(is_early)
+        let is_within_deferral = |since| now.instant < since + PRIORITY_DEFERRAL;
+        if self
+            .breaker
+            .awaits_probe_since()
+            .is_some_and(is_within_deferral)
             && self.would_be_every_probe(task)
         {
             return Placement::Later(PRIORITY_DEFERRAL);
@@ -366,7 +369,7 @@ impl HostHealth {
             failed: self.failed,
             failures_in_a_row: self.failures_in_a_row() as u64,
         };
-        let wait = if self.is_awaited(task) {
+        let wait = if self.is_awaited_by_sender(task) {
             Wait::Briefly
         } else {
             let waits_without_limit = self.done == 0 && !self.rules.exits_when_empty;
@@ -396,7 +399,7 @@ impl HostHealth {
     }
 
     /// Whether the sender is blocked until the task has a result, as with `new_task --wait`.
-    fn is_awaited(&self, task: &Task) -> bool {
+    fn is_awaited_by_sender(&self, task: &Task) -> bool {
         let reply_to = task.properties.reply_to();
         reply_to.is_some_and(|name| self.rules.replies.is_awaited(name))
     }

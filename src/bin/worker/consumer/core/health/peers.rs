@@ -172,8 +172,8 @@ impl Peers {
                 || (!survey.is_conclusive && peer.missed_surveys <= MAX_MISSED_SURVEYS)
         });
 
-        // If no remaining peer has had a success, the old value stays, so that it still describes the peers that have
-        // left.
+        // If no remaining peer has had a success, `has_seen_success` keeps its value, so that it still describes the
+        // peers that have left.
         let mut successful = self.by_id.values().filter(|peer| peer.has_succeeded());
         let is_any_successful = successful.clone().next().is_some();
         if is_any_successful {

@@ -103,7 +103,7 @@ fn a_last_attempt_goes_to_a_better_peer_unless_copies_are_refused() {
 fn three_tasks_without_their_program_stop_the_worker() {
     let mut health = health(BreakerMode::Off);
     for expected in [&[][..], &[], &["Fail"]] {
-        assert!(health.may_lack_program(&task("x"), &ExitStatus::Exit(127).into(), false));
+        assert!(health.detect_missing_program(&task("x"), &ExitStatus::Exit(127).into(), false));
         assert_eq!(decisions(&mut health), expected);
     }
 }

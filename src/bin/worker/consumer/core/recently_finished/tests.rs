@@ -27,9 +27,9 @@ fn each_entry_matches_one_redelivery() {
     let (mut finished, now) = empty_history();
     let done = task("x");
     finished.expect_redelivery(now, &done);
-    assert!(!finished.take(now, &task("x")), "another id");
-    assert!(finished.take(now, &done));
-    assert!(!finished.take(now, &done));
+    assert!(!finished.remove_if_finished(now, &task("x")), "another id");
+    assert!(finished.remove_if_finished(now, &done));
+    assert!(!finished.remove_if_finished(now, &done));
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn tasks_without_ids_never_match() {
     finished.expect_redelivery(now, &equal);
     finished.acked(now, &equal);
     finished.disconnected(now);
-    assert!(!finished.take(now, &equal));
+    assert!(!finished.remove_if_finished(now, &equal));
 }
 
 #[test]
@@ -52,11 +52,14 @@ fn a_retry_or_replay_is_another_task() {
         other.properties = other.properties.with_header(name, "1".into());
         other
     };
-    assert!(!finished.take(now, &with(headers::ATTEMPTS)));
-    assert!(!finished.take(now, &with(headers::REPLAYS)));
-    assert!(finished.take(now, &with("x-delivery-count")));
+    assert!(!finished.remove_if_finished(now, &with(headers::ATTEMPTS)));
+    assert!(!finished.remove_if_finished(now, &with(headers::REPLAYS)));
+    assert!(finished.remove_if_finished(now, &with("x-delivery-count")));
     finished.expect_redelivery(now, &done);
-    assert!(finished.take(now, &with(headers::REDELIVERIES)), "a copy");
+    assert!(
+        finished.remove_if_finished(now, &with(headers::REDELIVERIES)),
+        "a copy"
+    );
 }
 
 #[test]
@@ -66,14 +69,17 @@ fn only_recent_acknowledgements_are_presumed_lost() {
     let large = task(&"x".repeat(10_000));
     finished.acked(now, &small);
     finished.acked(now, &large);
-    assert!(!finished.take(now, &small), "the connection stands");
+    assert!(
+        !finished.remove_if_finished(now, &small),
+        "the connection stands"
+    );
     finished.disconnected(now);
-    assert!(finished.take(now, &small));
-    assert!(finished.take(now, &large));
+    assert!(finished.remove_if_finished(now, &small));
+    assert!(finished.remove_if_finished(now, &large));
 
     finished.acked(now, &small);
     finished.disconnected(now + LOSS_DETECTION_TIME);
-    assert!(!finished.take(now + LOSS_DETECTION_TIME, &small));
+    assert!(!finished.remove_if_finished(now + LOSS_DETECTION_TIME, &small));
 }
 
 #[test]
@@ -86,9 +92,11 @@ fn entries_expire_after_reconnecting() {
     finished.expect_redelivery(now, &done);
     let reconnected = now + hour;
     finished.connected_at = Some(reconnected);
-    assert!(finished.take(reconnected + LOSS_DETECTION_TIME, &done));
+    assert!(finished.remove_if_finished(reconnected + LOSS_DETECTION_TIME, &done));
     finished.expect_redelivery(reconnected, &done);
-    assert!(!finished.take(reconnected + LOSS_DETECTION_TIME + MAX_QUEUE_TIME, &done));
+    assert!(
+        !finished.remove_if_finished(reconnected + LOSS_DETECTION_TIME + MAX_QUEUE_TIME, &done)
+    );
 }
 
 #[test]
@@ -99,6 +107,6 @@ fn memory_is_bounded() {
         finished.expect_redelivery(now + Duration::from_millis(milliseconds), task);
     }
     assert_eq!(finished.expected.len(), MAX_EXPECTED);
-    assert!(!finished.take(now, &tasks[0]), "the oldest");
-    assert!(finished.take(now, &tasks[1]));
+    assert!(!finished.remove_if_finished(now, &tasks[0]), "the oldest");
+    assert!(finished.remove_if_finished(now, &tasks[1]));
 }

@@ -113,6 +113,7 @@ impl Worker {
             return;
         }
         self.stop.reason = Some(reason);
+
         if reason == StopReason::Empty && self.tasks.has(POSTPONED) {
             let tasks = counted(self.tasks.count(POSTPONED) as u64, "failed task");
             let text = format!(

@@ -153,7 +153,7 @@ impl Fleet {
             return;
         };
 
-        let is_newly_scarce = self.free(resource);
+        let is_newly_scarce = self.free_resources(resource);
         if is_newly_scarce {
             self.send(Outbound::Broadcast(WorkerRequest::FreeResources {
                 resource,
@@ -163,7 +163,7 @@ impl Fleet {
 
     /// Gives up the connections, channels or queues (as `resource` says) that this worker can do without. Returns false
     /// if it has already done so.
-    fn free(&mut self, resource: Limit) -> bool {
+    fn free_resources(&mut self, resource: Limit) -> bool {
         if !self.scarcity.insert(resource, self.now) {
             return false;
         }

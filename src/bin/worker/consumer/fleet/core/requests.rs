@@ -14,7 +14,7 @@ impl Fleet {
     pub(super) fn on_request(&mut self, request: WorkerRequest, reply_to: Option<ReplyAddress>) {
         let outcome = match request {
             WorkerRequest::Status => Outcome::Applied,
-            WorkerRequest::Refresh { record } => return self.refresh(record, reply_to),
+            WorkerRequest::Refresh { record } => return self.on_refresh_request(record, reply_to),
             WorkerRequest::Watch {
                 watcher,
                 workers,
@@ -43,7 +43,7 @@ impl Fleet {
                 return self.input(Input::PeerRecovered);
             }
             WorkerRequest::FreeResources { resource } => {
-                self.free(resource);
+                self.free_resources(resource);
                 return;
             }
             WorkerRequest::Concurrency { slots, targets } if self.is_among(&targets) => {
@@ -82,7 +82,7 @@ impl Fleet {
                 .any(|target| target.matches(host, alias, *pid))
     }
 
-    fn refresh(&mut self, record: String, reply_to: Option<ReplyAddress>) {
+    fn on_refresh_request(&mut self, record: String, reply_to: Option<ReplyAddress>) {
         if let Some(to) = reply_to {
             self.receipts.add_waiting(record, to);
         }

@@ -107,6 +107,7 @@ fn serve_client(
         }
         request.extend_from_slice(&buffer[..count]);
         match HttpRequest::parse(&request) {
+            // The headers are incomplete, so read more.
             Ok(None) if request.len() < MAX_REQUEST_BYTES => {}
             Ok(None) => break HttpResponse::too_large().serialize(),
             Ok(Some(request)) if request.is_head => break handler(&request).head(),

@@ -76,7 +76,7 @@ impl LogDir {
         let writer = writer.inspect_err(|why| self.directory.warn(why)).ok()?;
 
         // Let the disk catch up with earlier output. A backlog that stays far too large means that it does not respond.
-        let backlog = writer.wait(THROTTLE_BYTES, || control.is_interrupted());
+        let backlog = writer.wait_for_backlog(THROTTLE_BYTES, || control.is_interrupted());
         if backlog > MAX_BACKLOG_BYTES {
             self.directory.warn(NO_RESPONSE);
             return None;
@@ -89,7 +89,7 @@ impl LogDir {
             path: Arc::clone(&path),
         });
         // Wait until the file has been created, so that its path is known.
-        writer.wait(0, || control.is_interrupted());
+        writer.wait_for_backlog(0, || control.is_interrupted());
 
         Some(AttemptLog {
             logs: self,
@@ -135,7 +135,11 @@ impl AttemptLog<'_> {
         }
 
         self.is_empty = false;
-        if self.writer.wait(THROTTLE_BYTES, || self.is_urgent()) > MAX_BACKLOG_BYTES {
+        if self
+            .writer
+            .wait_for_backlog(THROTTLE_BYTES, || self.is_urgent())
+            > MAX_BACKLOG_BYTES
+        {
             self.logs.directory.warn(NO_RESPONSE);
             self.close_with(Operation::Close);
         } else {
@@ -149,7 +153,7 @@ impl AttemptLog<'_> {
 
         let began = Instant::now();
         let gives_up = || began.elapsed() >= CLOSE_GRACE && self.is_urgent();
-        if self.writer.wait(0, gives_up) > 0 {
+        if self.writer.wait_for_backlog(0, gives_up) > 0 {
             self.logs.directory.warn(NO_RESPONSE);
         }
         self.path.get().cloned()
@@ -183,7 +187,7 @@ impl Drop for AttemptLog<'_> {
         } else {
             Operation::Close
         });
-        self.writer.wait(0, || self.is_urgent());
+        self.writer.wait_for_backlog(0, || self.is_urgent());
     }
 }
 

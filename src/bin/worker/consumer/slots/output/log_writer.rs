@@ -196,7 +196,7 @@ impl LogWriter {
 
     /// Waits until at most `bytes` are unwritten, the disk has stalled, or `gives_up` returns true. Returns how many
     /// bytes are unwritten.
-    pub fn wait(&self, bytes: usize, gives_up: impl Fn() -> bool) -> usize {
+    pub fn wait_for_backlog(&self, bytes: usize, gives_up: impl Fn() -> bool) -> usize {
         let (backlog, has_shrunk) = &*self.backlog;
         let mut backlog = lock(backlog);
         while backlog.bytes > bytes && backlog.since.elapsed() < STALL_TIMEOUT && !gives_up() {

@@ -237,9 +237,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 // slots, it would otherwise stay in the buffer until the task ends.
                 self.capture.flush_stderr();
             }
-            // Besides printing warnings, `check` detects a command that has read the task and waits for more input
-            // without replying.
-            let has_skipped_reply = stall.check(self.slot, program.child());
+            // A command has skipped its reply if it has read the task and waits for more input.
+            let has_skipped_reply = stall.warn_and_detect_skipped_reply(self.slot, program.child());
             if has_skipped_reply {
                 if self.slot.is_draining() && program.replies() == 0 {
                     return Err(Problem::Unflushed);

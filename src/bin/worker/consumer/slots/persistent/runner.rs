@@ -71,7 +71,7 @@ pub(in crate::consumer::slots) fn serve(
             SlotRequest::Run(job) => runner.run_until_idle(job),
             SlotRequest::Prepare => {
                 runner.prepare(requests);
-                runner.register(WatchdogEntry::Idle);
+                runner.register_with_watchdog(WatchdogEntry::Idle);
                 slot.report_prepared();
             }
             SlotRequest::CheckOutput(_) => {}
@@ -131,7 +131,7 @@ impl Runner<'_> {
         self.wait_for_restart(|| loading::has_request(requests));
 
         while !self.hides_readiness && !loading::has_request(requests) {
-            let Ok(mut program) = self.take_or_start() else {
+            let Ok(mut program) = self.take_or_start_program() else {
                 return;
             };
             let is_new = program.replies() == 0;
@@ -153,7 +153,7 @@ impl Runner<'_> {
 
     fn run_until_idle(&mut self, job: DeliveredTask) {
         self.check_idle_program();
-        self.register(WatchdogEntry::Running);
+        self.register_with_watchdog(WatchdogEntry::Running);
 
         let mut next = Some(job);
         while let Some(job) = next {
@@ -167,11 +167,11 @@ impl Runner<'_> {
             if self.second_replies.has_found() {
                 self.slot.warn_always_once(SECOND_REPLY);
             }
-            next = self.slot.complete(run);
+            next = self.slot.report_and_take_next(run);
             report_suspects(self.slot, &self.second_replies.take_suspects());
         }
 
-        self.register(WatchdogEntry::Idle);
+        self.register_with_watchdog(WatchdogEntry::Idle);
     }
 
     /// Sets [`Outcome::unread_for`] to how long the command's processes have kept exiting without reading a task. Also
@@ -190,7 +190,7 @@ impl Runner<'_> {
         }
     }
 
-    fn register(&mut self, entry: fn(Pid) -> WatchdogEntry) {
+    fn register_with_watchdog(&mut self, entry: fn(Pid) -> WatchdogEntry) {
         if let Some(program) = &mut self.program {
             self.slot.control().register(entry(program.child().pid()));
         }
@@ -242,7 +242,7 @@ impl Runner<'_> {
                 Err(reason) => return Ok(ExitStatus::Impossible(reason)),
             };
 
-            let program = match self.take_or_start() {
+            let program = match self.take_or_start_program() {
                 Ok(program) => program,
                 Err(error) => return self.slot.command().spawn_failure(job, &error),
             };
@@ -263,9 +263,11 @@ impl Runner<'_> {
             match conclusion {
                 Conclusion::Replied(reply) => {
                     self.record_reply(earlier_replies, started.elapsed());
-                    let position = position.filter(|_| matches!(reply, Reply::Output(_)));
-                    self.accepted.add(position, earlier_replies == 0);
-                    return Ok(deliver(reply, capture));
+                    let has_succeeded = matches!(reply, Reply::Output(_));
+                    let accepted_position = if has_succeeded { position } else { None };
+                    let is_first_of_process = earlier_replies == 0;
+                    self.accepted.add(accepted_position, is_first_of_process);
+                    return Ok(capture_reply(reply, capture));
                 }
                 Conclusion::Failed(status) => {
                     self.restart_at = Instant::now() + self.backoff.step();
@@ -296,7 +298,7 @@ impl Runner<'_> {
         }
     }
 
-    fn take_or_start(&mut self) -> io::Result<Program> {
+    fn take_or_start_program(&mut self) -> io::Result<Program> {
         match self.program.take() {
             Some(program) => Ok(program),
             None => self
@@ -439,7 +441,7 @@ fn broken_protocol() -> CannotRun {
 }
 
 /// Turns a reply into the task's output and status.
-fn deliver(reply: Reply, capture: &mut Capture<'_>) -> ExitStatus {
+fn capture_reply(reply: Reply, capture: &mut Capture<'_>) -> ExitStatus {
     match reply {
         Reply::Output(output) => {
             // Pass the reply in chunks, so that a large reply is spilled to a temporary file without a second copy in

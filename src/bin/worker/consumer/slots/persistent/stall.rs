@@ -71,7 +71,7 @@ impl StallDetector {
     /// Warns if the command is slow to read its task or to reply. Returns whether the command has read the task, and
     /// now waits for more input instead of replying. If the command has never replied, that is reported only once the
     /// worker is stopping.
-    pub fn check(&mut self, slot: &Slot, child: &Child) -> bool {
+    pub fn warn_and_detect_skipped_reply(&mut self, slot: &Slot, child: &Child) -> bool {
         let now = Instant::now();
         if now < self.next_check {
             return false;

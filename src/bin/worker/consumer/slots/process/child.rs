@@ -94,6 +94,7 @@ impl Child {
         };
         let worker_stderr = io::stderr();
         let output = match inherited {
+            // A stream that is `None` for `spawn` is inherited from the worker.
             Some(OutputStream::Stdout) => None,
             Some(OutputStream::Stderr) => Some(worker_stderr.as_fd()),
             None => child_stdout.as_ref().map(AsFd::as_fd),
@@ -195,10 +196,10 @@ impl Child {
         let mut fds = Vec::with_capacity(4);
         // The descriptor that signals the process's exit (the pidfd) comes first, so that `poll` checks it before the
         // pipes. A `poll` that reports the exit then also reports all output that was written before the exit.
-        let exit = watch(&mut fds, self.pidfd.as_ref(), PollFlags::IN);
-        watch(&mut fds, self.stdin.as_ref(), interest & PollFlags::OUT);
-        let stdout = watch(&mut fds, self.stdout.as_ref(), interest & PollFlags::IN);
-        let stderr = watch(&mut fds, self.stderr.as_ref(), interest & PollFlags::IN);
+        let exit = add_poll_fd(&mut fds, self.pidfd.as_ref(), PollFlags::IN);
+        add_poll_fd(&mut fds, self.stdin.as_ref(), interest & PollFlags::OUT);
+        let stdout = add_poll_fd(&mut fds, self.stdout.as_ref(), interest & PollFlags::IN);
+        let stderr = add_poll_fd(&mut fds, self.stderr.as_ref(), interest & PollFlags::IN);
 
         let timeout = limit.and_then(|limit| Timespec::try_from(limit).ok());
         // Ignore an error such as `EINTR`: no descriptor is then marked as ready, and the caller polls again.
@@ -231,8 +232,8 @@ impl Child {
     /// whether there is some. Closes the pipes that have ended.
     pub fn await_late_output(&mut self, limit: Duration) -> bool {
         let mut fds = Vec::with_capacity(2);
-        let indexes =
-            [&self.stdout, &self.stderr].map(|pipe| watch(&mut fds, pipe.as_ref(), PollFlags::IN));
+        let indexes = [&self.stdout, &self.stderr]
+            .map(|pipe| add_poll_fd(&mut fds, pipe.as_ref(), PollFlags::IN));
         let timeout = Timespec::try_from(limit).unwrap_or_default();
         let _ = poll(&mut fds, Some(&timeout));
 
@@ -259,7 +260,7 @@ impl Child {
 }
 
 /// Adds `fd` to `fds` and returns its index, unless `fd` is `None` or `events` is empty.
-fn watch<'a>(
+fn add_poll_fd<'a>(
     fds: &mut Vec<PollFd<'a>>,
     fd: Option<&'a impl AsFd>,
     events: PollFlags,
