@@ -75,8 +75,8 @@ pub(super) fn write(
     );
     directory.write(TIMERS_FILE, &timers)?;
 
-    let has_room = total_memory().is_none_or(|total| total >= MIN_PRELOAD_BYTES);
-    let preload = if has_room {
+    let has_memory_for_preload = total_memory().is_none_or(|total| total >= MIN_PRELOAD_BYTES);
+    let preload = if has_memory_for_preload {
         include_str!("preload.erl")
     } else {
         ""

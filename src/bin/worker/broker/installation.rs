@@ -122,25 +122,26 @@ impl Installation {
     }
 }
 
-/// Builds the error that says how to install a suitable RabbitMQ. `old` is an installation that is too old, and
-/// `writer` is the version that wrote the broker's data.
-fn none_suitable(old: Option<&Installation>, writer: Option<&Version>) -> Fault {
-    let problem = match old {
-        Some(old) => format!(
+/// Builds the error that says how to install a suitable RabbitMQ. `too_old` is an installation that was
+/// rejected, and `data_version` is the version that wrote the broker's data.
+fn none_suitable(too_old: Option<&Installation>, data_version: Option<&Version>) -> Fault {
+    let problem = match too_old {
+        Some(too_old) => format!(
             "RabbitMQ {} in {} is too old",
-            old.version,
-            old.prefix.display()
+            too_old.version,
+            too_old.prefix.display()
         ),
         None => "RabbitMQ is not installed".to_owned(),
     };
 
-    if let Some(writer) = writer {
+    if let Some(data_version) = data_version {
         let text = format!(
-            "{problem}; the private broker's data is from RabbitMQ {writer}, and another major or minor \
+            "{problem}; the private broker's data is from RabbitMQ {data_version}, and another major or minor \
              version may be unable to open it. Install that version, for example with this line, which needs \
              no root:"
         );
-        return Fault::new(Kind::Unreachable, text).with_commands(vec![writer.install_line()]);
+        return Fault::new(Kind::Unreachable, text)
+            .with_commands(vec![data_version.install_line()]);
     }
 
     let (major, minor) = OLDEST_SERIES;

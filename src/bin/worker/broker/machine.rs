@@ -143,7 +143,7 @@ pub(super) struct Location {
 impl Location {
     pub fn find(host: &str) -> Result<Self, Fault> {
         let machine = Machine::this(host);
-        let named = state_home()?.join("broker").join(host);
+        let default_path = state_home()?.join("broker").join(host);
 
         let mut all = directories();
         // A directory with a `jobs` subdirectory counts even without a state file, because the records of jobs remain
@@ -160,9 +160,14 @@ impl Location {
         own.sort_by_cached_key(|path| {
             let started = fs::metadata(path.join(STATE_FILE)).and_then(|state| state.modified());
             let is_claimed = owner(path).is_some();
-            (runs_here(path), is_claimed, *path == named, started.ok())
+            (
+                runs_here(path),
+                is_claimed,
+                *path == default_path,
+                started.ok(),
+            )
         });
-        let path = own.pop().unwrap_or(named);
+        let path = own.pop().unwrap_or(default_path);
         if foreign.contains(&path) {
             let text = format!(
                 "the broker in {} belongs to another machine with the same host name; set XDG_STATE_HOME to another \

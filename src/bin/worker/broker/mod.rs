@@ -257,13 +257,13 @@ fn start(
     lifetime: Lifetime,
     report: &Report,
 ) -> Result<State> {
-    let previous = saved.as_ref().map(|state| &state.address);
-    let address = match (listen, previous) {
+    let previous_address = saved.as_ref().map(|state| &state.address);
+    let address = match (listen, previous_address) {
         (None, Some(address)) => address.clone(),
         (listen, _) => listen
             .cloned()
             .unwrap_or_default()
-            .resolve(previous, report.host())?,
+            .resolve(previous_address, report.host())?,
     };
     address.check_free()?;
 
@@ -272,20 +272,20 @@ fn start(
         None => State::new(address, installation.clone())?,
     };
 
-    let old = state.installation.version.clone();
-    let new = &installation.version;
+    let old_version = state.installation.version.clone();
+    let new_version = &installation.version;
     let path = directory.path();
     let had_data = has_data(path);
     let version_fault = |cause: &str| {
         let text = format!(
-            "RabbitMQ {new} cannot open the data of {old}{cause}; to finish the tasks, run `{}` and repeat this \
-             command. To start without the tasks",
-            old.install_line()
+            "RabbitMQ {new_version} cannot open the data of {old_version}{cause}; to finish the tasks, run `{}` and \
+             repeat this command. To start without the tasks",
+            old_version.install_line()
         );
         with_remedy(Kind::Unreachable, &text, path, Unusable::DataAndState)
     };
     // Refuse a downgrade at once. An upgrade is tried, and blamed below if the start fails.
-    if new.series() < old.series() {
+    if new_version.series() < old_version.series() {
         return Err(version_fault("").into());
     }
 
@@ -300,15 +300,16 @@ fn start(
     };
 
     report.note(&format!(
-        "starting RabbitMQ {new} in {}; {how_it_stops}",
+        "starting RabbitMQ {new_version} in {}; {how_it_stops}",
         path.display()
     ));
     node::start(directory, &state, &installation)?;
-    if !node::wait_until_ready(directory, &state, report)? {
+    let has_exited = !node::wait_until_ready(directory, &state, report)?;
+    if has_exited {
         let explanation = failure::explain(path, &installation, &state.password);
         let output = path.join(node::OUTPUT_FILE);
         let cause = format!("{}; see {}", explanation.text, output.display());
-        let fault = if new.series() != old.series() {
+        let fault = if new_version.series() != old_version.series() {
             version_fault(&format!(" ({cause})"))
         } else if had_data && explanation.may_be_damage {
             let text = format!(

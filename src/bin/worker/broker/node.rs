@@ -222,16 +222,16 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
     let pid_file = directory.path().join(PID_FILE);
     for signal in [Signal::TERM, Signal::KILL] {
         let deadline = Instant::now() + STOP_TIMEOUT;
-        let mut is_sent = false;
+        let mut is_signal_sent = false;
         while Instant::now() < deadline {
             // Read the file in each iteration, because a broker that is just starting may not have written its process
             // ID yet.
             let text = fs::read_to_string(&pid_file).unwrap_or_default();
             // Never accept 1: a signal to process group 1 would go to every process of the user.
-            let id = text.trim().parse().ok().filter(|id| *id > 1);
-            if !is_sent {
-                if let Some(group) = id.and_then(Pid::from_raw) {
-                    is_sent = kill_process_group(group, signal).is_ok();
+            let pid = text.trim().parse().ok().filter(|pid| *pid > 1);
+            if !is_signal_sent {
+                if let Some(group) = pid.and_then(Pid::from_raw) {
+                    is_signal_sent = kill_process_group(group, signal).is_ok();
                 }
             }
 

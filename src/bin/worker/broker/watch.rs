@@ -138,6 +138,7 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
             return Some(Loss::Stopped);
         }
 
+        // A broker whose state cannot be read counts as running, so that it is not restarted needlessly.
         if is_running(path).unwrap_or(true) {
             alarms.explain_new(path, report);
             continue;
