@@ -31,18 +31,18 @@ const CONTINUED: usize = 0;
 ///
 /// The handler receives a function that hides `bar`, stops this process, and returns when the process is continued.
 pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) -> Result<(), Fault> {
-    let current = || lock(&HANDLER);
+    let lock_handler = || lock(&HANDLER);
     // Only the first call installs the signal handlers and starts the thread.
-    let had_handler = current().replace(Box::new(handler)).is_some();
+    let had_handler = lock_handler().replace(Box::new(handler)).is_some();
     if had_handler || is_ignored(SIGTSTP) {
         return Ok(());
     }
 
-    let latest = Arc::new(AtomicUsize::new(CONTINUED));
+    let latest_signal = Arc::new(AtomicUsize::new(CONTINUED));
     let bar = bar.clone();
     let install = || -> io::Result<_> {
-        register_usize(SIGTSTP, Arc::clone(&latest), STOPPING)?;
-        register_usize(SIGCONT, Arc::clone(&latest), CONTINUED)?;
+        register_usize(SIGTSTP, Arc::clone(&latest_signal), STOPPING)?;
+        register_usize(SIGCONT, Arc::clone(&latest_signal), CONTINUED)?;
         Signals::new([SIGTSTP])
     };
     let mut signals = install().map_err(|error| {
@@ -52,18 +52,18 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
 
     spawn("job control", move || {
         // A SIGCONT that arrives after the SIGTSTP cancels the stop.
-        let is_due = || latest.load(Ordering::SeqCst) == STOPPING;
+        let is_stop_pending = || latest_signal.load(Ordering::SeqCst) == STOPPING;
         let stop = || {
             bar.hide(|| {
-                if is_due() {
+                if is_stop_pending() {
                     let _ = signal_hook::low_level::raise(SIGSTOP);
                 }
             });
         };
 
         for _ in signals.forever() {
-            if let Some(handler) = current().as_ref() {
-                if is_due() && may_stop() {
+            if let Some(handler) = lock_handler().as_ref() {
+                if is_stop_pending() && may_stop() {
                     handler(&stop);
                 }
             }

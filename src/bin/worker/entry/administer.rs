@@ -48,14 +48,14 @@ fn on_queue(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let common = &args.worker.common;
-    let config = config(args, common, &action, report)?;
+    let config = prepare_config(args, common, &action, report)?;
     let may_mean_job = || !has_hint && run::has_jobs();
 
     // The note that suggests `--job` normally follows a connection error. A subcommand that retries for ever never
     // returns that error, so print the note in advance if no broker is reachable.
-    let never_fails = matches!(config.connector.retry_for, RetryFor::Forever);
+    let retries_forever = matches!(config.connector.retry_for, RetryFor::Forever);
     let lacks_broker = || Presence::of(&config.queue.name, &config.connector) == Presence::NoBroker;
-    if never_fails && !common.has_url() && may_mean_job() && lacks_broker() {
+    if retries_forever && !common.has_url() && may_mean_job() && lacks_broker() {
         report.note(JOBS_NOTE);
     }
 
@@ -78,17 +78,17 @@ fn on_job(
     common: &Common,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
-    let mut config = config(args, common, &action, report)?;
+    let mut config = prepare_config(args, common, &action, report)?;
     config.instead_of_log = Some(run::instead_of_log(job));
 
-    // Prints advice on what to do next with the job. Errors are ignored, because advice must not change the exit code.
-    let next_step = |report: &Report| {
+    // Errors are ignored, because advice must not change the exit code.
+    let print_next_step = |report: &Report| {
         let connector = config.connector.without_retries();
         let _ = run::note_next_step(job, common, &args.given, &connector, report);
     };
     // `--watch` runs until it is interrupted, so its advice comes first.
     if matches!(action, AdminAction::Status(Refresh::Watch)) {
-        next_step(report);
+        print_next_step(report);
     }
 
     // A change for all workers is also stored, for the workers that join the job later.
@@ -112,11 +112,11 @@ fn on_job(
     match carry_out(action, &config, common, report) {
         Ok(code) if is_status || is_wait => {
             run::note_if_done(job, &config.connector, report);
-            next_step(report);
+            print_next_step(report);
             Ok(code)
         }
         Err(fault) if fault.kind == Kind::Queue && lacks_queue() => {
-            next_step(report);
+            print_next_step(report);
             let name = &job.name;
             let hint = name.hint("worker", "jobs");
             let text = format!("the broker no longer has job {name}; `{hint}` shows its totals");
@@ -139,7 +139,7 @@ fn carry_out(
 }
 
 /// Builds the settings for `action`. This also installs the signal handlers and reads the password file.
-fn config(
+fn prepare_config(
     args: &EntryArgs,
     common: &Common,
     action: &AdminAction,

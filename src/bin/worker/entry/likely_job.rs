@@ -58,13 +58,13 @@ impl Presence {
 /// directory. That job is chosen only for actions that just display information. For other actions, a note shows the
 /// command line that would select the job.
 pub(super) fn guess(action: &AdminAction, args: &EntryArgs, report: &Report) -> Guess {
-    let Some((name, is_private)) = likely_job(args, report) else {
+    let Some((name, is_on_private_broker)) = likely_job(args, report) else {
         return Guess::None;
     };
 
     // Do not select a job that is on another broker: `--job` without a URL means the private broker, which may have a
     // different job of that name.
-    if !is_private {
+    if !is_on_private_broker {
         report.note(&format!(
             "the latest job in this directory, {name}, is on another broker; give its URL and --job"
         ));
@@ -73,14 +73,15 @@ pub(super) fn guess(action: &AdminAction, args: &EntryArgs, report: &Report) -> 
 
     // Do not guess a job for `worker status` if its stdout is a pipe: a script may be checking the default queue, and
     // must not get the status of a job instead.
-    let is_probe = matches!(action, AdminAction::Status(_));
-    if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !is_probe)) {
+    let may_be_script_check = matches!(action, AdminAction::Status(_));
+    if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !may_be_script_check))
+    {
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);
     }
 
     report.note("for the latest job in this directory, write:");
-    report.line_on_stderr(&format!("  {}", own_line(&name)));
+    report.line_on_stderr(&format!("  {}", command_line_with_job(&name)));
     Guess::Hinted
 }
 
@@ -111,7 +112,7 @@ fn likely_job(args: &EntryArgs, report: &Report) -> Option<(QueueName, bool)> {
 }
 
 /// Returns the command line of this process, with `--job` and the job's `name` added.
-fn own_line(name: &QueueName) -> String {
+fn command_line_with_job(name: &QueueName) -> String {
     let arguments = env::args_os().skip(1);
     let mut words: Vec<_> = arguments
         .map(|argument| quoted(argument.as_encoded_bytes()))

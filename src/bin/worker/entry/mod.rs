@@ -41,12 +41,14 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     }
 
     match &args.subcommand {
-        Some(WorkerCommand::Jobs(own)) => {
+        Some(WorkerCommand::Jobs(jobs_args)) => {
             let common = &args.worker.common;
             let locate = |name| run::locate_job(name, common, &args.given, report);
             match args.job.as_ref().map(locate).transpose()? {
-                Some((job, _, common)) => run::list_jobs(own, Some(&job.name), &common, report),
-                None => run::list_jobs(own, None, common, report),
+                Some((job, _, common)) => {
+                    run::list_jobs(jobs_args, Some(&job.name), &common, report)
+                }
+                None => run::list_jobs(jobs_args, None, common, report),
             }
         }
         Some(WorkerCommand::Broker(args)) => broker::run(args, report),
