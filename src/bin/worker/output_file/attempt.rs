@@ -88,7 +88,7 @@ impl<'a> Attempt<'a> {
             Decision::Skip(skip) => {
                 warnings.extend(warning_for(skip, target));
                 leftovers.remove();
-                staging::tidy(&target.path);
+                staging::remove_hidden_directory_if_unused(&target.path);
                 return Ok(Start::Skip(skip));
             }
         }
@@ -100,7 +100,7 @@ impl<'a> Attempt<'a> {
             Err(error) => {
                 staging::remove(staging.directory());
                 leftovers.remove();
-                staging::tidy(&target.path);
+                staging::remove_hidden_directory_if_unused(&target.path);
                 return Err(CannotStart::Disk(error));
             }
         };
@@ -152,19 +152,19 @@ impl<'a> Attempt<'a> {
     pub fn finish(self, command: CommandEnd, warnings: &mut Vec<Warning>) -> AttemptEnd {
         let after = self.target.survey();
 
-        // These describe a failed commit, for the result at the end.
-        let mut reason = None;
-        let mut in_the_way = None;
+        // A successful commit returns at once. A failed commit sets these, and is then handled like a failed command.
+        let mut commit_failure = None;
+        let mut commit_obstacle = None;
         if command == CommandEnd::Succeeded && !self.is_superseded() {
             match self.commit(&after, warnings) {
                 Ok(()) if matches!(self.found, Found::File | Found::Directory) => {
                     return AttemptEnd::Replaced;
                 }
                 Ok(()) => return AttemptEnd::Created,
-                Err(CommitError::Other(text)) => reason = Some(text),
+                Err(CommitError::Other(text)) => commit_failure = Some(text),
                 Err(CommitError::InTheWay(file)) => {
-                    reason = Some(format!("cannot store its output `{}`", self.target));
-                    in_the_way = Some(Obstacle::InTheWay(file));
+                    commit_failure = Some(format!("cannot store its output `{}`", self.target));
+                    commit_obstacle = Some(Obstacle::InTheWay(file));
                 }
             }
         }
@@ -173,20 +173,20 @@ impl<'a> Attempt<'a> {
         if self.is_superseded() {
             self.dispose(&after, Output::Complete, warnings);
             self.leftovers.remove();
-            staging::tidy(&self.target.path);
+            staging::remove_hidden_directory_if_unused(&self.target.path);
             return AttemptEnd::Superseded;
         }
 
         // The command or the commit has failed.
-        let mut obstacle = self.mark_stray_output().or(in_the_way);
+        let mut obstacle = self.mark_stray_output().or(commit_obstacle);
         if self.dispose(&after, Output::Missing, warnings) == Disposal::KeepAndBlock {
             obstacle = Some(leftovers::block(self.staging.directory(), self.target));
         }
         self.leftovers.remove();
-        staging::tidy(&self.target.path);
+        staging::remove_hidden_directory_if_unused(&self.target.path);
 
         AttemptEnd::Failed {
-            reason,
+            reason: commit_failure,
             obstacle: obstacle.map(|obstacle| obstacle.to_string()),
         }
     }
@@ -196,7 +196,7 @@ impl<'a> Attempt<'a> {
     pub fn discard(self) {
         staging::remove(self.staging.directory());
         self.leftovers.remove();
-        staging::tidy(&self.target.path);
+        staging::remove_hidden_directory_if_unused(&self.target.path);
     }
 
     /// Whether another attempt has completed the output since this attempt started.
@@ -243,13 +243,13 @@ impl<'a> Attempt<'a> {
             .output
             .and_then(|_| Stamp::read(&self.target.path, Role::Output)?.next);
         let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
-        let kept = Extras {
+        let kept_extras = Extras {
             target: self.target,
             directory: self.staging.directory(),
             files: if keeps_extras { &extras } else { &[] },
             first_replaced_extra,
         };
-        if let Some(file) = kept.file_in_the_way() {
+        if let Some(file) = kept_extras.file_in_the_way() {
             return Err(CommitError::InTheWay(file));
         }
 
@@ -257,12 +257,13 @@ impl<'a> Attempt<'a> {
         // is lost: otherwise one of them may be an input file that the command has moved.
         let loss = self.inventory.evident_loss(after, &self.target.path);
         if loss == Loss::Nothing {
-            kept.stamp();
+            kept_extras.stamp();
         }
-        let first_extra = kept.name(0);
+        let first_extra = kept_extras.name(0);
         let is_stamped = self.stamp(&result, after, loss, first_extra);
 
-        self.rename_into_place(&kept, after).map_err(cannot_store)?;
+        self.rename_into_place(&kept_extras, after)
+            .map_err(cannot_store)?;
 
         // Remove the directories of this attempt and of the other attempts. This precedes the last sync, so that the
         // sync covers the removals too.

@@ -92,7 +92,7 @@ impl Leftovers {
 
 /// Ends the other attempts after the output has been committed.
 pub(super) fn supersede_all(target: &Target<'_>, now: &Survey) {
-    if staging::tidy(&target.path) {
+    if staging::remove_hidden_directory_if_unused(&target.path) {
         return;
     }
 
@@ -103,7 +103,7 @@ pub(super) fn supersede_all(target: &Target<'_>, now: &Survey) {
             staging::evict(&directory);
         }
     }
-    staging::tidy(&target.path);
+    staging::remove_hidden_directory_if_unused(&target.path);
 }
 
 /// Keeps an attempt's `directory` for good, and returns the path under which the user finds it.

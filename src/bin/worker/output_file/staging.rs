@@ -177,7 +177,7 @@ pub(super) fn evict(directory: &Path) {
 }
 
 /// Removes the hidden directory beside `output` if it holds no attempt, and returns whether it is gone.
-pub(super) fn tidy(output: &Path) -> bool {
+pub(super) fn remove_hidden_directory_if_unused(output: &Path) -> bool {
     let attempts = attempts_of(output);
     match fs::remove_dir(&attempts) {
         Ok(()) => return true,

@@ -153,20 +153,22 @@ impl<'a> Target<'a> {
             facts.found = Found::EmptyDirectory;
         } else if output.is_directory() {
             facts.found = Found::Directory;
-            let is_inside = |source: &Source| tree::contains(&self.path, &source.path);
-            facts.holds_input = self.settings.is_forced && survey.sources.iter().any(is_inside);
+            let is_inside_output = |source: &Source| tree::contains(&self.path, &source.path);
+            facts.holds_input =
+                self.settings.is_forced && survey.sources.iter().any(is_inside_output);
         }
 
         let inputs = survey.input_versions();
-        let is_newer = |input: &Version| is_older(output.version.modified, input.modified);
-        facts.is_older_than_input = inputs.iter().any(is_newer);
+        let is_newer_than_output =
+            |input: &Version| is_older(output.version.modified, input.modified);
+        facts.is_older_than_input = inputs.iter().any(is_newer_than_output);
 
         // An output that is a link to an input file has the stamp of that file, if any.
-        let is_link = survey
+        let is_link_to_input = survey
             .sources
             .iter()
             .any(|source| source.file.identity == output.identity);
-        if !is_link {
+        if !is_link_to_input {
             facts.origin = valid_stamp(&self.path, output).map(|stamp| Origin {
                 inputs: stamp.compare(&inputs),
                 is_same_command: stamp.maker == self.settings.command_digest,
