@@ -153,12 +153,12 @@ impl Broker {
     }
 
     /// Builds the error for an attempt to run `job` while another process is already running it.
-    pub fn is_running(&self, job: &Job) -> Fault {
-        self.is_running_with_tip(job, "")
+    pub fn already_running_fault(&self, job: &Job) -> Fault {
+        self.already_running_fault_with_tip(job, "")
     }
 
-    /// Like [`Self::is_running`], with a `tip` after the statement that the job is running.
-    pub fn is_running_with_tip(&self, job: &Job, tip: &str) -> Fault {
+    /// Like [`Self::already_running_fault`], with a `tip` after the statement that the job is running.
+    pub fn already_running_fault_with_tip(&self, job: &Job, tip: &str) -> Fault {
         let name = &job.name;
         let lock = job.lock_file();
 
@@ -173,7 +173,7 @@ impl Broker {
             }
             Some(machine) => machine,
             None if job.store() != self.store => job.record.host.clone(),
-            None => return self.is_running_here(job, tip),
+            None => return self.running_here_fault(job, tip),
         };
 
         Fault::new(
@@ -182,7 +182,7 @@ impl Broker {
         )
     }
 
-    fn is_running_here(&self, job: &Job, tip: &str) -> Fault {
+    fn running_here_fault(&self, job: &Job, tip: &str) -> Fault {
         let name = &job.name;
         let mut commands = vec![self.job_hint("status --watch", name)];
         let mut purpose = "to watch it";

@@ -34,7 +34,7 @@ pub fn exec_in_directory(
             || Scope::Credentials.has(&option.name)
     };
 
-    let restart = || -> io::Result<io::Error> {
+    let exec = || -> io::Result<io::Error> {
         let mut command = Command::new(env::current_exe()?);
         command.args(call);
         for option in given {
@@ -57,7 +57,7 @@ pub fn exec_in_directory(
     };
 
     // `exec` returns only on failure, so `Ok` holds its error, and `Err` holds an error from an earlier step.
-    let (Ok(error) | Err(error)) = restart();
+    let (Ok(error) | Err(error)) = exec();
     let text = format!(
         "cannot run job {} in {}: {error}",
         job.name,
@@ -88,7 +88,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     // `:` is this machine. If the commands run only here, `--workdir` is used up as the new local directory.
     let directory = if hosts.iter().all(|option| option.value() == ":") {
         Name::Workdir.remove_from(&mut given);
-        let directory = existing(&workdir)?;
+        let directory = canonical_directory(&workdir)?;
         move_workdir(&mut recorded, &job.record.directory(), &directory);
         directory
     } else if workdir.is_absolute() && workdir.is_dir() {
@@ -125,7 +125,7 @@ fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
 
 /// Returns the canonical path of `directory`, a job's new working directory, or fails if it does not exist. A missing
 /// directory is not created, because it would lack the job's input files.
-fn existing(directory: &Path) -> Result<PathBuf, Fault> {
+fn canonical_directory(directory: &Path) -> Result<PathBuf, Fault> {
     let found = directory.canonicalize().and_then(|path| {
         if path.is_dir() {
             Ok(path)

@@ -90,7 +90,7 @@ pub fn join(
     }
 
     // Fail if this shell lacks a variable or an exported function that the job's command uses.
-    job.record.needs.check(name)?;
+    job.record.needs.require_in_environment(name)?;
 
     let broker = Broker::open(common, given, report)?;
     work_on(&job, &broker, given, report)

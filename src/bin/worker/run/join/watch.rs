@@ -46,7 +46,7 @@ pub fn start(
         let mut resume_line = Some(resume_line);
         let mut lists = ListComparer::default();
         let mut batches = job.record.batches();
-        let mut verdict = AddedWorkers::of(&job).verdict();
+        let mut seen_verdict = AddedWorkers::of(&job).verdict();
 
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
             let current = match job.reload() {
@@ -67,7 +67,7 @@ pub fn start(
                 batches = current.record.batches();
                 notify(Notice::NewList(batches.clone()));
             }
-            if is_finished(&current, &mut verdict) {
+            if is_finished(&current, &mut seen_verdict) {
                 notify(Notice::FinishedElsewhere);
             }
 

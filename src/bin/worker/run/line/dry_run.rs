@@ -28,7 +28,7 @@ pub fn print_commands(
         return Ok(ExitCode::DONE);
     };
 
-    let sees_outputs = enter_workdir(plan);
+    let is_in_workdir = enter_workdir(plan);
     let mut owners = Owners::new(settings.clone(), Path::new("."));
     let mut records = records.fuse();
     while let Some(record) = records.next() {
@@ -40,11 +40,12 @@ pub fn print_commands(
         owners.claim_all(&mut group);
 
         for record in &group {
-            let target = Target::new(&settings, &record.body).map_err(|why| unfit(record, &why))?;
+            let target =
+                Target::new(&settings, &record.body).map_err(|why| input_fault(record, &why))?;
             if let Some(owner) = record.same_output_as {
-                return Err(unfit(record, &target.conflict_with(owner.get())).into());
+                return Err(input_fault(record, &target.conflict_with(owner.get())).into());
             }
-            let is_up_to_date = sees_outputs && target.is_skipped();
+            let is_up_to_date = is_in_workdir && target.is_skipped();
             if !is_up_to_date {
                 print_command(&display, record)?;
             }
@@ -60,7 +61,9 @@ fn print_command(display: &CommandDisplay, record: &ListRecord) -> Result<(), Fa
         number: Some(record.number),
         slot: 0,
     };
-    let text = display.line(input).map_err(|why| unfit(record, &why))?;
+    let text = display
+        .line(input)
+        .map_err(|why| input_fault(record, &why))?;
 
     let is_terminal = io::stdout().is_terminal();
     for line in text.split(|byte| *byte == b'\n') {
@@ -75,7 +78,7 @@ fn print_command(display: &CommandDisplay, record: &ListRecord) -> Result<(), Fa
     Ok(())
 }
 
-fn unfit(record: &ListRecord, why: &str) -> Fault {
+fn input_fault(record: &ListRecord, why: &str) -> Fault {
     Fault::new(Kind::Other, format!("input {}: {why}", record.number))
 }
 

@@ -30,11 +30,11 @@ pub fn disambiguate(
         return Ok(arguments);
     };
 
-    let is_name = word.parse().is_ok_and(|name| is_job(&name));
-    let is_command = RunRequest::new(&options).name.is_some()
+    let names_job = word.parse().is_ok_and(|name| is_job(&name));
+    let starts_command = RunRequest::new(&options).name.is_some()
         || after.iter().any(|word| is_separator(word))
-        || (!is_name && looks_like_command(&word, after));
-    if is_command {
+        || (!names_job && looks_like_command(&word, after));
+    if starts_command {
         arguments.insert(before.len(), "--".into());
         return Ok(arguments);
     }
@@ -51,7 +51,7 @@ pub fn disambiguate(
     );
 
     let shown = escape(word.as_bytes());
-    if !is_name && (has_command || has_list) {
+    if !names_job && (has_command || has_list) {
         return Err(format!("there is no job `{shown}`; {}", as_command(&word)));
     }
     if has_command && is_program(word.as_ref().as_ref()) {

@@ -46,18 +46,18 @@ pub fn sender(
     lists: &[CombinedList],
 ) -> Result<Option<NewTaskArgs>, String> {
     let mut options = within(given, &[Scope::List]);
-    let file = [Name::File, Name::Csv]
+    let file_option = [Name::File, Name::Csv]
         .into_iter()
         .find(|name| name.is_in(given));
     let is_empty =
         |list: &CombinedList| matches!(&list.source, ValueSource::Words(words) if words.is_empty());
 
-    match (lists, file) {
+    match (lists, file_option) {
         ([], Some(_)) => {}
-        (_, Some(file)) => {
+        (_, Some(file_option)) => {
             return Err(format!(
                 "the inputs come from `:::`, `::::` and -a, or from --{}, not both",
-                file.as_str()
+                file_option.as_str()
             ));
         }
         _ if lists.iter().any(is_empty) => return Ok(None),

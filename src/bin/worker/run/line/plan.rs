@@ -152,7 +152,7 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
     if !work.has_hosts() {
         // Local commands inherit the whole environment, so `--env` is not needed.
         Name::Env.remove_from(&mut work.options);
-        work.settle_workdir()?;
+        work.normalize_local_workdir()?;
     }
 
     work.interpret(lists)?;
@@ -161,10 +161,12 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
 
 /// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
 fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Result<(), String> {
-    let given = |name: Name| name.value(&request.given);
+    let value_of = |name: Name| name.value(&request.given);
     let tip = |option| advice::tip(option).unwrap_or_default();
 
-    let body_option = BODY_OPTIONS.into_iter().find(|name| given(*name).is_some());
+    let body_option = BODY_OPTIONS
+        .into_iter()
+        .find(|name| value_of(*name).is_some());
     if command.is_empty() && (request.list.is_missing || body_option.is_some()) {
         return Err(NO_COMMAND.to_owned());
     }
@@ -175,8 +177,8 @@ fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Re
         ));
     }
 
-    match given(Name::Group) {
-        Some(_) if given(Name::Output).is_some() => {
+    match value_of(Name::Group) {
+        Some(_) if value_of(Name::Output).is_some() => {
             return Err(
                 "--output names a file for each input, so it cannot be used with -n".to_owned(),
             );
@@ -184,7 +186,7 @@ fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Re
         Some(size) if size == "0" => {
             return Err(format!("-n must be at least 1; {}", tip("-N0")));
         }
-        Some(_) if given(Name::Stdin).is_none() => {
+        Some(_) if value_of(Name::Stdin).is_none() => {
             let tip = tip("-X");
             return Err(format!(
                 "-n needs --stdin, because an argument holds one input; {tip}"

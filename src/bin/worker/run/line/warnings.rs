@@ -119,7 +119,7 @@ fn about_tag(work: &Work) -> Option<String> {
 
 /// Returns the shell command `line` without the content of its quoted strings.
 fn without_quoted_text(line: &str) -> String {
-    let mut rest = String::new();
+    let mut unquoted = String::new();
     let mut open_quote = None;
 
     let mut characters = line.chars();
@@ -128,21 +128,21 @@ fn without_quoted_text(line: &str) -> String {
             (None | Some('"'), '\\') => {
                 characters.next();
                 if open_quote.is_none() {
-                    rest.push(character);
+                    unquoted.push(character);
                 }
             }
             (None, _) => {
                 if matches!(character, '\'' | '"') {
                     open_quote = Some(character);
                 }
-                rest.push(character);
+                unquoted.push(character);
             }
             (Some(quote), _) if character == quote => open_quote = None,
             (Some(_), _) => {}
         }
     }
 
-    rest
+    unquoted
 }
 
 /// Returns a warning if `-I`, `--lines` or `--colsep` makes a placeholder in `command` behave unlike in GNU parallel.

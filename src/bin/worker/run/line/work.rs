@@ -59,7 +59,7 @@ impl Work {
 
     /// Prepares `--workdir` for a job without hosts. The option takes effect only with `-S`, so this adds `-S :` (the
     /// local host) and makes the path absolute. If the path is the current directory, drops the option instead.
-    pub(super) fn settle_workdir(&mut self) -> Result<(), String> {
+    pub(super) fn normalize_local_workdir(&mut self) -> Result<(), String> {
         let Some(typed) = Name::Workdir.value(&self.options) else {
             return Ok(());
         };

@@ -68,7 +68,7 @@ impl Summary<'_> {
             report.flush();
         }
 
-        let resume = self.next_line();
+        let resume = self.resume_line();
         if report.is_quiet() || report.is_json() {
             if code != ExitCode::DONE {
                 self.print_as_error(resume, report);
@@ -233,7 +233,7 @@ impl Summary<'_> {
     /// Prints a one-line summary after stdout was closed. It is kept short because the reader of the pipe, such as
     /// `head`, has usually closed it on purpose.
     pub fn print_for_closed_pipe(&self, report: &Report) {
-        let text = match self.next_line() {
+        let text = match self.resume_line() {
             Some(line) => format!("stdout was closed; to continue: {line}"),
             None => format!(
                 "stdout was closed before job {} had its whole list",
@@ -250,7 +250,7 @@ impl Summary<'_> {
 
     /// Returns the command line that continues the job, if any. This is `worker run --resume NAME` if the broker has
     /// all the remaining inputs, and otherwise a line that repeats the job's command and input list.
-    fn next_line(&self) -> Option<String> {
+    fn resume_line(&self) -> Option<String> {
         let short = if self.may_resume() {
             Some(self.broker.resume_hint(&self.job.name) + &current_redirection())
         } else {
@@ -269,7 +269,7 @@ impl Summary<'_> {
     }
 
     /// Returns the counts that the job had before it got a new input list, or zeros if it has got none.
-    fn before(&self) -> Counts {
+    fn counts_before_list(&self) -> Counts {
         self.earlier
             .map(|earlier| earlier.before)
             .unwrap_or_default()
@@ -281,7 +281,7 @@ impl Summary<'_> {
     }
 
     fn done_now(&self, figures: &Figures) -> u64 {
-        figures.done.saturating_sub(self.before().done)
+        figures.done.saturating_sub(self.counts_before_list().done)
     }
 
     fn remarks(&self) -> Vec<String> {
@@ -294,7 +294,7 @@ impl Summary<'_> {
         }
 
         let retried = self.totals.inputs.retried + self.totals.added.retried;
-        if let count @ 1.. = retried.saturating_sub(self.before().retried) {
+        if let count @ 1.. = retried.saturating_sub(self.counts_before_list().retried) {
             let inputs = counted(count, "input");
             lines.push(format!("{inputs} succeeded only after a retry"));
         }

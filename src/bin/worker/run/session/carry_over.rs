@@ -53,7 +53,7 @@ pub fn record(job: &mut Job, config: &admin::Config) -> Result<MissingFiles, Fau
     // Commands that have succeeded since the list began are neither running nor in the ledger.
     let (mut ledger, mut journal) = job.open_ledger()?;
     let others = Others::default().with_added_workers(job);
-    others.enter(&mut ledger, &mut |_| {});
+    others.add_to_ledger(&mut ledger, &mut |_| {});
     journal
         .rewrite(&ledger)
         .map_err(|error| job.cannot_write(&error))?;

@@ -38,15 +38,15 @@ impl Conclusion<'_> {
         stop: Stop,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        // A job that is finished or has its result is not resumed, so no output may be held back for a later run.
-        if stop.verdict.is_some() || stop.has_result() {
+        // A job that is finished or has halted on success is not resumed, so no output may be held back.
+        if stop.verdict.is_some() || stop.has_halted_on_success() {
             self.sink.finish();
         }
 
         // A success does not count if its output file was written to a disk that this machine does not share.
         self.sink.revoke_misplaced();
         // Take these totals before `gather_facts` adds the outcomes of other workers.
-        let own = self.sink.totals();
+        let own_totals = self.sink.totals();
         let facts = self.gather_facts(origin, stop, report);
         let RunEnding {
             mut code,
@@ -69,7 +69,7 @@ impl Conclusion<'_> {
             self.errors.insert(0, fault.into());
         }
 
-        let summary = self.summary(figures, own, facts.stop);
+        let summary = self.summary(figures, own_totals, facts.stop);
         self.print(&summary, code, report);
         Ok(code)
     }
@@ -142,7 +142,7 @@ impl Conclusion<'_> {
     /// left: those workers' output is not available here, and a remaining task could still produce it in this run.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
         let others = Others::read(&self.job, config, report)?;
-        let successes = self.sink.enter(&others);
+        let successes = self.sink.record_other_outcomes(&others);
         others.warn_about_output(successes, report);
         Ok(())
     }
@@ -160,7 +160,7 @@ impl Conclusion<'_> {
         if Figures::lacks_outcomes(record, totals, leftovers) {
             let mut ledger = self.job.read_ledger()?;
             let others = Others::read(&self.job, config, report).unwrap_or_default();
-            others.enter(&mut ledger, &mut |_| {});
+            others.add_to_ledger(&mut ledger, &mut |_| {});
             totals = Totals {
                 held: totals.held,
                 ..ledger.totals()

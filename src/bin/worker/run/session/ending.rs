@@ -33,7 +33,7 @@ pub struct Stop {
 
 impl Stop {
     /// Whether `--halt` has stopped the job with a success.
-    pub fn has_result(&self) -> bool {
+    pub fn has_halted_on_success(&self) -> bool {
         self.halted.as_ref().is_some_and(Halted::is_success)
     }
 }

@@ -204,7 +204,7 @@ impl Feed {
 
     /// Records in `sink` which inputs the list has. Call this instead of sending the list if all its inputs are already
     /// done ([`Content::Done`]).
-    pub fn enter(mut self, job: &Job, sink: &LedgerSink) {
+    pub fn record_without_sending(mut self, job: &Job, sink: &LedgerSink) {
         sink.admit(&mut self.ahead, &self.matcher.take_removed());
         self.review.finish(job);
     }
@@ -239,7 +239,7 @@ impl Feed {
         let mut outputs = outputs.transpose()?;
 
         let inputs = Arc::new(AtomicU64::new(inputs_before));
-        let count = Arc::clone(&inputs);
+        let shared_count = Arc::clone(&inputs);
         let job = job.clone();
         let report = report.for_thread(Verbosity::Normal);
 
@@ -260,9 +260,9 @@ impl Feed {
             // Once an output may replace a later input, hold all records until the lookahead is over, so that their
             // outputs are claimed together.
             if let Some(outputs) = &mut outputs {
-                let is_doubtful = |record| outputs.may_replace_later_input(record);
+                let may_replace_input = |record| outputs.may_replace_later_input(record);
                 is_holding = lookahead == Lookahead::Allowed
-                    && (is_holding || records.iter().any(is_doubtful));
+                    && (is_holding || records.iter().any(may_replace_input));
                 if is_holding {
                     ahead = mem::take(records);
                     return Ok(Filtered::Held);
@@ -272,8 +272,8 @@ impl Feed {
             let recorded = digests.append(&matcher.take_new());
             recorded.map_err(|error| job.cannot_write(&error))?;
 
-            let before = count.swap(matcher.inputs(), Ordering::SeqCst);
-            let has_just_passed_limit = (before..matcher.inputs()).contains(&MAX_DIGESTS);
+            let previous_count = shared_count.swap(matcher.inputs(), Ordering::SeqCst);
+            let has_just_passed_limit = (previous_count..matcher.inputs()).contains(&MAX_DIGESTS);
             if job.record.keeps_ledger && has_just_passed_limit {
                 report.warn_always(&format!(
                     "{}; the job keeps running, but you cannot resume it by repeating this command line",

@@ -68,15 +68,20 @@ impl LaterList {
 
         // Wind up the previous list: stop its tasks or let them carry over, and collect its outcomes.
         let carries_over = has_workers && self.stop_earlier_tasks(&config, report)?;
-        let mut others = self.other_outcomes(leftovers, &config, report)?;
+        let mut other_outcomes = self.other_outcomes(leftovers, &config, report)?;
         let earlier_batch = self.job.record.batches().latest().to_owned();
         let origin = self.origin();
 
         // Switch the job to the new list.
         let leftovers = leftovers.unwrap_or_default();
         self.replace_line(has_workers, &signals)?;
-        begin_list(&self.job, self.feed.inputs_before(), &others, report)?;
-        others.missing.warn(report);
+        begin_list(
+            &self.job,
+            self.feed.inputs_before(),
+            &other_outcomes,
+            report,
+        )?;
+        other_outcomes.missing.warn(report);
         AddedWorkers::of(&self.job).forget_successes();
 
         let has_leftovers = !leftovers.is_empty();
@@ -91,8 +96,8 @@ impl LaterList {
         }
         if carries_over {
             let missing = carry_over::record(&mut self.job, &config)?;
-            others.missing.extend(&missing);
-            others.missing.warn(report);
+            other_outcomes.missing.extend(&missing);
+            other_outcomes.missing.warn(report);
         }
 
         Session::new(self.job, self.lock, &broker, &signals).run(origin, Some(self.feed), report)
@@ -201,7 +206,7 @@ impl LaterList {
         if is_first_call {
             sink.warn_about_overwriting();
         }
-        self.feed.enter(&self.job, &sink);
+        self.feed.record_without_sending(&self.job, &sink);
 
         let conclusion = Conclusion {
             job: self.job,
@@ -285,7 +290,7 @@ fn check_name_is_free(
         .earlier_stores
         .contains(&broker.store.0.as_path().into());
 
-    let discard = if broker.store.find(name)?.is_some() {
+    let delete_command = if broker.store.find(name)?.is_some() {
         broker.job_hint("delete --yes", name)
     } else if has_queue && !was_here && !is_in_history(record, config, report)? {
         broker.hint(&format!("delete --yes {}", name.as_option("-q")))
@@ -298,7 +303,7 @@ fn check_name_is_free(
          earlier broker, or delete the other job or queue of that name, with all its tasks:",
         record.host
     );
-    Err(Fault::new(Kind::Queue, text).with_commands(vec![discard]))
+    Err(Fault::new(Kind::Queue, text).with_commands(vec![delete_command]))
 }
 
 /// Applies `entries`, the corrections from newer jobs with the same command line, to the stored outcomes of `job`. Call
@@ -324,7 +329,7 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     let (mut ledger, mut journal) = job.open_ledger()?;
     ledger.set_length(inputs);
 
-    let successes = others.enter(&mut ledger, &mut |_| {});
+    let successes = others.add_to_ledger(&mut ledger, &mut |_| {});
     others.warn_about_output(successes, report);
 
     ledger.apply(&Entry::NewList(inputs));

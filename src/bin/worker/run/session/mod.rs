@@ -299,7 +299,7 @@ impl<'a> Session<'a> {
         report.detail("every input has an outcome; counting what is left in the queue");
         let count = |connection: &mut _| count_with_workers(connection, &self.job.name);
         let (has_workers, leftovers) = with_connection(connector, report, count)?;
-        if !has_workers && !self.must_run(leftovers.unwrap_or_default()) {
+        if !has_workers && !self.has_tasks_to_run(leftovers.unwrap_or_default()) {
             return Ok(QueueState::Finished(leftovers));
         }
 
@@ -309,7 +309,7 @@ impl<'a> Session<'a> {
     }
 
     /// Whether `leftovers` has tasks to wait for. Delayed retries from a replaced input list would only be skipped.
-    fn must_run(&self, leftovers: Leftovers) -> bool {
+    fn has_tasks_to_run(&self, leftovers: Leftovers) -> bool {
         if self.job.record.queues.has_stale_tasks {
             leftovers.tasks > leftovers.delayed
         } else {
@@ -367,13 +367,13 @@ impl<'a> Session<'a> {
             // Ctrl+C on `worker run … | tee out` also ends `tee`, so a closed stdout is no error after a signal.
             errors.retain(|error| kind_of(error) != Kind::StdoutClosed);
             // An interrupted run never counts as a success.
-            if stop.has_result() {
+            if stop.has_halted_on_success() {
                 stop.halted = None;
             }
         }
 
         if let Some(sending) = sending {
-            let sent = sending.finish(stop.has_result(), report);
+            let sent = sending.finish(stop.has_halted_on_success(), report);
             stop.has_sent_nothing = sent.published == 0;
             match sent.inputs {
                 // This changes the record only in memory. `Conclusion::finish` saves it.

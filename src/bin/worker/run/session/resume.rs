@@ -42,7 +42,7 @@ pub fn resume(
         return Ok(ExitCode::DONE);
     }
 
-    let (mut job, lock) = take_over(choice, &broker, report)?;
+    let (mut job, lock) = lock_chosen_job(choice, &broker, report)?;
     let given = relocate(&mut job, &request.given)?;
 
     // The commands must run in the job's directory. From elsewhere, this process replaces itself with
@@ -59,11 +59,11 @@ pub fn resume(
 
     warn_about_changes(&job, report)?;
     let Some(leftovers) = leftovers else {
-        return Err(queue_is_gone(&job, &broker, report)?.into());
+        return Err(conclude_without_queue(&job, &broker, report)?.into());
     };
 
     let earlier_options = job.record.options.clone();
-    take_options(&mut job, request, &given, report)?;
+    apply_options(&mut job, request, &given, report)?;
 
     let signals = Signals::install()?;
     if leftovers.dead > 0 {
@@ -111,7 +111,7 @@ fn find(
 }
 
 /// Locks the chosen job, and returns it with its current record. Fails if another process is running it.
-fn take_over(choice: Choice, broker: &Broker, report: &Report) -> Result<(Job, Lock), Fault> {
+fn lock_chosen_job(choice: Choice, broker: &Broker, report: &Report) -> Result<(Job, Lock), Fault> {
     let job = choice.job;
     if let Some(newer) = choice.finished_since {
         if !job.is_running() {
@@ -122,7 +122,7 @@ fn take_over(choice: Choice, broker: &Broker, report: &Report) -> Result<(Job, L
     let lock = job.lock_with_note(report)?;
     job.reload()?
         .zip(lock)
-        .ok_or_else(|| broker.is_running(&job))
+        .ok_or_else(|| broker.already_running_fault(&job))
 }
 
 /// Whether this process is in the directory in which `job` continues. Fails if that directory is gone.
@@ -160,7 +160,7 @@ fn replay_dead_letters(
 }
 
 /// Gives the job the `given` options, and any command or job log of the `request`. Fails if no worker could start.
-fn take_options(
+fn apply_options(
     job: &mut Job,
     request: &RunRequest,
     given: &[GivenOption],
@@ -180,7 +180,7 @@ fn take_options(
             keeps_ledger: job.has_digests(),
         });
     } else {
-        job.record.needs.check(&job.name)?;
+        job.record.needs.require_in_environment(&job.name)?;
     }
 
     work.check_transfer().map_err(unusable)?;
@@ -265,7 +265,7 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
 }
 
 /// Handles a job whose queue no longer exists: prints its stored output, and returns the error to show to the user.
-fn queue_is_gone(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
+fn conclude_without_queue(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
     let sink = LedgerSink::open_without_workers(job, report)?;
     sink.finish();
     if let Some(fault) = sink.close() {

@@ -106,14 +106,14 @@ impl Sending {
         !self.result.is_empty()
     }
 
-    /// Waits for the sending thread, after the worker has ended. `has_result` says that `--halt` has ended the job
-    /// successfully, in which case the rest of the input list is not sent.
-    pub fn finish(self, has_result: bool, report: &Report) -> Sent {
+    /// Waits for the sending thread, after the worker has ended. `has_halted_on_success` says that `--halt` has ended
+    /// the job successfully, in which case the rest of the input list is not sent.
+    pub fn finish(self, has_halted_on_success: bool, report: &Report) -> Sent {
         if let Ok(sent) = self.result.recv_timeout(GRACE) {
             return sent;
         }
 
-        if self.is_pipe || has_result {
+        if self.is_pipe || has_halted_on_success {
             let _ = self.stop.send(()).and_then(|()| self.stop.send(()));
         } else {
             report.note(

@@ -240,7 +240,7 @@ impl LedgerSink {
     pub fn set_length(&self, length: u64) {
         let mut state = self.state();
         state.ledger.set_length(length);
-        state.check_halting();
+        state.halt_if_due();
         state.announce_if_complete();
 
         if let Some((_, wake)) = &state.subscriber {
@@ -309,11 +309,11 @@ impl LedgerSink {
         state.update(State::print_due);
     }
 
-    pub fn enter(&self, others: &Others) -> Successes {
+    pub fn record_other_outcomes(&self, others: &Others) -> Successes {
         let mut successes = Successes::default();
         self.state().update(|state| {
             let mut stored = Ok(());
-            successes = others.enter(&mut state.ledger, &mut |entry| {
+            successes = others.add_to_ledger(&mut state.ledger, &mut |entry| {
                 if stored.is_ok() {
                     stored = state.journal.append(entry, &Output::default());
                 }
@@ -395,7 +395,7 @@ impl OutcomeSink for LedgerSink {
             return Receipt::Pending;
         }
 
-        state.check_halting();
+        state.halt_if_due();
         state.announce_if_complete();
         Receipt::Recorded
     }

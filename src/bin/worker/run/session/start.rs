@@ -108,7 +108,7 @@ pub fn prepare(request: &RunRequest, report: &Report) -> Result<(Plan, Record), 
         ..Record::default()
     };
     record.set_work(plan.work.clone());
-    record.locate();
+    record.resolve_places();
     Ok((plan, record))
 }
 
@@ -267,14 +267,14 @@ fn claim_name(
 
     // Treat the name as in use if any of these auxiliary queues is left from a deleted queue of that name. They would
     // bring the old queue's tasks or its paused state into the new job.
-    let leftovers = [
+    let auxiliaries = [
         Auxiliary::DeadLetters,
         Auxiliary::DelayIndex,
         Auxiliary::Stream,
         Auxiliary::History,
     ];
-    for object in leftovers {
-        match inspect_briefly(connection, &object.name(name)) {
+    for auxiliary in auxiliaries {
+        match inspect_briefly(connection, &auxiliary.name(name)) {
             Ok(Some(_)) => return Ok(None),
             // Ignore a refusal for lack of permission, because a job also runs without the auxiliary queues that the
             // broker account may not access.

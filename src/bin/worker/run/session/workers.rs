@@ -90,25 +90,25 @@ fn await_verdict(
 ) -> bool {
     // An earlier verdict may be out of date. If it still holds, the added worker repeats it while this run waits.
     let added = AddedWorkers::of(job);
-    let mut seen = added.verdict();
-    let mut last_count = Instant::now();
-    let mut last_presence = last_count;
+    let mut seen_verdict = added.verdict();
+    let mut checked_at = Instant::now();
+    let mut connected_at = checked_at;
 
     loop {
         // Look for workers first, so that the verdict of a worker that has just left is not missed.
         let are_working = added.are_working();
-        if added.has_new_verdict(&mut seen) {
+        if added.has_new_verdict(&mut seen_verdict) {
             return true;
         }
         if !are_working || sleep_until(Instant::now() + POLL_INTERVAL, signal).is_err() {
             return false;
         }
 
-        if last_count.elapsed() >= COUNT_INTERVAL {
-            last_count = Instant::now();
+        if checked_at.elapsed() >= COUNT_INTERVAL {
+            checked_at = Instant::now();
             if has_connected_workers(job, connector, report) {
-                last_presence = last_count;
-            } else if last_presence.elapsed() >= ABSENCE_TIMEOUT {
+                connected_at = checked_at;
+            } else if connected_at.elapsed() >= ABSENCE_TIMEOUT {
                 report.note("no added worker is connected to the broker; no longer waiting");
                 return false;
             }

@@ -51,7 +51,7 @@ pub fn delete_jobs(
         let name = &job.name;
         bar.count(done, jobs.len() as u64, "jobs deleted");
         match delete(job, extent, connector, report) {
-            Ok(()) => bar.suspend(|| emit(name, extent, report)),
+            Ok(()) => bar.suspend(|| report_deletion(name, extent, report)),
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
                 return Err(fault);
             }
@@ -89,8 +89,8 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
     let lock = job.lock()?;
     // Read the job's record again now that the job is locked. Since the first read, a new job may have taken the name,
     // or the job may have been resumed with a new input list.
-    let is_same = |now: &Job| now.record.started_ms == job.record.started_ms;
-    let (Some(lock), Some(mut current)) = (lock, job.reload()?.filter(is_same)) else {
+    let has_same_start = |reloaded: &Job| reloaded.record.started_ms == job.record.started_ms;
+    let (Some(lock), Some(mut current)) = (lock, job.reload()?.filter(has_same_start)) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
 
@@ -122,7 +122,7 @@ fn complete_ledger(job: &Job, connector: &Connector, report: &Report) -> Result<
     let config = admin_config(connector, &job.name)?;
     let others = Others::read(job, &config, report)?;
     let (mut ledger, mut journal) = job.open_ledger()?;
-    let successes = others.enter(&mut ledger, &mut |_| {});
+    let successes = others.add_to_ledger(&mut ledger, &mut |_| {});
 
     if ledger.totals().is_shared || job.record.work().has(Name::PassUrl) {
         let text = "it is unfinished, and its queue may have tasks that are not in its list; finish the job, or delete \
@@ -205,7 +205,7 @@ fn delete_record(job: &Job, consent: Consent, report: &mut Report) -> Result<(),
         (Consent::Given, Some(lock)) => job.remove(lock),
     }
 
-    emit(name, Extent::WholeJob, report);
+    report_deletion(name, Extent::WholeJob, report);
     report.result()
 }
 
@@ -214,7 +214,7 @@ fn has_no_queue(fault: &Fault) -> bool {
     fault.kind == Kind::Queue && fault.reply().is_none()
 }
 
-fn emit(name: &QueueName, extent: Extent, report: &mut Report) {
+fn report_deletion(name: &QueueName, extent: Extent, report: &mut Report) {
     let (kind, noun) = match extent {
         Extent::Queues => ("job_queues", "the queues of job"),
         Extent::WholeJob => ("job", "job"),

@@ -33,7 +33,7 @@ pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut 
             Extent::WholeJob
         } else if job.record.keeps_ledger && job.record.queues.is_pruned {
             continue;
-        } else if job.record.keeps_ledger || amends_line(job, earlier) {
+        } else if job.record.keeps_ledger || is_small_rerun(job, earlier) {
             Extent::Queues
         } else {
             Extent::WholeJob
@@ -64,7 +64,7 @@ fn lines_to_check<'a>(old: &[&'a Job], new: &Record) -> Vec<&'a Record> {
 /// Whether `job` is a small rerun, made without `--resume`, of a command line that an older job in `earlier` ran with
 /// `--resume`. The next `--resume` of that line needs the rerun's outcomes, so they must be kept. "Small" means at most
 /// half as many inputs as the older job: larger reruns may happen daily, and their outcomes would pile up.
-fn amends_line(job: &Job, earlier: &[Job]) -> bool {
+fn is_small_rerun(job: &Job, earlier: &[Job]) -> bool {
     let own = &job.record;
     earlier.iter().map(|other| &other.record).any(|line| {
         line.keeps_ledger
@@ -89,8 +89,8 @@ fn delete(
 
     // Read the job's record again, and skip the job if its start time has changed. In that case a new job has taken the
     // name, or the job was resumed with a new input list.
-    let is_same = |now: &Job| now.record.started_ms == job.record.started_ms;
-    let Some(mut job) = job.reload()?.filter(is_same) else {
+    let has_same_start = |reloaded: &Job| reloaded.record.started_ms == job.record.started_ms;
+    let Some(mut job) = job.reload()?.filter(has_same_start) else {
         return Ok(());
     };
 

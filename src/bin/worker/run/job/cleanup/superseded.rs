@@ -23,7 +23,8 @@ pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
     let mut superseded = Vec::new();
     for (index, &job) in lasting.iter().enumerate() {
         let inputs_before = merger.inputs();
-        let read = job.read_digests(|digests| merger.add(digests, &no_outcomes, false));
+        let is_continued = false;
+        let read = job.read_digests(|digests| merger.add(digests, &no_outcomes, is_continued));
         if read.is_err() {
             break;
         }

@@ -108,7 +108,7 @@ pub fn replay(
     from: &mut (impl BufRead + Seek),
     mut restore: impl FnMut(&Entry, u64),
 ) -> io::Result<u64> {
-    let length = from.seek(SeekFrom::End(0))?;
+    let file_size = from.seek(SeekFrom::End(0))?;
     from.rewind()?;
 
     let mut offset = 0;
@@ -121,13 +121,14 @@ pub fn replay(
         let mut end = offset + text.len() as u64 + 1;
         // Skip the stored output, and check that it is complete.
         if matches!(entry, Entry::Held(..)) {
-            if output_size >= length.saturating_sub(end) {
+            let is_truncated = output_size >= file_size.saturating_sub(end);
+            if is_truncated {
                 break;
             }
             from.seek_relative(output_size.try_into().map_err(io::Error::other)?)?;
-            let mut last = [0];
-            from.read_exact(&mut last)?;
-            if last != END_OF_OUTPUT {
+            let mut terminator = [0];
+            from.read_exact(&mut terminator)?;
+            if terminator != END_OF_OUTPUT {
                 break;
             }
             end += output_size + 1;

@@ -1,7 +1,7 @@
 //! The file that stores the outcomes of a job's inputs (its ledger). It is only appended to, or replaced as a whole.
 
 use super::format::Size;
-use super::reserve::{allocate, write_in_place};
+use super::reserve::{allocate, disable_copy_on_write};
 use super::syncer::Syncer;
 use super::{Entry, Ledger, digests, format, legacy};
 use crate::sink::Output;
@@ -77,7 +77,7 @@ impl Journal {
         let mut options = File::options();
         options.read(true).write(true).create(true).mode(0o600);
         let file = Arc::new(options.open(path)?);
-        write_in_place(&file);
+        disable_copy_on_write(&file);
 
         let mut offsets = Table::default();
         let end = format::replay(&mut BufReader::new(&*file), |entry, offset| {
@@ -286,7 +286,7 @@ fn replace(
     write: impl FnOnce(&mut BufWriter<&File>) -> io::Result<()>,
 ) -> io::Result<File> {
     let new = NamedTempFile::new_in(directory)?;
-    write_in_place(new.as_file());
+    disable_copy_on_write(new.as_file());
 
     let mut to = BufWriter::new(new.as_file());
     write(&mut to)?;

@@ -126,14 +126,15 @@ impl Matcher {
             let new_digest = match &mut self.known {
                 Known::Values(values) => {
                     let digest = digest_of(&record.body);
-                    if let Some(number) = values.take(&digest) {
-                        records.extend(self.keep(ListRecord { number, ..record }, observe));
+                    if let Some(number) = values.claim_position(&digest) {
+                        records
+                            .extend(self.observe_known(ListRecord { number, ..record }, observe));
                         continue;
                     }
                     Some(digest)
                 }
                 Known::Groups(groups) => {
-                    known_groups = groups.take(&mut record.body)?;
+                    known_groups = groups.drain_matching(&mut record.body)?;
                     if record.body.is_empty() {
                         None
                     } else {
@@ -143,10 +144,10 @@ impl Matcher {
             };
 
             for group in known_groups {
-                records.extend(self.keep(group, observe));
+                records.extend(self.observe_known(group, observe));
             }
             if let Some(digest) = new_digest {
-                records.extend(self.add(record, digest, observe));
+                records.extend(self.register_new(record, digest, observe));
             }
         }
         Ok(())
@@ -154,7 +155,7 @@ impl Matcher {
 
     /// Reports an input that the job already had to `observe`. Returns its `record`, unless the input has succeeded and
     /// its output has been printed.
-    fn keep(
+    fn observe_known(
         &mut self,
         record: ListRecord,
         observe: &mut impl FnMut(&ListRecord, Match),
@@ -180,7 +181,7 @@ impl Matcher {
     }
 
     /// Gives a new input its position, and returns its record unless another job has done the input.
-    fn add(
+    fn register_new(
         &mut self,
         mut record: ListRecord,
         digest: Digest,
@@ -190,7 +191,7 @@ impl Matcher {
         self.inputs += 1;
         record.number = self.inputs;
 
-        if self.inherited.take(&digest).is_none() {
+        if self.inherited.claim_position(&digest).is_none() {
             observe(&record, Match::New);
             return Some(record);
         }
@@ -271,7 +272,7 @@ impl Values {
     }
 
     /// Returns the position of an earlier input with this `digest`. Each position is returned only once.
-    fn take(&mut self, digest: &Digest) -> Option<u64> {
+    fn claim_position(&mut self, digest: &Digest) -> Option<u64> {
         let rest = &mut self.all[self.in_order..];
         if !self.is_sorted {
             let next = rest.first()?;
@@ -320,9 +321,9 @@ impl Groups {
 
     /// Matches the lines at the start of `body` against the groups of lines (`-n`) that the job had before it was
     /// resumed. Removes the matched lines from `body`, and returns the groups that are now complete.
-    fn take(&mut self, body: &mut Vec<u8>) -> Result<Vec<ListRecord>, Mismatch> {
-        let mut found = Vec::new();
-        let mut taken = 0;
+    fn drain_matching(&mut self, body: &mut Vec<u8>) -> Result<Vec<ListRecord>, Mismatch> {
+        let mut complete_groups = Vec::new();
+        let mut matched_bytes = 0;
 
         // Every line of `body` ends with the same byte, so the last byte shows which.
         let terminator = body.last();
@@ -331,7 +332,7 @@ impl Groups {
                 break;
             };
 
-            taken += line.len();
+            matched_bytes += line.len();
             self.body.extend_from_slice(line);
             self.hash.update(line);
             self.lines += 1;
@@ -339,7 +340,7 @@ impl Groups {
             // A group may have fewer than `size` lines, so compare the digest after every line.
             if truncated(self.hash.clone().finish()) == digest {
                 let group = mem::take(&mut self.body);
-                found.push(ListRecord::new(position.into(), group, b""));
+                complete_groups.push(ListRecord::new(position.into(), group, b""));
                 self.hash = Context::new(&SHA256);
                 self.lines = 0;
                 self.expected.pop_front();
@@ -348,8 +349,8 @@ impl Groups {
             }
         }
 
-        body.drain(..taken);
-        Ok(found)
+        body.drain(..matched_bytes);
+        Ok(complete_groups)
     }
 
     fn mismatch(&self) -> Mismatch {

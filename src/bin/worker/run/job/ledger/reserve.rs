@@ -8,7 +8,7 @@ use std::fs::File;
 /// Turns off copy-on-write for an empty `file` on btrfs. Otherwise, writing again to a synced block would need new disk
 /// space, despite preallocation. Other file systems refuse the flag, and the error is ignored.
 #[cfg(target_os = "linux")]
-pub(super) fn write_in_place(file: &File) {
+pub(super) fn disable_copy_on_write(file: &File) {
     let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
 }
 
@@ -24,7 +24,7 @@ pub(super) fn allocate(file: &File, offset: u64, size: u64) -> Result<(), Errno>
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(super) fn write_in_place(_file: &File) {}
+pub(super) fn disable_copy_on_write(_file: &File) {}
 
 #[cfg(not(target_os = "linux"))]
 pub(super) fn allocate(_file: &File, _offset: u64, _size: u64) -> Result<(), Errno> {

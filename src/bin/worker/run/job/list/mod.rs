@@ -83,17 +83,17 @@ pub fn list_jobs(
         api.as_ref().map(Address::scheme),
     )?;
 
-    let (jobs, queues, names) = with_connection(&connector, report, |connection| {
+    let (jobs, queues, listed_names) = with_connection(&connector, report, |connection| {
         // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
         // private local broker might stop itself as idle in that time.
-        let names = match (only, args.delete_older_than) {
+        let listed_names = match (only, args.delete_older_than) {
             (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
             _ => Ok(Vec::new()),
         };
         let jobs = selected_jobs(args, only, &broker);
         let jobs = with_figures(jobs, &connector, connection, report)?;
-        let queues = other_queues(names.iter().flatten(), &jobs, connection)?;
-        Ok((jobs, queues, names))
+        let queues = other_queues(listed_names.iter().flatten(), &jobs, connection)?;
+        Ok((jobs, queues, listed_names))
     })?;
 
     print(&jobs, &queues, report);
@@ -114,7 +114,7 @@ pub fn list_jobs(
     note_stopped_jobs(&jobs, &broker, &connector, report);
     note_old_jobs(&jobs, &broker, report);
     // A failure to list the other queues is an error only if the management API was given, or after a signal.
-    match names {
+    match listed_names {
         Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
         Err(fault) => report.note(&format!("other work queues cannot be listed: {fault}")),
         Ok(_) => {}
@@ -263,7 +263,9 @@ fn figures(
     // A job that has succeeded is not running even if it is locked: `worker run` also locks old jobs to delete them.
     let is_running = !job.record.has_succeeded() && job.is_running();
     let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
-        return Ok(figures_without_queue(job, is_running, report)?.map(|figures| (figures, false)));
+        let has_queue = false;
+        let figures = figures_without_queue(job, is_running, report)?;
+        return Ok(figures.map(|figures| (figures, has_queue)));
     };
 
     let mut ledger = job.read_ledger()?;
@@ -271,7 +273,7 @@ fn figures(
     if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
         let config = admin_config(connector, &job.name)?;
         let others = Others::read(job, &config, report).unwrap_or_default();
-        others.enter(&mut ledger, &mut |_| {});
+        others.add_to_ledger(&mut ledger, &mut |_| {});
     }
 
     let progress = match leftovers {
@@ -280,7 +282,8 @@ fn figures(
         _ => Progress::Stopped,
     };
     let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
-    Ok(Some((figures, true)))
+    let has_queue = true;
+    Ok(Some((figures, has_queue)))
 }
 
 /// Returns the state and counts of a job whose queue is gone. Returns `None` if the job has ended and its outcomes are

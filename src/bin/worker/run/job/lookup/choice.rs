@@ -49,18 +49,18 @@ pub fn check_store(
             .is_ok_and(|directory| job.record.belongs_to(directory)),
     };
 
-    let own = match name {
+    let job_here = match name {
         Some(name) => broker.store.find(name)?,
         None => broker.store.jobs().into_iter().find(is_meant),
     };
-    let other = jobs_elsewhere(common, report)?.into_iter().find(is_meant);
+    let job_elsewhere = jobs_elsewhere(common, report)?.into_iter().find(is_meant);
 
-    match (own, other) {
-        (None, Some(job)) if job.is_running() => Err(broker.is_running(&job)),
+    match (job_here, job_elsewhere) {
+        (None, Some(job)) if job.is_running() => Err(broker.already_running_fault(&job)),
         (None, Some(job)) => Err(on_other_machine(&job, Kind::Queue)),
         (None, None) => Err(no_job(name)),
-        (Some(own), Some(job))
-            if job.record.end.is_none() && job.record.started_ms > own.record.started_ms =>
+        (Some(job_here), Some(job))
+            if job.record.end.is_none() && job.record.started_ms > job_here.record.started_ms =>
         {
             let fault = on_other_machine(&job, Kind::Queue);
             report.warn_always(&format!("the newer {fault} {}", fault.commands().concat()));
@@ -91,7 +91,7 @@ pub fn named(
     report: &Report,
 ) -> Result<Choice, Fault> {
     let job = broker.store.find(name)?.ok_or_else(|| no_job(Some(name)))?;
-    let leftovers = count(&job, broker, connection, report)?;
+    let leftovers = wait_and_count_leftovers(&job, broker, connection, report)?;
 
     Ok(Choice {
         job,
@@ -120,7 +120,7 @@ pub fn latest(
             continue;
         }
 
-        let leftovers = count(&job, broker, connection, report)?;
+        let leftovers = wait_and_count_leftovers(&job, broker, connection, report)?;
         let has_tasks = leftovers.is_some_and(|leftovers| !leftovers.is_empty());
         if !has_ended && (has_tasks || job.read_ledger()?.totals().held > 0) {
             for (name, reason) in skipped {
@@ -156,7 +156,7 @@ pub fn latest(
 
 /// Counts the tasks that `job` has left in the broker. If the user's private local broker has just started, this first
 /// sleeps for a while, because such a broker may leave tasks that wait for a retry out of its counts.
-fn count(
+fn wait_and_count_leftovers(
     job: &Job,
     broker: &Broker,
     connection: &mut Connection,

@@ -153,7 +153,7 @@ impl Owners {
         let Some(name) = self.name_of(&record.body) else {
             return Vec::new();
         };
-        let own = Owner {
+        let claimant = Owner {
             input: short_digest(&record.body),
             position: record.number,
             is_unfinished: false,
@@ -161,8 +161,8 @@ impl Owners {
 
         let output = as_output(&name);
         if let Some(rival) = self
-            .rival(&name, output, own)
-            .or_else(|| self.rival_in_other_case(&name, own))
+            .rival(&name, output, claimant)
+            .or_else(|| self.rival_in_other_case(&name, claimant))
         {
             record.same_output_as = NonZeroU64::new(rival.position);
             return Vec::new();
@@ -173,13 +173,13 @@ impl Owners {
         for digest in parents(&name).map(as_parent).chain([output]) {
             let is_free = self.is_free(digest);
             if is_free {
-                self.by_name.insert(digest, own);
+                self.by_name.insert(digest, claimant);
             }
             if is_free || digest == output {
                 claims.push(Claim {
                     output: digest,
-                    input: own.input,
-                    position: own.position,
+                    input: claimant.input,
+                    position: claimant.position,
                 });
             }
         }

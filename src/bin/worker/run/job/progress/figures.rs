@@ -80,20 +80,20 @@ impl Figures {
         let has_ended = progress == Progress::Exhausted || record.end.is_some();
         // If no task in the broker can belong to an input, any task there was added from outside the list.
         let has_no_input_tasks = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
-        let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_input_tasks;
+        let may_have_other_tasks = totals.is_shared || record.sent.is_none() || has_no_input_tasks;
         // Count the broker's tasks separately only if the job may have tasks from outside its input list. Otherwise
         // each task in the broker belongs to an input that is already counted in `unfinished`.
-        let (other_tasks, dead) = if has_other_tasks {
+        let (other_tasks, dead) = if may_have_other_tasks {
             (leftovers.tasks, leftovers.dead)
         } else {
             (0, leftovers.dead.min(unfinished))
         };
 
         // An input without an outcome is left to do. If the broker has no task for it, it counts as discarded.
-        let open = unfinished.saturating_sub(dead);
+        let without_outcome = unfinished.saturating_sub(dead);
         let (left, gone) = match progress {
-            Progress::Exhausted => (0, open),
-            Progress::Running | Progress::Stopped => (open, 0),
+            Progress::Exhausted => (0, without_outcome),
+            Progress::Running | Progress::Stopped => (without_outcome, 0),
         };
         let left = left.max(other_tasks);
         let discarded = gone + inputs.discarded + added.discarded;

@@ -33,7 +33,8 @@ pub fn warn_if_superseded(job: &Job, report: &Report) {
         other.record.started_ms > job.record.started_ms
             && other.record.kinship(&job.record) == Some(Kinship::SameLine)
     };
-    let newer: Vec<Job> = all_jobs().0.into_iter().filter(is_newer).collect();
+    let (stored_jobs, _damaged) = all_jobs();
+    let newer: Vec<Job> = stored_jobs.into_iter().filter(is_newer).collect();
     let Some(latest) = newer.first() else {
         return;
     };

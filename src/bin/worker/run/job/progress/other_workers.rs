@@ -27,7 +27,7 @@ pub struct Others {
     pub missing: MissingFiles,
 }
 
-/// The number of successful inputs that [`Others::enter`] has added to a ledger.
+/// The number of successful inputs that [`Others::add_to_ledger`] has added to a ledger.
 #[derive(Clone, Copy, Default)]
 pub struct Successes {
     all: u64,
@@ -93,7 +93,7 @@ impl Others {
                 Outcome::Dead | Outcome::Failed | Outcome::Interrupted => return,
             };
             // A success is final: no other attempt of the same task replaces it.
-            let better =
+            let updated_ending =
                 |old: Option<Ending>| old.filter(|old| *old == Ending::Done).unwrap_or(ending);
 
             if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
@@ -111,11 +111,13 @@ impl Others {
                 }
 
                 let old = others.inputs.get(position);
-                others.inputs.set(position, Some(better(old)));
+                others.inputs.set(position, Some(updated_ending(old)));
             } else if !record.keeps_ledger || is_added_since(attempt, record) {
                 // The task is not an input of the latest list, and counts as added from outside.
                 let old = others.added.get(&attempt.task_number()).copied();
-                others.added.insert(attempt.task_number(), better(old));
+                others
+                    .added
+                    .insert(attempt.task_number(), updated_ending(old));
             }
         });
 
@@ -158,7 +160,7 @@ impl Others {
     }
 
     /// Adds the other workers' outcomes that `ledger` lacks to it, and passes each new entry to `store`.
-    pub fn enter(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) -> Successes {
+    pub fn add_to_ledger(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) -> Successes {
         let mut add = |ledger: &mut Ledger, position, ending| {
             let entry = Entry::settled(position, ending);
             store(&entry);
@@ -179,7 +181,7 @@ impl Others {
 
         // Tasks from outside the list have no fixed position, so only their number is brought up to date.
         let recorded = ledger.totals().added;
-        for (ending, known) in [
+        for (ending, recorded_count) in [
             (Ending::Done, recorded.done),
             (Ending::Discarded, recorded.discarded),
         ] {
@@ -188,7 +190,7 @@ impl Others {
                 .values()
                 .filter(|added| **added == ending)
                 .count();
-            for _ in known..count as u64 {
+            for _ in recorded_count..count as u64 {
                 add(ledger, ledger.position(None), ending);
             }
         }

@@ -59,8 +59,8 @@ impl Needs {
             is_local || options.any(|option| Name::Env.matches(option) && option.value() == name)
         };
         variables.retain(|name| {
-            let is_own = name.starts_with("TASK_") || name == "WORKER_SLOT";
-            env::var_os(name).is_some() && is_passed(name) && !is_own
+            let is_set_by_worker = name.starts_with("TASK_") || name == "WORKER_SLOT";
+            env::var_os(name).is_some() && is_passed(name) && !is_set_by_worker
         });
 
         let checksums = variables
@@ -90,7 +90,7 @@ impl Needs {
     }
 
     /// Fails if the environment lacks a variable or function that the command of `job` needs.
-    pub fn check(&self, job: &QueueName) -> Result<(), Fault> {
+    pub fn require_in_environment(&self, job: &QueueName) -> Result<(), Fault> {
         match self.missing() {
             Some(missing) => Err(Fault::new(
                 Kind::Config,

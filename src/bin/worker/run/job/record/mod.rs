@@ -180,7 +180,7 @@ impl Record {
     }
 
     /// Stores which real directories the working directory and `--workdir` resolve to at present.
-    pub fn locate(&mut self) {
+    pub fn resolve_places(&mut self) {
         self.places = Places {
             directory: Some(Place::of(&self.directory())),
             workdir: self.workdir().as_deref().map(Place::of),

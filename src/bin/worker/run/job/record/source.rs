@@ -48,12 +48,13 @@ impl Source {
     /// Describes the list of `request`. Relative paths are resolved against `directory`, the working directory.
     pub fn new(request: &RunRequest, directory: &Path) -> Self {
         let mut options = within(&request.given, &[Scope::List]);
-        let combines = |option: &&GivenOption| is_one_of(option, &[Name::ArgFile, Name::Link]);
-        options.extend(request.given.iter().filter(combines).cloned());
-        let named = options
+        let combines_lists =
+            |option: &&GivenOption| is_one_of(option, &[Name::ArgFile, Name::Link]);
+        options.extend(request.given.iter().filter(combines_lists).cloned());
+        let file_options = options
             .iter()
             .filter(|option| is_one_of(option, &FILE_OPTIONS));
-        let mut paths: Vec<PathBuf> = named.map(|option| option.value().into()).collect();
+        let mut paths: Vec<PathBuf> = file_options.map(|option| option.value().into()).collect();
 
         // Describe the lists after the command: `::::` is followed by file names, and `:::` by the inputs themselves.
         let mut lists = Vec::new();

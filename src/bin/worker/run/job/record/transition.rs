@@ -95,7 +95,7 @@ impl Record {
             }
             Transition::ListSent(inputs) => self.sent = Some(inputs),
             Transition::ListReplaced(line) => {
-                self.take_line(*line);
+                self.replace_with_line(*line);
                 self.sent = None;
                 self.end = None;
             }
@@ -116,7 +116,7 @@ impl Record {
                     self.queues.has_stale_tasks = true;
                     self.queues.stale_tasks = self.queues.stale_tasks.max(unlisted);
                 }
-                self.take_line(*line);
+                self.replace_with_line(*line);
                 self.sent = Some(inputs);
                 // Clear an earlier success: the job counts as succeeded again only once its stored output has been
                 // printed.
@@ -143,7 +143,7 @@ impl Record {
                 self.directory = directory;
                 self.set_work(work);
                 self.joblog = joblog;
-                self.locate();
+                self.resolve_places();
             }
             Transition::LeftStore(store) => {
                 if !self.queues.earlier_stores.contains(&store) {
@@ -161,7 +161,7 @@ impl Record {
 
     /// Replaces this record with `line`, the record built from a later `--resume COMMAND`, but keeps the job's name,
     /// history and progress.
-    fn take_line(&mut self, line: Self) {
+    fn replace_with_line(&mut self, line: Self) {
         let old = std::mem::replace(self, line);
 
         self.places.directory = Some(old.place().followed_by(self.place()));

@@ -37,8 +37,8 @@ impl Call<'_> {
         let lock = if self.request.is_dry_run {
             None
         } else {
-            let taken = gathered.take_lock(index, report)?;
-            Some(taken.ok_or_else(|| messages::is_running(&gathered.jobs[index], &self))?)
+            let taken = gathered.lock_and_reload(index, report)?;
+            Some(taken.ok_or_else(|| messages::already_running(&gathered.jobs[index], &self))?)
         };
         self.line.consults_others = consulted.len() > 1;
         // The line lock keeps out other calls with this command line. If only one job counts, that job's lock suffices.
@@ -59,7 +59,7 @@ impl Call<'_> {
         }
 
         // Merge the outcomes of the consulted jobs, and match the new list against them.
-        let list = gathered.take_list(&self, report)?;
+        let list = gathered.take_or_open_list(&self, report)?;
         let jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
         let index_in_jobs = consulted.iter().position(|job| *job == index).unwrap_or(0);
         let verdicts = merge(&jobs, index_in_jobs, &ledger)?;
@@ -98,8 +98,8 @@ impl Call<'_> {
         }
 
         self.check_line_and_choose_joblog(&job, step, report)?;
-        self.check_variables(&job, &jobs, feed.skipped(), report);
-        self.check_older_jobs(&jobs, verdicts.has_latest_repeated, feed.skipped(), report);
+        self.warn_about_changed_variables(&job, &jobs, feed.skipped(), report);
+        self.warn_about_older_jobs(&jobs, verdicts.has_latest_repeated, feed.skipped(), report);
 
         let later = LaterList {
             job,

@@ -143,7 +143,7 @@ pub fn decide(facts: &Facts) -> Action {
     // A finished job from an earlier release cannot be continued: it has no work left, and did not store which inputs
     // it has done.
     let is_obsolete = |job: &JobFacts| job.memory == Memory::EarlierRelease && job.has_ended;
-    let action = match facts.find(JobFacts::is_of_line) {
+    let action = match facts.latest_index(JobFacts::is_of_line) {
         Some(latest) if facts.line.is_named || !is_obsolete(&facts.jobs[latest]) => {
             continue_line(facts, latest)
         }
@@ -163,7 +163,7 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
         });
     }
 
-    let latest = facts.find(|job| job.is_here);
+    let latest = facts.latest_index(|job| job.is_here);
     // A list without a command is probably meant for the directory's latest job, if that job has a command.
     let with_other_command = latest.filter(|index| !facts.jobs[*index].has_same_command);
     if let Some(index) = with_other_command.filter(|_| facts.line.lacks_command) {
@@ -175,11 +175,12 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
     // Only a new job is compared with an edited command, so two steps of one script do not warn every night. A step
     // with a date in its command is a new job every night, but differs from an earlier one only in that word.
     let is_recurring = facts.jobs.iter().any(|job| job.is_here && job.is_variant);
-    let edited = facts.find(|job| job.is_here && job.is_edited && !is_recurring);
+    let edited = facts.latest_index(|job| job.is_here && job.is_edited && !is_recurring);
     let edited = edited.map(|index| (index, Similarity::Edited));
 
     Ok(Action::Start {
-        unfinished: facts.find(|job| job.is_here && is_open(job) && job.memory == Memory::Digests),
+        unfinished: facts
+            .latest_index(|job| job.is_here && is_open(job) && job.memory == Memory::Digests),
         similar: obsolete
             .into_iter()
             .chain(of_other_lines(facts))
@@ -189,7 +190,7 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
 }
 
 fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
-    check_job(facts, latest)?;
+    check_can_continue(facts, latest)?;
     let (consulted, hidden) = jobs_of_line(facts);
 
     // Refuse to continue if a running job may share inputs with the new list, because those inputs could run twice at
@@ -234,7 +235,7 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
 }
 
 /// Fails if the job at `index` is running, or if a new input list cannot be matched against it.
-fn check_job(facts: &Facts, index: usize) -> Result<(), Refusal> {
+fn check_can_continue(facts: &Facts, index: usize) -> Result<(), Refusal> {
     let job = &facts.jobs[index];
     if job.is_running {
         Err(Refusal::Running(index))
@@ -290,7 +291,7 @@ fn check_joblog(facts: &Facts, own: &[usize]) -> Result<(), Refusal> {
         return Ok(());
     }
 
-    let owner = facts.find(|job| (job.is_here || job.kinship.is_some()) && job.owns_joblog);
+    let owner = facts.latest_index(|job| (job.is_here || job.kinship.is_some()) && job.owns_joblog);
     Err(Refusal::ForeignJoblog(owner))
 }
 
@@ -305,7 +306,7 @@ pub fn next_step(facts: ListFacts) -> Step {
 
 impl Facts {
     /// Returns the index of the latest job that meets the `condition`.
-    fn find(&self, condition: impl Fn(&JobFacts) -> bool) -> Option<usize> {
+    fn latest_index(&self, condition: impl Fn(&JobFacts) -> bool) -> Option<usize> {
         self.jobs.iter().position(condition)
     }
 }

@@ -17,7 +17,7 @@ const LAUNCHERS: &str = "bash bun chronic command dash deno doas env exec flock 
     xargs xvfb-run zsh";
 
 /// Fails if the command's first word is the name of a job and not of a program.
-pub fn check(request: &RunRequest) -> Result<(), Fault> {
+pub fn reject_job_name(request: &RunRequest) -> Result<(), Fault> {
     let word = request.words.first().cloned().unwrap_or_default();
     let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
     let Some(name) = name.filter(|name| !is_program(name.as_str().as_ref())) else {

@@ -48,12 +48,12 @@ impl Gathered {
         gathered.find_jobs(call, joblog)?;
 
         let jobs = gathered.facts.jobs.iter().enumerate();
-        let own = jobs.filter(|(_, job)| job.is_of_line());
-        let own: Vec<usize> = own.map(|(index, _)| index).collect();
+        let jobs_of_line = jobs.filter(|(_, job)| job.is_of_line());
+        let jobs_of_line: Vec<usize> = jobs_of_line.map(|(index, _)| index).collect();
 
         // Lock the latest job of this command line. Locking reads its record again, so its facts are renewed.
-        if let Some(&latest) = own.first().filter(|_| !call.request.is_dry_run) {
-            let Some(lock) = gathered.take_lock(latest, report)? else {
+        if let Some(&latest) = jobs_of_line.first().filter(|_| !call.request.is_dry_run) {
+            let Some(lock) = gathered.lock_and_reload(latest, report)? else {
                 gathered.facts.jobs[latest].is_running = true;
                 return Ok(gathered);
             };
@@ -63,14 +63,18 @@ impl Gathered {
         }
 
         // With several such jobs, the input list decides which job is continued.
-        if own.len() > 1 {
-            gathered.compare_with_list(&own, call, report)?;
+        if jobs_of_line.len() > 1 {
+            gathered.compare_with_list(&jobs_of_line, call, report)?;
         }
         Ok(gathered)
     }
 
     /// Locks a job and reads its record again. Returns `None` if the job is running, or has been deleted.
-    pub fn take_lock(&mut self, index: usize, report: &Report) -> Result<Option<Lock>, Fault> {
+    pub fn lock_and_reload(
+        &mut self,
+        index: usize,
+        report: &Report,
+    ) -> Result<Option<Lock>, Fault> {
         if let Some((_, lock)) = self.lock.take().filter(|(locked, _)| *locked == index) {
             return Ok(Some(lock));
         }
@@ -83,7 +87,7 @@ impl Gathered {
         Ok(Some(lock))
     }
 
-    pub fn take_list(&mut self, call: &Call, report: &Report) -> Result<OpenList, Fault> {
+    pub fn take_or_open_list(&mut self, call: &Call, report: &Report) -> Result<OpenList, Fault> {
         let open = || OpenList::open(&call.list, call.request.output.keeps_order, report);
         self.list.take().map_or_else(open, Ok)
     }
@@ -123,14 +127,14 @@ impl Gathered {
     }
 
     /// Compares the start of the input list with each job that has the same command line, and adds the results to
-    /// `facts`. `own` has the indexes of those jobs.
+    /// `facts`. `jobs_of_line` has the indexes of those jobs.
     fn compare_with_list(
         &mut self,
-        own: &[usize],
+        jobs_of_line: &[usize],
         call: &Call,
         report: &Report,
     ) -> Result<(), Fault> {
-        let mut list = self.take_list(call, report)?;
+        let mut list = self.take_or_open_list(call, report)?;
         let (sample, is_whole) = list.sample(report)?;
         self.facts.line.has_unseen_inputs = !is_whole;
         let digests: HashSet<_> = sample
@@ -138,7 +142,7 @@ impl Gathered {
             .map(|record| digest_of(&record.body))
             .collect();
 
-        for &index in own {
+        for &index in jobs_of_line {
             let job = &self.jobs[index];
             let facts = &mut self.facts.jobs[index];
             if facts.memory != Memory::Digests {

@@ -41,7 +41,7 @@ pub fn select(
 
 /// Completes a `request` that has no command. It gets the command from the job's `record`, and each recorded option
 /// that the request does not give itself.
-pub fn completed(request: &RunRequest, record: &Record) -> RunRequest {
+pub fn with_recorded_command(request: &RunRequest, record: &Record) -> RunRequest {
     let mut work = record.work();
     work.options.retain(|option| !is_internal(option));
     // `--force` was meant for the earlier list.
@@ -109,7 +109,7 @@ pub fn compare_lines(
     } else if has_work && old.end.is_none() {
         // Check the environment, because the user may have pasted a suggested `--resume` command into a shell that
         // lacks the job's variables or functions.
-        old.needs.check(name)?;
+        old.needs.require_in_environment(name)?;
     }
 
     if old.output() != line.output() {

@@ -17,7 +17,7 @@ use work_queue::base::{Fault, Kind, counted};
 /// Builds the error for `refusal`, whose index refers to `jobs`.
 pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
     let text = match refusal {
-        Refusal::Running(index) => return is_running(&jobs[index], call),
+        Refusal::Running(index) => return already_running(&jobs[index], call),
         Refusal::NoDigests(index) => return no_digests(&jobs[index], call.broker),
         Refusal::OtherGroups(index) => {
             let Job { name, record, .. } = &jobs[index];
@@ -42,9 +42,9 @@ pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
     Fault::new(Kind::Config, text)
 }
 
-pub fn is_running(job: &Job, call: &Call) -> Fault {
+pub fn already_running(job: &Job, call: &Call) -> Fault {
     call.broker
-        .is_running_with_tip(job, separate_job_tip(call.name))
+        .already_running_fault_with_tip(job, separate_job_tip(call.name))
 }
 
 fn no_digests(job: &Job, broker: &Broker) -> Fault {

@@ -60,12 +60,12 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
         Some(_) if request.list.is_missing && !request.is_dry_run => {
             return resume::resume(request, common, report);
         }
-        Some(job) if !request.has_command() => line::completed(request, &job.record),
+        Some(job) if !request.has_command() => line::with_recorded_command(request, &job.record),
         Some(job) => line::with_output_of(request, &job.record),
         None => request.clone(),
     };
     if name.is_none() {
-        first_word::check(request)?;
+        first_word::reject_job_name(request)?;
     }
 
     let (mut plan, mut line) =
@@ -125,7 +125,7 @@ impl Call<'_> {
     ) -> anyhow::Result<ExitCode> {
         gathered.unlock();
         let review = Review::new(repeats, Changes::new(&self.line), report);
-        let list = gathered.take_list(&self, report)?;
+        let list = gathered.take_or_open_list(&self, report)?;
         let mut feed = list.into_feed(Matcher::default(), review);
         let ledger = Ledger::new(Order::AsFinished);
 

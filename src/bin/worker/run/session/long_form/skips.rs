@@ -10,7 +10,7 @@ use work_queue::output::Report;
 impl Call<'_> {
     /// Warns if the `skipped` inputs of `job` have succeeded with another value of a variable that the command names.
     /// A variable that any of the line's `jobs` has reported is not reported again.
-    pub(super) fn check_variables(
+    pub(super) fn warn_about_changed_variables(
         &mut self,
         job: &Job,
         jobs: &[&Job],
@@ -38,7 +38,7 @@ impl Call<'_> {
     /// Warns if a run without `--resume` seems to have started over with a few inputs, while this call has `skipped`
     /// further inputs because older jobs have done them. `jobs` has the jobs whose outcomes count, the latest first.
     /// `has_latest_repeated` says that the latest job has done an input again.
-    pub(super) fn check_older_jobs(
+    pub(super) fn warn_about_older_jobs(
         &mut self,
         jobs: &[&Job],
         has_latest_repeated: bool,

@@ -128,7 +128,8 @@ impl Changes {
     /// Remembers the skipped input `record` for the warning if a file that it names has changed since it succeeded.
     fn check_skipped(&mut self, record: &ListRecord) {
         // In a long list, only a sample of the skipped inputs is checked.
-        if !self.skipped.takes(record.number) {
+        let is_sampled = self.skipped.offer(record.number);
+        if !is_sampled {
             return;
         }
 
@@ -169,7 +170,8 @@ impl Changes {
     }
 
     fn await_success(&mut self, record: &ListRecord) {
-        if !self.started.takes(record.number) {
+        let is_sampled = self.started.offer(record.number);
+        if !is_sampled {
             return;
         }
 
@@ -383,9 +385,9 @@ impl Remedy {
 }
 
 impl Sample {
-    /// Whether the input at `position` in the job belongs to the sample. Going by the position lets each call choose
-    /// nearly the same inputs, even if the list has shifted.
-    fn takes(&mut self, position: u64) -> bool {
+    /// Counts the input at `position` in the job, and returns whether it joins the sample. Going by the position lets
+    /// each call choose nearly the same inputs, even if the list has shifted.
+    fn offer(&mut self, position: u64) -> bool {
         let beyond = (self.taken + 1).saturating_sub(FULLY_CHECKED);
         let is_taken = u64::from(position.trailing_zeros()) >= beyond.div_ceil(CHECKS_PER_STEP);
 
@@ -403,7 +405,7 @@ mod tests {
     fn a_long_list_is_checked_to_its_end_at_a_bounded_cost() {
         let mut sample = Sample::default();
         let checked: Vec<_> = (1..=10_000_000)
-            .filter(|position| sample.takes(*position))
+            .filter(|position| sample.offer(*position))
             .collect();
         assert!(checked.iter().copied().take(20_000).eq(1..=20_000));
         assert!(checked.len() < 35_000 && checked.last() > Some(&9_990_000));

@@ -58,7 +58,7 @@ impl State {
 
         let step = self.ledger.step(position);
         if step == Step::Discard {
-            self.on_verdict(position);
+            self.mark_attempt_completed(position);
             return Ok(());
         }
 
@@ -125,7 +125,7 @@ impl State {
     ) -> io::Result<()> {
         self.log(position, outcome, output);
         self.journal.append(entry, output)?;
-        self.on_verdict(position);
+        self.mark_attempt_completed(position);
 
         // If stdout can no longer be written, the task's output has been stored for the job's next run. Print the
         // stderr part now anyway, because the job may never be resumed. If it is, that stderr is printed a second time.
@@ -192,7 +192,7 @@ impl State {
 
         if let Some(position) = input {
             self.failures.on_retry(position, failure);
-            self.on_verdict(position);
+            self.mark_attempt_completed(position);
         }
     }
 
@@ -239,7 +239,7 @@ impl State {
         Ok(())
     }
 
-    fn on_verdict(&mut self, position: u64) {
+    fn mark_attempt_completed(&mut self, position: u64) {
         if let Some(restarts) = &mut self.restarts {
             restarts.on_verdict(position);
         }
@@ -274,7 +274,7 @@ impl State {
     }
 
     /// Halts the job if the threshold of `--halt` is reached, unless the job is already complete.
-    pub(super) fn check_halting(&mut self) {
+    pub(super) fn halt_if_due(&mut self) {
         let listed = |all| self.later.as_ref().map_or(all, |later| later.length);
         let length = self.ledger.length().map(listed);
 
