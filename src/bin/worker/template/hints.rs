@@ -25,8 +25,8 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
     };
     let mut hints = Vec::new();
 
-    let lacks_slot = !matches!(syntax, Syntax::Custom(_) | Syntax::Lists { .. });
-    if lacks_slot && candidates().any(|text| text == "%") {
+    let is_slot_literal = !matches!(syntax, Syntax::Custom(_) | Syntax::Lists { .. });
+    if is_slot_literal && candidates().any(|text| text == "%") {
         hints.push(SLOT_HINT.to_owned());
     }
 

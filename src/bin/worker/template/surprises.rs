@@ -55,12 +55,15 @@ impl Surprises {
 
         // Check the values that another shell parses again, or that name the program.
         for (segment, reader) in self.line.readers() {
-            let has = |value: &[u8], bytes: &[u8]| value.iter().any(|byte| bytes.contains(byte));
+            let has_any =
+                |value: &[u8], bytes: &[u8]| value.iter().any(|byte| bytes.contains(byte));
             let warning = values_of(segment)
                 .into_iter()
                 .find_map(|value| match reader {
-                    Reader::Shell if has(&value, b" \t\n;&|<>()$`'\"\\*?[") => Some(OTHER_SHELL),
-                    Reader::ShellInQuotes if has(&value, b"$`'\"\\") => Some(OTHER_SHELL),
+                    Reader::Shell if has_any(&value, b" \t\n;&|<>()$`'\"\\*?[") => {
+                        Some(OTHER_SHELL)
+                    }
+                    Reader::ShellInQuotes if has_any(&value, b"$`'\"\\") => Some(OTHER_SHELL),
                     Reader::Program if value.contains(&b' ') && !is_program(&value) => {
                         Some(NO_PROGRAM)
                     }
@@ -79,12 +82,15 @@ impl Surprises {
             return Some(NO_PATTERN);
         }
 
-        let used = self
+        let body_placeholders = self
             .line
             .segments()
             .iter()
             .filter(|segment| segment.is_body());
         let is_padded = |value: Vec<u8>| value.trim_ascii().len() < value.len();
-        used.flat_map(values_of).any(is_padded).then_some(PADDED)
+        body_placeholders
+            .flat_map(values_of)
+            .any(is_padded)
+            .then_some(PADDED)
     }
 }

@@ -46,12 +46,12 @@ impl Suspects {
     pub fn find(command: &Invocation) -> Self {
         let syntax = command.syntax;
         let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());
-        let contain =
+        let is_in_arguments =
             |text: &str| arguments().any(|word| memmem::find(word, text.as_bytes()).is_some());
         if !matches!(syntax, Syntax::Standard | Syntax::Columns { .. })
             || arguments().any(|word| syntax.has_placeholder(word))
             || arguments().any(has_task_variable)
-            || ["{0}", "{{"].into_iter().any(contain)
+            || ["{0}", "{{"].into_iter().any(is_in_arguments)
         {
             return Self::default();
         }
@@ -70,7 +70,7 @@ impl Suspects {
         };
 
         for (before, text) in arguments().flat_map(braced_texts) {
-            if is_foreign(before, text) {
+            if is_other_tools_syntax(before, text) {
                 continue;
             }
             suspects.names.push(text.to_owned());
@@ -118,7 +118,7 @@ fn has_task_variable(argument: &[u8]) -> bool {
 
 /// Whether the braces around `text`, which follow `before`, are the syntax of Git (`HEAD@{1}`), curl (`%{url}`) or Ruby
 /// (`#{name}`).
-fn is_foreign(before: &[u8], text: &str) -> bool {
+fn is_other_tools_syntax(before: &[u8], text: &str) -> bool {
     match before.last() {
         Some(b'@') => text.starts_with(|c: char| c.is_ascii_digit()),
         Some(b'%' | b'#') => true,

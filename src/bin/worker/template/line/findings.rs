@@ -82,7 +82,7 @@ impl Findings {
         next
     }
 
-    pub fn raise(&mut self, exposure: Exposure) {
+    pub fn raise_exposure(&mut self, exposure: Exposure) {
         self.exposure = self.exposure.max(Some(exposure));
     }
 
@@ -140,7 +140,7 @@ impl Word {
             Exposure::Operand
         };
         if has_input {
-            found.raise(exposure);
+            found.raise_exposure(exposure);
         }
     }
 

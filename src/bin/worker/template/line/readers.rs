@@ -12,12 +12,15 @@ const SSH_OPTIONS: &[u8] = b"BbcDEeFIiJLlmOoPpQRSWw";
 /// Records in `found` which placeholders of `command` are parsed by another shell or name the program. `has_script`
 /// says whether the command passes a script with a placeholder to another shell.
 pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findings) {
-    let is_bare = |word: &Word| word.text == [MARK];
+    let is_lone_placeholder = |word: &Word| word.text == [MARK];
     let parsed_again: Vec<&Word> = match remote_command(command) {
         // A placeholder that is the whole remote command of ssh is meant as code, so it needs no warning.
-        Some([word]) if is_bare(word) => Vec::new(),
+        Some([word]) if is_lone_placeholder(word) => Vec::new(),
         Some(words) => words.iter().collect(),
-        None if has_script => command.iter().filter(|word| !is_bare(word)).collect(),
+        None if has_script => command
+            .iter()
+            .filter(|word| !is_lone_placeholder(word))
+            .collect(),
         None => Vec::new(),
     };
 
@@ -39,7 +42,9 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
         }
     }
 
-    let bare_program = command.first().filter(|program| is_bare(program));
+    let bare_program = command
+        .first()
+        .filter(|program| is_lone_placeholder(program));
     if let Some(index) = bare_program.and_then(|program| program.leading) {
         found.holes[index].reader = Some(Reader::Program);
     }

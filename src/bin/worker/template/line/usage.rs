@@ -60,7 +60,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             // Any argument may become any positional parameter.
             for value in arguments {
                 for name in POSITIONAL {
-                    remember(&[*name], value, found);
+                    record_variable_value(&[*name], value, found);
                 }
             }
             None
@@ -98,7 +98,7 @@ fn examine_loop(arguments: &[Word], found: &mut Findings) {
     variable.holes.clear();
 
     for value in values {
-        remember(&name.text, value, found);
+        record_variable_value(&name.text, value, found);
     }
 }
 
@@ -323,17 +323,17 @@ fn assign(word: &Word, found: &mut Findings) {
     }
 
     if has_index && value.contains(&MARK) {
-        found.raise(Exposure::Subscript);
+        found.raise_exposure(Exposure::Subscript);
     } else if has_index {
         word.require_numbers(found);
     }
 
-    remember(name, word, found);
+    record_variable_value(name, word, found);
 }
 
 /// Records that the variable `name` may hold the value of `word`. An assignment may be conditional, so the variable's
 /// earlier values are kept too.
-fn remember(name: &[u8], word: &Word, found: &mut Findings) {
+fn record_variable_value(name: &[u8], word: &Word, found: &mut Findings) {
     let value = found.variables.entry(name.to_vec()).or_default();
     value.holes.extend(&word.holes);
     if word.has_input() {

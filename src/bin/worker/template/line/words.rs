@@ -281,7 +281,7 @@ impl<'a> Scanner<'a> {
                     // Within arithmetic, bash expands the key of an associative array a second time, so input in the
                     // key could run a command.
                     if key.has_input() {
-                        self.found.raise(Exposure::Subscript);
+                        self.found.raise_exposure(Exposure::Subscript);
                     }
                     continue;
                 }
