@@ -85,7 +85,7 @@ impl Client {
 
     /// Asks whether the command would run for `input`, which it does not if the output is up to date.
     pub fn must_run(&self, input: ListedInput<'_>, must_stop: MustStop<'_>) -> bool {
-        let stream = self.ask(&Request::Check(input.position), input.body, must_stop);
+        let stream = self.send_request(&Request::Check(input.position), input.body, must_stop);
         let answer = stream.and_then(|mut stream| stream.receive());
         answer.unwrap_or(true)
     }
@@ -97,7 +97,7 @@ impl Client {
         output: Option<&Path>,
         must_stop: MustStop<'a>,
     ) -> Result<Fetched<'a>, TransferError> {
-        let mut stream = self.ask(&Request::Run(input.position), input.body, must_stop)?;
+        let mut stream = self.send_request(&Request::Run(input.position), input.body, must_stop)?;
         match stream.receive()? {
             Reply::Run => {}
             Reply::Skip(skip) => return Ok(Fetched::Skip(skip)),
@@ -113,7 +113,7 @@ impl Client {
         Ok(Fetched::Run(Box::new(workspace)))
     }
 
-    fn ask<'a>(
+    fn send_request<'a>(
         &self,
         request: &Request,
         body: &[u8],
@@ -151,7 +151,7 @@ impl Client {
 
         current.take_if(|base| base.changed_file().is_some());
         if current.is_none() {
-            let mut stream = self.ask(&Request::Base, &[], must_stop)?;
+            let mut stream = self.send_request(&Request::Base, &[], must_stop)?;
             let base = Base::receive(&mut stream, &self.scratch).map_err(|error| match error {
                 TransferError::Failed(reason) | TransferError::Disk(reason) => {
                     TransferError::NoBase(reason)

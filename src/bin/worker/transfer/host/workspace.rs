@@ -52,7 +52,9 @@ impl<'a> Workspace<'a> {
             base.place_in(&directory.work())?;
         }
 
-        let output = output.map(|name| make_room(&directory, name)).transpose()?;
+        let output = output
+            .map(|name| prepare_output_path(&directory, name))
+            .transpose()?;
         let created = directory.path().metadata();
         let created =
             created.map_err(|error| TransferError::cannot_read(directory.path(), &error))?;
@@ -225,7 +227,7 @@ impl<'a> Workspace<'a> {
 ///
 /// The output has its own name in the command's working directory, so the command need not use `{out}`. That is not
 /// possible if the name leads out of the working directory.
-fn make_room(directory: &Subdirectory, name: &Path) -> Result<PathBuf, TransferError> {
+fn prepare_output_path(directory: &Subdirectory, name: &Path) -> Result<PathBuf, TransferError> {
     let place = match below_directory(name) {
         Some(name) => Path::new("work").join(name),
         None => Path::new("out").join(name.file_name().unwrap_or_default()),

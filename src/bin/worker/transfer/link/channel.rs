@@ -153,7 +153,7 @@ impl Port {
         // Streams send in the order in which they have asked, so that none starves.
         state.waiting.push_back(self.id);
 
-        let turn = loop {
+        let wait_result = loop {
             if !state.inboxes.contains_key(&self.id) {
                 break Err(TransferError::Closed);
             }
@@ -171,7 +171,7 @@ impl Port {
         // Leave the line even after an error, or the streams behind this one would wait forever.
         state.waiting.retain(|id| *id != self.id);
         channel.may_send.notify_all();
-        turn?;
+        wait_result?;
 
         state.window.on_sent(data.len(), Instant::now());
         channel.emit(FilePacket::Data(self.id, data));

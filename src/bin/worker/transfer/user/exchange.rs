@@ -71,7 +71,7 @@ impl Exchange<'_> {
     }
 
     fn must_run(&self, input: ListedInput<'_>) -> bool {
-        let is_listed = matches!((self.server.check)(input), Ok(Listing::Listed));
+        let is_listed = matches!((self.server.look_up_input)(input), Ok(Listing::Listed));
         match &self.server.settings.output {
             Some(settings) if is_listed => {
                 Target::new(settings, input.body).is_ok_and(|target| !target.is_skipped())
@@ -82,7 +82,7 @@ impl Exchange<'_> {
 
     /// Answers a host that wants to run `input`. Only an input from the job's list gets its files.
     fn run(&mut self, input: ListedInput<'_>) -> Result<(), TransferError> {
-        let listing = match (self.server.check)(input) {
+        let listing = match (self.server.look_up_input)(input) {
             Ok(Listing::Unknown) => return self.refuse(NOT_LISTED.to_owned()),
             Ok(listing) => listing,
             Err(error) => {
@@ -156,7 +156,7 @@ impl Exchange<'_> {
             Ok(()) => attempt.finish(CommandEnd::Succeeded, warnings),
             Err(error) => {
                 attempt.discard();
-                report_for_host(error, target)?
+                failure_reply(error, target)?
             }
         };
         self.stream.send(&end)
@@ -207,7 +207,7 @@ impl Exchange<'_> {
 }
 
 /// Returns what the host is told if the output of `target` has not arrived because of `error`.
-fn report_for_host(error: TransferError, target: &Target<'_>) -> Result<AttemptEnd, TransferError> {
+fn failure_reply(error: TransferError, target: &Target<'_>) -> Result<AttemptEnd, TransferError> {
     match error {
         TransferError::Failed(reason)
         | TransferError::Disk(reason)

@@ -48,7 +48,7 @@ pub struct Server {
     settings: TransferSettings,
     /// The directory at which relative names start. It is empty for the working directory.
     directory: PathBuf,
-    check: InputCheck,
+    look_up_input: InputCheck,
     traffic: Arc<Traffic>,
     printer: Mutex<Printer>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -74,7 +74,7 @@ impl Server {
     pub fn new(
         settings: TransferSettings,
         directory: PathBuf,
-        check: InputCheck,
+        look_up_input: InputCheck,
         report: Report,
     ) -> Result<Arc<Self>, Fault> {
         let programs = settings.program.iter().map(|path| (path, Access::EXEC_OK));
@@ -91,7 +91,7 @@ impl Server {
         Ok(Arc::new(Self {
             settings,
             directory,
-            check,
+            look_up_input,
             traffic: Arc::default(),
             printer: Mutex::new(Printer {
                 report,
