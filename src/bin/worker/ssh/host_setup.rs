@@ -144,10 +144,12 @@ impl HostSetup {
         let installer = if hosts.iter().all(Host::is_local) {
             None
         } else {
-            let cache = environment
+            let cache_variable = environment
                 .iter()
                 .find(|(name, _)| name == "XDG_CACHE_HOME");
-            Some(Installer::new(cache.and_then(|(_, path)| path.to_str()))?)
+            Some(Installer::new(
+                cache_variable.and_then(|(_, path)| path.to_str()),
+            )?)
         };
 
         Ok(Self {

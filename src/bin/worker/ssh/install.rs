@@ -80,7 +80,7 @@ impl Installer {
 
         // The first `missing` takes this host's turn to upload, and the next `missing` starts the upload. The turn is
         // held until this function returns.
-        let mut turn = None;
+        let mut upload_turn = None;
         loop {
             let line = read_line(stdout)?;
             if line.ends_with(READY) {
@@ -94,8 +94,8 @@ impl Installer {
                     let (name, format) = rest.split_once(' ').unwrap_or((rest, ""));
                     // Wait for the turn to upload, and then let the script check again: another host that shares this
                     // home directory may have received the executable meanwhile.
-                    if turn.is_none() {
-                        turn = Some(self.gate(name).enter(|| listener(Notice::Waiting)));
+                    if upload_turn.is_none() {
+                        upload_turn = Some(self.gate(name).enter(|| listener(Notice::Waiting)));
                         stdin.write_all(b"check\n")?;
                     } else {
                         self.upload(format == "gzip", stdin, listener)?;

@@ -101,10 +101,10 @@ pub fn keep_connections() {
     let mut max_hold_time = Duration::ZERO;
 
     // While the parent lives, each message either shares a socket or says how long to hold the sockets of a session.
-    while let Some((session, time, socket)) = receive() {
+    while let Some((session, hold_time, socket)) = receive() {
         held.retain(|connection| is_open(&connection.socket));
         if let Some(socket) = socket {
-            max_hold_time = time;
+            max_hold_time = hold_time;
             held.push(Held {
                 socket,
                 session,
@@ -115,7 +115,7 @@ pub fn keep_connections() {
                 .iter_mut()
                 .filter(|connection| connection.session == session)
             {
-                connection.until = Some(Instant::now() + time);
+                connection.until = Some(Instant::now() + hold_time);
             }
         }
     }

@@ -237,8 +237,8 @@ impl Launcher<'_> {
                 return Ok(self.finish(exit)?);
             }
 
-            let announcement = self.outcomes.as_ref().and_then(Outcomes::wakes_at);
-            let deadline = announcement.map_or(next_tick, |at| at.min(next_tick));
+            let announcement_at = self.outcomes.as_ref().and_then(Outcomes::wakes_at);
+            let deadline = announcement_at.map_or(next_tick, |at| at.min(next_tick));
             match inbox.recv_deadline(deadline) {
                 Ok(Input::Signal(request)) => self.on_signal(&request),
                 Ok(Input::Session(index, serial, notice)) => self.on_notice(index, serial, notice),
@@ -282,10 +282,10 @@ impl Launcher<'_> {
     /// Handles a `notice` from the ssh session `serial` of host `index`. Ignores it unless that is the host's current
     /// session.
     fn on_notice(&mut self, index: usize, serial: u64, notice: Notice) {
-        if self.connections[index]
+        let is_current_session = self.connections[index]
             .as_ref()
-            .is_none_or(|open| open.serial != serial)
-        {
+            .is_some_and(|connection| connection.serial == serial);
+        if !is_current_session {
             return;
         }
 

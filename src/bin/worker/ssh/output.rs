@@ -40,13 +40,14 @@ impl Pending {
             return Self::default();
         }
 
-        let end = match memrchr(b'\n', &self.bytes) {
+        let printable_len = match memrchr(b'\n', &self.bytes) {
             Some(newline) => newline + 1,
             None if is_large => {
                 self.start.push(&mem::take(&mut self.bytes));
                 // If the temporary file cannot be written, return the incomplete line for printing: splitting it is
                 // better than losing it.
-                if self.start.make_room().is_ok() {
+                let is_stored = self.start.make_room().is_ok();
+                if is_stored {
                     return Self::default();
                 }
                 // The whole line is in `self.start` now, and `self.bytes` is empty.
@@ -55,7 +56,7 @@ impl Pending {
             None => return Self::default(),
         };
 
-        let rest = self.bytes.split_off(end);
+        let rest = self.bytes.split_off(printable_len);
         Self {
             start: mem::take(&mut self.start),
             bytes: mem::replace(&mut self.bytes, rest),
@@ -156,7 +157,7 @@ pub(super) struct Output<'a> {
     report: &'a mut Report,
     stdout: Sink,
     stderr: Sink,
-    has_waited: bool,
+    has_printed_waiting: bool,
     has_copied: bool,
     /// The number of stop signals that this process has received. Once it is above 0, the remote workers' notes are not
     /// printed, because this process prints its own note for each signal.
@@ -172,7 +173,7 @@ impl<'a> Output<'a> {
             report,
             stdout: Sink::default(),
             stderr: Sink::default(),
-            has_waited: false,
+            has_printed_waiting: false,
             has_copied: false,
             stops: 0,
             totals: None,
@@ -241,28 +242,34 @@ impl<'a> Output<'a> {
     }
 
     /// Processes a `chunk` of a worker's `stream`, and prints the lines and messages that the chunk completes.
-    pub fn receive(&mut self, host: &str, from: &mut Transcript, stream: Stream, chunk: &[u8]) {
-        for piece in from.splitters[stream as usize].push(chunk) {
+    pub fn receive(
+        &mut self,
+        host: &str,
+        transcript: &mut Transcript,
+        stream: Stream,
+        chunk: &[u8],
+    ) {
+        for piece in transcript.splitters[stream as usize].push(chunk) {
             match piece {
-                Piece::Output(bytes) => match (stream, &mut from.task) {
+                Piece::Output(bytes) => match (stream, &mut transcript.task) {
                     (Stream::Stdout, Some((_, output, Stream::Stdout))) => {
                         output.stdout.push(&bytes);
                     }
                     (Stream::Stdout, Some((_, output, Stream::Stderr))) => {
                         output.stderr.push(&bytes);
                     }
-                    _ => self.print(stream, from.pending[stream as usize].push(&bytes)),
+                    _ => self.print(stream, transcript.pending[stream as usize].push(&bytes)),
                 },
-                Piece::Message(tag, text) => self.on_message(host, from, stream, tag, text),
+                Piece::Message(tag, text) => self.on_message(host, transcript, stream, tag, text),
             }
         }
     }
 
-    /// Handles one of the messages that the worker on `host` embeds in its `stream`. Most are only noted in `from`.
+    /// Handles one of the messages that the worker on `host` embeds in its `stream`. Most only update `transcript`.
     fn on_message(
         &mut self,
         host: &str,
-        from: &mut Transcript,
+        transcript: &mut Transcript,
         stream: Stream,
         tag: Tag,
         text: String,
@@ -271,37 +278,40 @@ impl<'a> Output<'a> {
             Tag::Note if self.stops > 0 => {}
             Tag::Note => self.report().note(&format!("{host}: {text}")),
             Tag::Warning => self.report().warn_always(&format!("{host}: {text}")),
-            Tag::Error => from.error = Some(text),
+            Tag::Error => transcript.error = Some(text),
             Tag::Totals => {
                 let totals = serde_json::from_str(&text).unwrap_or_default();
                 self.totals.get_or_insert_default().add(totals);
             }
-            Tag::NoProgram => from.lacks_program = true,
-            Tag::GaveUp => from.has_given_up = true,
-            Tag::Failed => from.failures += 1,
-            Tag::SilentConsumer => from.silent_consumers.push(text),
-            Tag::Slots => from.slots = text.parse().ok(),
-            Tag::Stopped => from.reason = text.parse().ok(),
-            Tag::Begin => from.pending[stream as usize].is_held = true,
+            Tag::NoProgram => transcript.lacks_program = true,
+            Tag::GaveUp => transcript.has_given_up = true,
+            Tag::Failed => transcript.failures += 1,
+            Tag::SilentConsumer => transcript.silent_consumers.push(text),
+            Tag::Slots => transcript.slots = text.parse().ok(),
+            Tag::Stopped => transcript.reason = text.parse().ok(),
+            Tag::Begin => transcript.pending[stream as usize].is_held = true,
             Tag::Task => {
                 let message = serde_json::from_str(&text).ok();
-                from.task =
+                transcript.task =
                     message.map(|message| (message, sink::Output::default(), Stream::Stdout));
             }
             Tag::Stderr => {
-                if let Some((_, _, stream)) = &mut from.task {
-                    *stream = Stream::Stderr;
+                if let Some((_, _, task_stream)) = &mut transcript.task {
+                    *task_stream = Stream::Stderr;
                 }
             }
             // `End` closes either a task's output (`Task`, only on stdout) or a block of held lines (`Begin`).
-            Tag::End => match from.task.take_if(|_| matches!(stream, Stream::Stdout)) {
-                Some((message, output, _)) => from.messages.push((message, output)),
-                None => self.print(stream, from.pending[stream as usize].release()),
+            Tag::End => match transcript
+                .task
+                .take_if(|_| matches!(stream, Stream::Stdout))
+            {
+                Some((message, output, _)) => transcript.messages.push((message, output)),
+                None => self.print(stream, transcript.pending[stream as usize].release()),
             },
             Tag::Waiting => {
-                from.has_waited = true;
+                transcript.has_waited = true;
                 // Print "waiting for tasks" only for the first host that says so.
-                let is_first = !mem::replace(&mut self.has_waited, true);
+                let is_first = !mem::replace(&mut self.has_printed_waiting, true);
                 if is_first {
                     // The host's text is not used, because only this process knows whether Ctrl+C reaches it.
                     let line = format!("{}\n", waiting_line());
@@ -312,24 +322,25 @@ impl<'a> Output<'a> {
     }
 
     /// Prints the remaining output of a worker that has exited, and returns its error message.
-    pub fn finish(&mut self, from: &mut Transcript) -> Option<String> {
+    pub fn finish(&mut self, transcript: &mut Transcript) -> Option<String> {
         for stream in STREAMS {
-            let mut rest = mem::take(&mut from.pending[stream as usize]);
-            rest.bytes.extend(from.splitters[stream as usize].finish());
+            let mut rest = mem::take(&mut transcript.pending[stream as usize]);
+            rest.bytes
+                .extend(transcript.splitters[stream as usize].finish());
             self.print(stream, rest);
         }
 
-        from.has_waited = false;
-        from.error.take()
+        transcript.has_waited = false;
+        transcript.error.take()
     }
 
     /// Prints the complete lines that are still buffered for a worker whose connection was lost, and records that the
     /// final task counts will lack that worker's tasks.
-    pub fn abandon(&mut self, mut from: Transcript) {
+    pub fn abandon(&mut self, mut transcript: Transcript) {
         for stream in STREAMS {
-            self.print(stream, from.pending[stream as usize].release());
+            self.print(stream, transcript.pending[stream as usize].release());
         }
-        self.has_lost_worker |= from.has_waited;
+        self.has_lost_worker |= transcript.has_waited;
     }
 
     pub fn print_totals(&mut self) {

@@ -64,15 +64,15 @@ impl Session {
         predecessor: Option<Predecessor>,
         listener: Listener,
     ) -> Result<Self> {
-        let (requests, pending) = unbounded();
-        let (packets, incoming) = bounded(PACKETS_IN_FLIGHT);
+        let (requests, request_receiver) = unbounded();
+        let (packets, packet_receiver) = bounded(PACKETS_IN_FLIGHT);
         let process = Arc::new(Mutex::new(Process::NotStarted));
         let renewals = Arc::new(Mutex::new(Renewals::new()));
 
         let (files, file_packets) = connect_files(job, &renewals).unzip();
         let outgoing = Outgoing {
-            requests: pending,
-            packets: incoming,
+            requests: request_receiver,
+            packets: packet_receiver,
             files: file_packets.unwrap_or_else(never),
         };
 
@@ -83,7 +83,7 @@ impl Session {
             process: Arc::clone(&process),
             renewals: Arc::clone(&renewals),
             files: files.clone(),
-            messages: never(),
+            stderr_lines: never(),
             has_logged_in: host.is_local(),
             listener,
         };
@@ -203,7 +203,7 @@ struct Link {
     renewals: Arc<Mutex<Renewals>>,
     files: Option<HostFiles>,
     /// The lines on stderr, which come from ssh and from login scripts.
-    messages: Receiver<String>,
+    stderr_lines: Receiver<String>,
     /// Whether the login has succeeded, so that `bootstrap.sh` has started on the host.
     has_logged_in: bool,
     listener: Listener,
@@ -215,10 +215,10 @@ impl Link {
     fn run(&mut self, outgoing: Outgoing) -> Result<()> {
         let (mut stdin, mut stdout) = self.start_agent()?;
 
-        let messages: Vec<_> = self.messages.try_iter().collect();
+        let stderr_lines: Vec<_> = self.stderr_lines.try_iter().collect();
         // If the host key has changed, ssh may still log in, but it disables port forwarding for safety. This program's
         // tunnel to the broker is a kind of port forwarding, so refuse it too.
-        if let Some(failure) = client::changed_key(&messages) {
+        if let Some(failure) = client::changed_key(&stderr_lines) {
             if self.job.has_tunnel() {
                 return Err(failure.into());
             }
@@ -242,7 +242,7 @@ impl Link {
             if matches!(frame, Frame::Ping | Frame::Heartbeat { .. }) {
                 // The host is still alive, so discard the stderr lines so far: they cannot explain a later end of the
                 // session.
-                self.messages.try_iter().for_each(drop);
+                self.stderr_lines.try_iter().for_each(drop);
             }
 
             lock(&self.renewals).on_frame(&frame);
@@ -311,12 +311,12 @@ impl Link {
         *process = Process::Running(child);
         let ((stdin, stdout), stderr) = pipes.context("a pipe is missing")?;
 
-        let (messages, incoming) = unbounded();
-        self.messages = incoming;
+        let (line_sender, lines) = unbounded();
+        self.stderr_lines = lines;
         spawn("ssh stderr", move || {
             let mut stderr = BufReader::new(stderr);
             while let Ok(line) = read_line(&mut stderr) {
-                let _ = messages.send(line);
+                let _ = line_sender.send(line);
             }
         })?;
         Ok((stdin, BufReader::new(stdout)))
@@ -331,15 +331,16 @@ impl Link {
         };
 
         let kind = error.downcast_ref().map(io::Error::kind);
-        if !matches!(
+        let is_connection_closed = matches!(
             kind,
             Some(io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe)
-        ) {
+        );
+        if !is_connection_closed {
             return Failure::transient(format!("{error:#}"));
         }
 
         let deadline = Instant::now() + STDERR_TIMEOUT;
-        let lines = std::iter::from_fn(|| self.messages.recv_deadline(deadline).ok());
+        let lines = std::iter::from_fn(|| self.stderr_lines.recv_deadline(deadline).ok());
         let lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
         if let Some(failure) = client::refusal(&lines, &self.host.name) {
             return failure;

@@ -43,13 +43,14 @@ impl Uplink {
             return Ok(None);
         };
 
-        let lost = |why: String| {
+        let receive_error = |why: String| {
             Fault::new(
                 Kind::Lost,
                 format!("cannot receive from `worker run`: {why}"),
             )
         };
-        let mut pipe = BufReader::new(open_pipe().map_err(|error| lost(error.to_string()))?);
+        let mut pipe =
+            BufReader::new(open_pipe().map_err(|error| receive_error(error.to_string()))?);
 
         // The list arrives in parts. The first notice of another kind only marks its end.
         let mut finished = Vec::new();
@@ -57,7 +58,7 @@ impl Uplink {
             match read_notice(&mut pipe) {
                 Some(Notice::Finished(positions)) => finished.extend(positions),
                 Some(_) => break,
-                None => return Err(lost("the session has ended".to_owned())),
+                None => return Err(receive_error("the session has ended".to_owned())),
             }
         }
 

@@ -46,8 +46,8 @@ pub(super) fn attach(
     fcntl_setfd(&writer, FdFlags::CLOEXEC)?;
     fcntl_setfd(&reader, FdFlags::CLOEXEC)?;
 
-    let descriptors = [&worker_reader, &worker_writer].map(OwnedFd::as_raw_fd);
-    let mut value = OsString::from(format!("{},{},", descriptors[0], descriptors[1]));
+    let [read_fd, write_fd] = [&worker_reader, &worker_writer].map(OwnedFd::as_raw_fd);
+    let mut value = OsString::from(format!("{read_fd},{write_fd},"));
     value.push(scratch.path());
     command.env(FILES_VARIABLE, value);
 

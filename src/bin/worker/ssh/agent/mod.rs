@@ -202,9 +202,10 @@ impl Agent {
     /// Sends the worker the signals that the `requests` of `worker -S` ask for. Suspends the worker while `worker -S`
     /// fails to renew this host's permission to run commands, and terminates it when `requests` is disconnected.
     fn serve_requests(&self, requests: &Receiver<AgentRequest>) {
-        let mut stops = 0;
+        let mut terms_sent = 0;
         loop {
             let remaining = lock(&self.lease).remaining(self.now());
+            // `None` means that no request has arrived in time.
             let request = match requests.recv_timeout(remaining.min(STALL_TIME)) {
                 Err(RecvTimeoutError::Disconnected) => break,
                 request => request.ok(),
@@ -243,7 +244,7 @@ impl Agent {
                 Some(AgentRequest::AddSlot) => self.signal(Signal::USR1),
                 Some(AgentRequest::RemoveSlot) => self.signal(Signal::USR2),
                 Some(AgentRequest::Stop) => {
-                    stops += 1;
+                    terms_sent += 1;
                     self.signal(Signal::TERM);
                 }
                 _ => {}
@@ -252,7 +253,7 @@ impl Agent {
 
         // `worker -S` is gone, or the lease has been expired for too long. This terminates the worker and exits the
         // process.
-        self.abandon(stops);
+        self.abandon(terms_sent);
     }
 
     /// Terminates the worker, and then exits this process. `stops` is how many TERM signals the worker has already
@@ -309,7 +310,7 @@ impl Agent {
             .upstream
             .wait(next_ping.saturating_duration_since(Instant::now()))?
         {
-            let mut ping = None;
+            let mut heartbeat = None;
             if Instant::now() >= next_ping {
                 // Check for the worker's exit explicitly, because a command's background process may keep the output
                 // pipes open.
@@ -323,12 +324,12 @@ impl Agent {
                 // Send no heartbeat while the worker process is frozen (as by SIGSTOP), so that `worker -S` notices.
                 // The broker would not notice, because connections tunnelled through ssh have no AMQP heartbeat.
                 if !self.is_worker_frozen() {
-                    ping = Some(Frame::Heartbeat { now, outage });
+                    heartbeat = Some(Frame::Heartbeat { now, outage });
                 }
             }
 
             // This sends the worker's pending output, even if no heartbeat is due.
-            let _ = self.upstream.send(ping.as_ref());
+            let _ = self.upstream.send(heartbeat.as_ref());
         }
         Ok(worker.wait()?)
     }

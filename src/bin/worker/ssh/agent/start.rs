@@ -68,13 +68,13 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
 
     // The reading end of the pipe must stay open until the worker has started and inherited it.
-    let (_reader, notices) = if assignment.gets_notices {
+    let (_notice_reader, notices) = if assignment.gets_notices {
         let (reader, sender) = notices::attach(&mut command)?;
         (Some(reader), Some(sender))
     } else {
         (None, None)
     };
-    let (files, _ends) = files::attach(assignment, &mut command)?.unzip();
+    let (files, _worker_pipe_ends) = files::attach(assignment, &mut command)?.unzip();
 
     Ok(Started {
         worker: command.spawn().context("cannot start the worker")?,

@@ -29,11 +29,11 @@ impl Launcher<'_> {
                 let dial = self.job.dialer(node);
                 // The keeper process gets a copy of the socket, so that the broker does not requeue the host's tasks
                 // early if this process dies.
-                let keeper = self.keeper.clone().zip(connection.session.pid());
+                let keeper_and_pid = self.keeper.clone().zip(connection.session.pid());
                 connection.tunnel.open(id, move || {
                     let socket = dial()?;
-                    if let Some((keeper, session)) = keeper {
-                        keeper.share(&socket, session);
+                    if let Some((keeper, ssh_pid)) = keeper_and_pid {
+                        keeper.share(&socket, ssh_pid);
                     }
                     Ok(socket)
                 });

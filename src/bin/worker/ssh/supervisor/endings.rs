@@ -24,7 +24,7 @@ impl Supervisor {
             self.hosts[index].trouble = Some(Trouble {
                 code: Some(exit.code),
                 requeued_at: self.now,
-                has_retry: false,
+                awaits_restart: false,
             });
             return;
         }
@@ -72,7 +72,7 @@ impl Supervisor {
     fn held_until(&self, index: usize) -> Option<Duration> {
         let troubles = self.hosts.iter().enumerate().filter_map(|(other, host)| {
             host.trouble
-                .filter(|trouble| other == index || !trouble.has_retry)
+                .filter(|trouble| other == index || !trouble.awaits_restart)
         });
 
         let until = troubles.map(|trouble| trouble.requeued_at).max()?;
@@ -89,7 +89,7 @@ impl Supervisor {
         host.trouble = Some(Trouble {
             code: None,
             requeued_at,
-            has_retry: true,
+            awaits_restart: true,
         });
     }
 
@@ -158,21 +158,21 @@ impl Supervisor {
             host.trouble = Some(Trouble {
                 code: None,
                 requeued_at: self.now + requeue_time,
-                has_retry: true,
+                awaits_restart: true,
             });
         } else if let Some(trouble) = &mut host.trouble {
-            trouble.has_retry = false;
+            trouble.awaits_restart = false;
         }
 
         if !is_ending && (host.was_lost || failure.may_be_temporary) {
             // Wait until the lost worker's tasks are requeued. A worker that started sooner might find the queue empty,
             // and exit.
-            let earliest = if was_running {
+            let min_delay = if was_running {
                 requeue_time
             } else {
                 Duration::ZERO
             };
-            let until = self.now + earliest.max(host.backoff.step());
+            let until = self.now + min_delay.max(host.backoff.step());
             host.phase = Phase::Waiting { until };
         }
 

@@ -81,7 +81,7 @@ struct Trouble {
     requeued_at: Duration,
     /// Whether `worker -S` should still wait for one attempt to restart the worker on this host. It is set when the
     /// worker is lost, and cleared when that attempt fails.
-    has_retry: bool,
+    awaits_restart: bool,
 }
 
 /// Whether a task has failed for good on any worker.
@@ -275,13 +275,13 @@ impl Supervisor {
 
         for index in 0..self.hosts.len() {
             let host = &mut self.hosts[index];
-            let is_late = self.now > host.heard_at + timeout;
+            let is_silent_too_long = self.now > host.heard_at + timeout;
             match host.phase {
-                Phase::Connecting if is_late => {
+                Phase::Connecting if is_silent_too_long => {
                     let reason = format!("no response for {}; {LOGIN_HINT}", rounded(timeout));
                     self.on_broken_session(index, &Failure::transient(reason));
                 }
-                Phase::Running if is_late && is_ending => {
+                Phase::Running if is_silent_too_long && is_ending => {
                     let reason = format!("no response for {}", rounded(timeout));
                     self.on_broken_session(index, &Failure::transient(reason));
                 }
@@ -335,12 +335,12 @@ impl Supervisor {
             RetryFor::Forever => true,
             RetryFor::AtMost(limit) => self.now < self.active_at + limit,
         };
-        let has_retry = host.trouble.is_some_and(|trouble| trouble.has_retry);
+        let awaits_restart = host.trouble.is_some_and(|trouble| trouble.awaits_restart);
 
         match host.phase {
             Phase::Running => true,
             Phase::Over => false,
-            _ if has_retry && !self.was_asked_to_stop && may_retry => true,
+            _ if awaits_restart && !self.was_asked_to_stop && may_retry => true,
             _ if host.is_failure_announced => host.was_lost && self.result.is_none() && may_retry,
             _ => self.result.is_none() || self.settings.has_max_tasks,
         }

@@ -53,16 +53,17 @@ impl Supervisor {
         // Detect that the other workers have exited while this host was silent. Waiting longer for the host is then
         // pointless: no worker will become free to take over, and the arrival of their exit messages shows that the
         // fault is not in this machine's network.
-        let is_left_over = self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
-        let limit = match self.settings.retry_for {
-            _ if is_left_over => self.link.silence_timeout,
+        let have_others_exited =
+            self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
+        let give_up_after = match self.settings.retry_for {
+            _ if have_others_exited => self.link.silence_timeout,
             RetryFor::AtMost(limit) if !self.hears_any_host() => {
                 limit.max(self.link.silence_timeout)
             }
             _ => MAX_SUSPENSION,
         };
 
-        if silence > limit.min(MAX_SUSPENSION) {
+        if silence > give_up_after.min(MAX_SUSPENSION) {
             self.give_up(index);
         } else if self.is_overdue(index) && !self.takeover.is_counting {
             // Let an idle host take over the tasks. If there is none, check whether any other worker is free.
