@@ -80,7 +80,7 @@ pub struct Confirms<'a> {
     /// such consumer, nothing ever arrives here.
     replies: Receiver<ConsumerMessage>,
     /// Whether the broker has cancelled the consumer of replies, and the caller has not been told yet.
-    is_cancelled: bool,
+    is_consumer_cancelled: bool,
     /// Why the broker closed the channel, if amiquip reported the reason to the consumer of replies.
     cause: Option<Fault>,
 }
@@ -104,7 +104,7 @@ impl Channel {
             blocked: connection.blocked.clone(),
             held_confirm: None,
             replies: never(),
-            is_cancelled: false,
+            is_consumer_cancelled: false,
             cause: None,
         })
     }
@@ -126,7 +126,8 @@ impl Connection {
         self.publish_through("", queue, properties, body, timeout)
     }
 
-    /// Like [`Connection::publish`], but through `exchange` with the routing key `queue`.
+    /// Like [`Connection::publish`], but through `exchange` with the routing key `queue`. Returns whether
+    /// the broker routed the message to a queue.
     pub fn publish_through(
         &mut self,
         exchange: &str,
@@ -143,7 +144,7 @@ impl Connection {
 
         let deadline = Instant::now() + timeout;
         let mut is_routed = true;
-        let mut alarm = None;
+        let mut blocked_reason = None;
         // Wait for the confirm. Only an ack returns from here; leaving the loop means that publishing has failed.
         let is_channel_closed = loop {
             match confirms.wait(&never::<()>(), &never(), deadline) {
@@ -154,15 +155,17 @@ impl Connection {
                     break false;
                 }
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => is_routed = false,
-                ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => alarm = Some(reason),
-                ConfirmsEvent::Event(PublishEvent::Unblocked) => alarm = None,
+                ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
+                    blocked_reason = Some(reason)
+                }
+                ConfirmsEvent::Event(PublishEvent::Unblocked) => blocked_reason = None,
                 ConfirmsEvent::Closed => break true,
                 _ => break false,
             }
         };
         drop(confirms);
 
-        if let Some(reason) = alarm {
+        if let Some(reason) = blocked_reason {
             // While the broker blocks the connection, the channel cannot be closed, so abort the connection instead.
             self.abort();
             let text = format!("the broker accepts no messages for now ({reason})");
@@ -195,7 +198,7 @@ impl Confirms<'_> {
             if let Some(event) = self.try_event() {
                 return ConfirmsEvent::Event(event);
             }
-            if std::mem::take(&mut self.is_cancelled) {
+            if std::mem::take(&mut self.is_consumer_cancelled) {
                 return ConfirmsEvent::ConsumerCancelled;
             }
 
@@ -214,7 +217,7 @@ impl Confirms<'_> {
                     Some(delivery) => return ConfirmsEvent::Reply(delivery),
                     // The consumer has ended. If the broker cancelled it, the next iteration reports that. Any other
                     // end means that the channel has closed.
-                    None => !self.is_cancelled,
+                    None => !self.is_consumer_cancelled,
                 },
                 recv(inbox) -> item => return ConfirmsEvent::Inbox(item.ok()),
                 recv(when_interrupted) -> _ => return ConfirmsEvent::Cancelled,
@@ -277,7 +280,7 @@ impl Confirms<'_> {
         };
 
         self.replies = never();
-        self.is_cancelled = end.is_none();
+        self.is_consumer_cancelled = end.is_none();
         self.cause = end.filter(|fault| fault.reply().is_some());
         None
     }

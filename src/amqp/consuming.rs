@@ -166,9 +166,9 @@ impl Channel {
     ) -> Result<Consuming<'_>, Fault> {
         check_name(queue)?;
 
-        let count = match options.prefetch {
+        let prefetch_count = match options.prefetch {
             Prefetch::Unlimited => 0,
-            Prefetch::AtMost(count) => count.get(),
+            Prefetch::AtMost(prefetch_count) => prefetch_count.get(),
         };
         let ack_mode = options.ack_mode;
         let options = ConsumerOptions {
@@ -181,7 +181,7 @@ impl Channel {
         // The `global` flag (the last argument of `qos`) is off because quorum queues do not support it.
         if queue != DIRECT_REPLY_TO {
             let started = Instant::now();
-            self.request(|channel| channel.qos(0, count, false))?;
+            self.request(|channel| channel.qos(0, prefetch_count, false))?;
             if !connection.is_pipelined() {
                 self.kill_switch.wire.round_trip.record(started.elapsed());
             }
@@ -190,13 +190,13 @@ impl Channel {
         self.ack_mode.set(ack_mode);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
 
-        let max_unsettled = match (count, ack_mode) {
+        let max_unsettled = match (prefetch_count, ack_mode) {
             // RabbitMQ applies the prefetch only with manual acknowledgement.
             (0, _) | (_, AckMode::Automatic) => usize::MAX,
-            // Tolerate twice the prefetch limit `count`. Add the deliveries that earlier consumers on this channel left
+            // Tolerate twice the prefetch limit. Add the deliveries that earlier consumers on this channel left
             // unacknowledged, because the limit does not cover them. Add 1 for amiquip's notice that the consumer has
             // ended, which is buffered among the deliveries.
-            _ => self.unsettled.borrow().len() + 2 * usize::from(count) + 1,
+            _ => self.unsettled.borrow().len() + 2 * usize::from(prefetch_count) + 1,
         };
 
         Ok(Consuming {
@@ -277,7 +277,7 @@ impl<'a> Consuming<'a> {
 
         // Cancel the consumer, then read its remaining messages until amiquip disconnects the receiver, which it does
         // after the broker's reply. Dropping the consumer any earlier would race with amiquip's I/O thread.
-        let cancelled = self.channel.request(|_| consumer.cancel());
+        let cancel_result = self.channel.request(|_| consumer.cancel());
 
         let deadline = Instant::now() + RPC_TIMEOUT;
         let mut buffered = Vec::new();
@@ -290,7 +290,7 @@ impl<'a> Consuming<'a> {
             }
         }
 
-        cancelled.map(|()| buffered)
+        cancel_result.map(|()| buffered)
     }
 
     /// Cancels the consumer of a channel that is about to be closed. The caller must not use the channel for anything

@@ -80,8 +80,8 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
         Scheme::Tls => {
             let server_name = endpoint.server_name.as_ref().unwrap_or(&endpoint.host);
             let peer = Peer::new(endpoint, server_name, &options.tls);
-            let problem = "the certificates could not be read";
-            Some(attempt.in_background(problem, move |_| Ok((peer.session()?, peer)))?)
+            let timeout_text = "the certificates could not be read";
+            Some(attempt.in_background(timeout_text, move |_| Ok((peer.session()?, peer)))?)
         }
     };
 

@@ -79,7 +79,7 @@ impl Endpoint {
         }
 
         let url = Url::parse(text).map_err(|error| invalid_url(&syntax_hint(text, error)))?;
-        let (scheme, port) = match url.scheme() {
+        let (scheme, default_port) = match url.scheme() {
             "amqp" => (Scheme::Tcp, AMQP_PORT),
             "amqps" => (Scheme::Tls, AMQPS_PORT),
             // This includes text without a scheme, because `localhost:5672` parses as a URL with the scheme
@@ -125,7 +125,7 @@ impl Endpoint {
             scheme,
             auth_mechanism: query.auth_mechanism.unwrap_or(AuthMechanism::Password),
             host: host(&url)?,
-            port: url.port().unwrap_or(port),
+            port: url.port().unwrap_or(default_port),
             vhost: vhost(url.path())?,
             user: decode(user, "user name")?,
             password: Password::new(decode(password, "password")?),

@@ -23,12 +23,12 @@ pub fn is_pid_1() -> bool {
 /// Fails without side effects if the child cannot be started.
 pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
     // Install the handlers first: the kernel discards signals that PID 1 does not handle.
-    let mut numbers = vec![SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
+    let mut handled_signals = vec![SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
     if !is_ignored(SIGHUP) {
-        numbers.push(SIGHUP);
+        handled_signals.push(SIGHUP);
     }
 
-    let mut signals = Signals::new(numbers)?;
+    let mut signals = Signals::new(handled_signals)?;
 
     let mut command = Command::new(env::current_exe()?);
     if let Some((name, rest)) = arguments.split_first() {
@@ -36,13 +36,13 @@ pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
     }
     let child = Pid::from_child(&command.spawn()?);
 
-    for number in signals.forever() {
-        if number == SIGCHLD {
+    for signal in signals.forever() {
+        if signal == SIGCHLD {
             if let Some(status) = reap(child) {
                 return Ok(exit_code(status));
             }
-        } else if !is_sent_by_terminal(number) {
-            forward(number, child);
+        } else if !is_sent_by_terminal(signal) {
+            forward(signal, child);
         }
     }
     Ok(1)

@@ -60,7 +60,7 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
             available: field(&text, "MemAvailable:")?.checked_mul(1024)?,
         })
     });
-    let mut all = machine.ok_or_else(|| unreadable("the memory", "--min-memory", &path))?;
+    let mut memory = machine.ok_or_else(|| unreadable("the memory", "--min-memory", &path))?;
 
     let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     for line in groups.lines() {
@@ -75,15 +75,15 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
         // Apply the memory limits of the cgroup and all its ancestors. The last ancestor is the root of the cgroup
         // mount. That is where a container finds its own limits if `path` is the host's name for the cgroup and does
         // not exist inside.
-        for part in Path::new(path.trim_start_matches('/')).ancestors() {
-            if let Some(group) = cgroup_memory(&root.join(files.mount).join(part), files) {
-                all.total = all.total.min(group.total);
-                all.available = all.available.min(group.available);
+        for ancestor in Path::new(path.trim_start_matches('/')).ancestors() {
+            if let Some(group) = cgroup_memory(&root.join(files.mount).join(ancestor), files) {
+                memory.total = memory.total.min(group.total);
+                memory.available = memory.available.min(group.available);
             }
         }
     }
 
-    Ok(all)
+    Ok(memory)
 }
 
 /// Returns the memory limit of the cgroup in `directory` and the amount that is still available, or

@@ -28,7 +28,7 @@ const SCHEMES: [&str; 4] = ["amqp://", "amqps://", "http://", "https://"];
 /// itself with the password masked, so that `ps` does not show it.
 ///
 /// Call this first in `main`, before any thread is started.
-pub fn take() -> Vec<OsString> {
+pub fn read_and_hide_passwords() -> Vec<OsString> {
     disable_process_inspection();
 
     let masked: Vec<OsString> = env::args_os().collect();
@@ -53,17 +53,17 @@ pub fn disable_process_inspection() {
 /// Re-executes the process with the passwords in its arguments masked, if there are any. If that fails, the process
 /// continues with the passwords visible in `ps`, which is better than not running at all.
 fn reexec_masked(arguments: &[OsString]) {
-    let mut concealed = BTreeMap::new();
+    let mut originals = BTreeMap::new();
     let mut masked = arguments.to_vec();
     for (index, argument) in arguments.iter().enumerate() {
         let text = argument.to_str().unwrap_or_default();
         let masked_text = mask_urls(text);
         if masked_text != text {
-            concealed.insert(index, text);
+            originals.insert(index, text);
             masked[index] = masked_text.into();
         }
     }
-    if concealed.is_empty() {
+    if originals.is_empty() {
         return;
     }
 
@@ -73,7 +73,7 @@ fn reexec_masked(arguments: &[OsString]) {
     let Ok(program) = env::current_exe() else {
         return;
     };
-    let Ok(concealed) = serde_json::to_string(&(process::id(), &concealed)) else {
+    let Ok(originals) = serde_json::to_string(&(process::id(), &originals)) else {
         return;
     };
 
@@ -81,7 +81,7 @@ fn reexec_masked(arguments: &[OsString]) {
     let _ = Command::new(program)
         .arg0(name)
         .args(rest)
-        .env(CONCEALED, concealed)
+        .env(CONCEALED, originals)
         .exec();
 }
 

@@ -93,17 +93,19 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
 
     // `-h` must fit on one screen, so only `--help` has headings between the options.
     let has_headings = arguments.iter().any(|word| word == "--help");
-    let set_heading = |arg: Arg| {
+    let strip_heading_in_short_help = |arg: Arg| {
         if has_headings {
             arg
         } else {
             arg.help_heading(None)
         }
     };
-    let command = command.mut_args(set_heading).mut_args(|arg| {
-        let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
-        arg.hide_short_help(!is_common)
-    });
+    let command = command
+        .mut_args(strip_heading_in_short_help)
+        .mut_args(|arg| {
+            let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
+            arg.hide_short_help(!is_common)
+        });
 
     // Give each subcommand its own copies of the shared options, so that its help can abridge or hide them.
     let global = command.get_arguments().filter(|arg| arg.is_global_set());
@@ -123,7 +125,9 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
         missing.retain(|arg| !is_own(arg));
         if P::STANDALONE_SUBCOMMANDS.contains(&subcommand.get_name()) {
             let hidden = missing.into_iter().map(|arg| arg.hide(true));
-            subcommand.mut_args(set_heading).args(hidden)
+            subcommand
+                .mut_args(strip_heading_in_short_help)
+                .args(hidden)
         } else {
             subcommand.args(missing).after_help(&hint)
         }

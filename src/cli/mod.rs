@@ -33,7 +33,7 @@ pub fn main<P: CommandLine>(
     run: impl FnOnce(&P, &mut Report) -> Result<ExitCode>,
 ) -> ProcessExitCode {
     // If an argument contains a password, this first re-executes the process to hide it from `ps`.
-    let arguments = arguments::take();
+    let arguments = arguments::read_and_hide_passwords();
     let (args, note) = parse::parse::<P>(&arguments);
 
     if args.runs_commands() && is_pid_1() {

@@ -95,7 +95,7 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
     error.insert(ContextKind::Usage, ContextValue::None);
 
     let runs_commands = command.get_positionals().any(Arg::is_last_set);
-    let unexpected = match error.kind() {
+    let word_context = match error.kind() {
         ErrorKind::UnknownArgument if runs_commands => ContextKind::InvalidArg,
         ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
         _ => return error,
@@ -107,7 +107,7 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         .ignore_errors(true)
         .try_get_matches_from(arguments);
     let subcommand = lenient.as_ref().ok().and_then(ArgMatches::subcommand_name);
-    let word = match error.get(unexpected) {
+    let word = match error.get(word_context) {
         Some(ContextValue::String(word)) => Some(word),
         _ => None,
     };

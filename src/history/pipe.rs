@@ -45,10 +45,10 @@ pub fn feeds(name: &str) -> bool {
 /// Returns the pipes that this process or its ancestors write to, and the pipes further down the same pipelines: if
 /// another process reads one of the pipes as its stdin, the pipes that this other process writes to are included too.
 fn fed_pipes() -> BTreeSet<Pipe> {
-    let own = Path::new("/proc").join(process::id().to_string());
-    let ancestors = iter::successors(parent(&own), |process| parent(process));
+    let own_process = Path::new("/proc").join(process::id().to_string());
+    let ancestors = iter::successors(parent(&own_process), |process| parent(process));
 
-    let mut pipes: BTreeSet<Pipe> = outputs(&own).collect();
+    let mut pipes: BTreeSet<Pipe> = outputs(&own_process).collect();
     let mut visited = BTreeSet::new();
     for ancestor in ancestors {
         if !visited.insert(ancestor.clone()) {
@@ -72,8 +72,8 @@ fn fed_pipes() -> BTreeSet<Pipe> {
     let mut filters: Vec<_> = processes
         .filter_map(|process| Some((pipe_at(&process.join("fd/0"))?, process)))
         .collect();
-    while let Some(next) = filters.iter().position(|(input, _)| pipes.contains(input)) {
-        let (_, filter) = filters.swap_remove(next);
+    while let Some(index) = filters.iter().position(|(stdin, _)| pipes.contains(stdin)) {
+        let (_, filter) = filters.swap_remove(index);
         pipes.extend(outputs(&filter));
     }
 

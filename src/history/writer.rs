@@ -57,7 +57,7 @@ struct Shared {
 pub struct Writer {
     shared: Arc<Mutex<Shared>>,
     wake: Sender<()>,
-    closed: Receiver<Result<(), Fault>>,
+    final_result: Receiver<Result<(), Fault>>,
     route: Route,
 }
 
@@ -92,7 +92,7 @@ impl Writer {
         let route = connector.options.route.clone();
 
         let (wake, woken) = bounded(1);
-        let (report_result, closed) = bounded(1);
+        let (report_result, final_result) = bounded(1);
         let thread_shared = Arc::clone(&shared);
         let queue = queue.clone();
         spawn("history", move || {
@@ -111,7 +111,7 @@ impl Writer {
         Ok(Self {
             shared,
             wake,
-            closed,
+            final_result,
             route,
         })
     }
@@ -187,7 +187,7 @@ impl Writer {
     pub fn close(self, timeout: Duration) -> Result<(), Fault> {
         self.finish();
         let timeout = timeout + self.route.time_for(FINAL_ROUND_TRIPS);
-        let result = self.closed.recv_timeout(timeout).unwrap_or_else(|_| {
+        let result = self.final_result.recv_timeout(timeout).unwrap_or_else(|_| {
             let text = "the broker did not confirm the last records in time";
             Err(Fault::new(Kind::NotAccepted, text))
         });
@@ -231,12 +231,12 @@ impl Sink {
             let keeps_connection = shared.keeps_connection;
             drop(shared);
 
-            let fault = if is_suspended {
+            let write_fault = if is_suspended {
                 None
             } else {
                 self.write().err()
             };
-            let refusal = fault.filter(|fault| !fault.is_transient() || fault.is_limit());
+            let refusal = write_fault.filter(|fault| !fault.is_transient() || fault.is_limit());
 
             if is_suspended || !keeps_connection {
                 // Disconnect until the next write.

@@ -35,17 +35,17 @@ pub fn read(
             Err(error) => return Err(error),
         };
 
-        let end = memchr(separator, buffer);
-        if line.len() + end.unwrap_or(buffer.len()) > max {
+        let separator_at = memchr(separator, buffer);
+        if line.len() + separator_at.unwrap_or(buffer.len()) > max {
             return Ok(LineEnd::TooLong);
         }
 
-        let count = end.map_or(buffer.len(), |end| end + 1);
+        let count = separator_at.map_or(buffer.len(), |at| at + 1);
         reserve(line, count, max)?;
         line.extend_from_slice(&buffer[..count]);
         input.consume(count);
 
-        if end.is_some() {
+        if separator_at.is_some() {
             return Ok(LineEnd::Separator);
         }
     }

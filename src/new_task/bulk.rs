@@ -53,9 +53,9 @@ fn send_list(
     counts: &mut SendCounts,
 ) -> Result<ExitCode, Fault> {
     let started = Instant::now();
-    let (signal, signals) = crossbeam_channel::unbounded();
+    let (signal_sender, signals) = crossbeam_channel::unbounded();
     let when_interrupted = on_signal(SignalEscalation::BULK, move || {
-        let _ = signal.send(());
+        let _ = signal_sender.send(());
     })?;
     let connector = make_connector(when_interrupted.clone())?;
     let (mut parts, group_guard) = open(config, files, &when_interrupted, report)?;
@@ -83,10 +83,10 @@ fn send_list(
 
     // Fail only after the summary: for an error in sending, in reading the list, or in writing to stdout.
     outcome?;
-    parts.pending.check()?;
-    let halt = parts.pending.is_halted().then_some(config.results.halt);
+    parts.pending.fail_on_read_error()?;
+    let triggered_halt = parts.pending.is_halted().then_some(config.results.halt);
     report.result()?;
-    Ok(exit_code(*counts, results, halt))
+    Ok(exit_code(*counts, results, triggered_halt))
 }
 
 /// Returns the counts of the sent tasks, together with those of the input that never became a task. Warns if the lines

@@ -26,7 +26,7 @@ pub struct List {
     source: ListSource,
     input: TaskList,
     /// The totals, such as bytes and skipped lines, of the input that [`Self::read`] has already consumed.
-    read: Chunk,
+    read_ahead: Chunk,
 }
 
 impl List {
@@ -59,7 +59,7 @@ impl List {
             source: files.source.clone(),
             config,
             input: list,
-            read: Chunk::default(),
+            read_ahead: Chunk::default(),
         })
     }
 
@@ -68,21 +68,21 @@ impl List {
         let Some(chunk) = self.input.read()? else {
             return Ok(None);
         };
-        self.read.absorb(chunk);
+        self.read_ahead.absorb(chunk);
 
-        for text in mem::take(&mut self.read.corrections) {
+        for text in mem::take(&mut self.read_ahead.corrections) {
             report.warn(text);
         }
-        for text in mem::take(&mut self.read.warnings) {
+        for text in mem::take(&mut self.read_ahead.warnings) {
             report.warn_always(&text);
         }
 
-        Ok(Some(mem::take(&mut self.read.records)))
+        Ok(Some(mem::take(&mut self.read_ahead.records)))
     }
 
     /// Whether [`Self::read`] has skipped a record that is too large to send.
     pub fn has_skipped_record(&self) -> bool {
-        self.read.too_large > 0
+        self.read_ahead.too_large > 0
     }
 
     /// Turns on the warning about skipped empty lines, for a run whose outputs must line up with the list.
@@ -127,7 +127,7 @@ impl List {
         let size = self.input.size();
         let group_guard = self.input.group_guard();
         // Put back the entries that were read ahead, so that they are sent first.
-        let input = self.input.unread(self.read).filtered(filter);
+        let input = self.input.unread(self.read_ahead).filtered(filter);
         let chunks = input.read_in_background(Selection::default());
         let printer = Printer::open(&config.printer, report);
         let (chunks, printer) = match (chunks, printer) {
@@ -150,13 +150,15 @@ impl List {
         parts.warn_about_input();
 
         let counts = parts.recorder.counts();
-        let refused = check_refused(counts.failed + parts.pending.too_large());
+        let none_refused = check_refused(counts.failed + parts.pending.too_large());
 
         let send_fault = outcome.clone().err();
-        let outcome = outcome.and(parts.pending.check()).and(refused);
-        let complete = || outcome.and_then(|()| on_complete());
+        let outcome = outcome
+            .and(parts.pending.fail_on_read_error())
+            .and(none_refused);
+        let call_on_complete = || outcome.and_then(|()| on_complete());
         let close_history = || send::close_history(&mut parts, send_fault.as_ref());
-        let (outcome, ()) = concurrently(complete, close_history);
+        let (outcome, ()) = concurrently(call_on_complete, close_history);
 
         // The count includes unconfirmed tasks, because a task may run before its confirm arrives.
         (counts.sent, outcome)

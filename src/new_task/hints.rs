@@ -44,7 +44,7 @@ pub fn for_message(words: &[OsString]) -> Option<String> {
     const STDIN_HINT: &str =
         "--file - reads stdin (one task per line), and so does --body-file - (one task)";
     let is_file = |word: &OsString| Path::new(word).is_file();
-    let dashed = |word: &&OsString| {
+    let has_typographic_dash = |word: &&OsString| {
         word.to_string_lossy()
             .starts_with(['\u{2013}', '\u{2014}', '\u{2212}'])
     };
@@ -59,7 +59,7 @@ pub fn for_message(words: &[OsString]) -> Option<String> {
             "sending the names of {} files as one task; --each sends one task per file",
             words.len()
         )),
-        _ => words.iter().find(dashed).map(|word| {
+        _ => words.iter().find(has_typographic_dash).map(|word| {
             let word = escape(word.as_bytes());
             format!(
                 "`{word}` begins with a typographic dash, not a hyphen, so it is sent \

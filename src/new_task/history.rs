@@ -99,7 +99,8 @@ impl BatchHistory {
     /// Whether a read error or a signal may have ended the input before the end of the list.
     fn is_broken(&self, input: &Pending) -> bool {
         let was_signalled = self.was_signalled.as_ref();
-        input.check().is_err() || was_signalled.is_some_and(|flag| flag.load(Ordering::SeqCst))
+        input.fail_on_read_error().is_err()
+            || was_signalled.is_some_and(|flag| flag.load(Ordering::SeqCst))
     }
 
     /// Writes this sender's final history record, unless the history writer never started writing.
@@ -121,8 +122,8 @@ impl BatchHistory {
         if !self.is_finished && (fault.is_some() || self.is_broken(input)) {
             // Sending stopped before the end of the list, so store a notice about that for `worker wait`. Do so before
             // writing the final history record, because `worker wait` may return as soon as it sees that record.
-            let list = CutShort::new(now_ms(), counts.confirmed, self.name.clone());
-            self.index.record_notice(list.entry());
+            let notice = CutShort::new(now_ms(), counts.confirmed, self.name.clone());
+            self.index.record_notice(notice.entry());
             self.batch.cut_short = true;
             self.writer.set_batch(self.batch.clone());
         }

@@ -55,7 +55,7 @@ fn text(
 ) -> io::Result<String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = now.unwrap_or_default().as_secs_f64();
-    let success = if is_success {
+    let last_success_at = if is_success {
         Some(now)
     } else {
         last_success(path)
@@ -69,7 +69,7 @@ fn text(
         Some(counts.not_sent as f64),
         Some(elapsed.as_secs_f64()),
         Some(now),
-        success,
+        last_success_at,
     ];
 
     let registry = Registry::new();

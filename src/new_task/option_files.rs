@@ -43,22 +43,22 @@ fn id(path: &Path) -> Option<FileId> {
     };
 
     match fs::metadata(path) {
-        Ok(found) if found.is_file() => Some(FileId {
-            device: found.dev(),
-            inode: found.ino(),
+        Ok(metadata) if metadata.is_file() => Some(FileId {
+            device: metadata.dev(),
+            inode: metadata.ino(),
             new_name: None,
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let directory = directory_of(path);
             // For a dangling symlink, identify its target, because writing to the link would create that file.
-            if let Ok(to) = fs::read_link(path) {
-                return id(&directory.join(to));
+            if let Ok(target) = fs::read_link(path) {
+                return id(&directory.join(target));
             }
 
-            let found = fs::metadata(directory).ok()?;
+            let metadata = fs::metadata(directory).ok()?;
             Some(FileId {
-                device: found.dev(),
-                inode: found.ino(),
+                device: metadata.dev(),
+                inode: metadata.ino(),
                 new_name: Some(path.file_name()?.to_owned()),
             })
         }

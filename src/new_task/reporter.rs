@@ -185,13 +185,13 @@ impl<'a> Reporter<'a> {
             }
         }
 
-        let then = if self.config.waits && self.config.joblog.is_some() {
+        let resume_hint = if self.config.waits && self.config.joblog.is_some() {
             " (after that, --resume sends the rest of the list)"
         } else {
             ""
         };
         self.warn(&format!(
-            "{results} {are} still to be collected{then}: {command}"
+            "{results} {are} still to be collected{resume_hint}: {command}"
         ));
     }
 

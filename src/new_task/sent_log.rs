@@ -155,12 +155,12 @@ fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
         bodies.insert(without_boms(entry));
     }
 
-    let rest = without_boms(&line);
-    if rest.is_empty() {
+    let unterminated = without_boms(&line);
+    if unterminated.is_empty() {
         return Ok((bodies, None));
     }
     file.write_all(INCOMPLETE)?;
-    Ok((bodies, Some(task::line(rest))))
+    Ok((bodies, Some(task::line(unterminated))))
 }
 
 /// Escapes a task's body as one line of the `--skip-sent` file. Different bodies always give different lines.

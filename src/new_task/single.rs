@@ -37,7 +37,7 @@ pub fn run(
 
     let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
     let counts = parts.recorder.counts();
-    let status = parts.recorder.last_status();
+    let command_status = parts.recorder.last_status();
 
     if let Err(fault) = outcome {
         // An interruption is not an error if the task's confirm arrived together with the signal,
@@ -59,7 +59,7 @@ pub fn run(
         return Ok(ExitCode::NOT_ACCEPTED);
     }
 
-    Ok(status.map_or(ExitCode::DONE, ExitCode))
+    Ok(command_status.map_or(ExitCode::DONE, ExitCode))
 }
 
 fn body(

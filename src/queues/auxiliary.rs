@@ -199,10 +199,10 @@ impl Auxiliary<'_> {
     /// Returns the object's arguments that do not depend on options. For a queue of type
     /// [`ObjectType::LikeWorkQueue`], the result is empty.
     pub fn arguments(self, work: impl AsRef<str>) -> QueueArguments {
-        let none = QueueArguments::default();
+        let empty = QueueArguments::default();
         let classic = QueueType::Classic.arguments();
         match self {
-            Self::Delay(delay) => none
+            Self::Delay(delay) => empty
                 .with_text("x-queue-type", "quorum")
                 .with_milliseconds("x-message-ttl", delay)
                 .with_text("x-dead-letter-exchange", "")
@@ -211,12 +211,12 @@ impl Auxiliary<'_> {
                 // RabbitMQ requires `reject-publish` for this strategy.
                 .with_text("x-dead-letter-strategy", "at-least-once")
                 .with_text("x-overflow", "reject-publish"),
-            Self::Stream => none
+            Self::Stream => empty
                 .with_text("x-queue-type", "stream")
                 .with_text("x-max-age", "90D")
                 .with_number("x-stream-max-segment-size-bytes", 1_000_000),
             // The segments are small compared with the size limit, because a stream drops only whole segments.
-            Self::History => none
+            Self::History => empty
                 .with_text("x-queue-type", "stream")
                 .with_number("x-max-length-bytes", 64_000_000)
                 .with_number("x-stream-max-segment-size-bytes", 2_000_000),
@@ -242,7 +242,7 @@ impl Auxiliary<'_> {
             | Self::StreamExchange
             | Self::StreamLock
             | Self::ControlExchange
-            | Self::SyncExchange => none,
+            | Self::SyncExchange => empty,
         }
     }
 

@@ -70,18 +70,18 @@ fn ensure_dead_letter_queue(
             QueueType::Classic if is_new => DeclareMode::Create(tried_type.arguments()),
             _ => DeclareMode::Declare(tried_type.arguments()),
         };
-        let Some(refused) = try_declare(request, name, mode)? else {
+        let Some(refusal) = try_declare(request, name, mode)? else {
             return Ok(KnownQueue {
                 is_newly_declared: is_new && tried_type == QueueType::Quorum,
                 ..KnownQueue::unverified()
             });
         };
 
-        match mismatch(&refused).map(|found| found.argument) {
+        match mismatch(&refusal).map(|found| found.argument) {
             // The queue has the other type, which the next iteration tries.
             Some(argument) if argument == "x-queue-type" => {}
             Some(argument) if argument.starts_with("x-") => break,
-            _ => return Err(Stop::Refused(refused)),
+            _ => return Err(Stop::Refused(refusal)),
         }
     }
 

@@ -79,16 +79,17 @@ impl Index {
         };
 
         let arguments = self.object().arguments(work);
-        let Some(fault) = try_declare(&arguments)? else {
+        let Some(refusal) = try_declare(&arguments)? else {
             return Ok(true);
         };
 
         // An index of results that differs only by `x-expires` is ours too, because release 0.2.0 set that argument.
-        let expiry =
-            mismatch(&fault).filter(|found| self == Self::Results && found.argument == "x-expires");
-        match expiry.map(|found| found.current.parse()) {
+        let expiry_mismatch = mismatch(&refusal)
+            .filter(|found| self == Self::Results && found.argument == "x-expires");
+        match expiry_mismatch.map(|found| found.current.parse()) {
             Some(Ok(expiry)) => {
-                Ok(try_declare(&arguments.with_number("x-expires", expiry))?.is_none())
+                let refusal = try_declare(&arguments.with_number("x-expires", expiry))?;
+                Ok(refusal.is_none())
             }
             // With a long queue name, the broker's error text is cut off before the expiry's value, so assume a match.
             Some(Err(_)) => Ok(true),
@@ -117,12 +118,12 @@ impl Index {
     ) -> Result<Option<BTreeSet<String>>, Fault> {
         // Closing the channel requeues all entries in one step, for the next reader.
         let channel = connection.channel()?;
-        self.hold(&channel, connection, work)
+        self.consume_unacked(&channel, connection, work)
     }
 
     /// Consumes all entries of this index on `channel` and returns them, or `None` if its queue is
     /// deleted meanwhile. The messages stay unacknowledged until the channel closes.
-    fn hold(
+    fn consume_unacked(
         self,
         channel: &Channel,
         connection: &Connection,

@@ -39,7 +39,8 @@ pub fn verify_zeros(
     work: &QueueName,
     counts: Declared,
 ) -> Result<Declared, Fault> {
-    let unknown = |kind, why| Fault::new(kind, format!("queue `{work}` cannot be counted: {why}"));
+    let uncountable =
+        |kind, why| Fault::new(kind, format!("queue `{work}` cannot be counted: {why}"));
 
     if !counts.is_blank() {
         return Ok(counts);
@@ -47,11 +48,11 @@ pub fn verify_zeros(
 
     if !accepts_changes(connection, work) {
         let why = "the cluster may have lost its majority";
-        return Err(unknown(Kind::Unavailable, why));
+        return Err(uncountable(Kind::Unavailable, why));
     }
 
-    let down = nodes_down(connection);
-    if down == 0 {
+    let down_count = nodes_down(connection);
+    if down_count == 0 {
         return Ok(counts);
     }
 
@@ -64,19 +65,19 @@ pub fn verify_zeros(
 
     // Whether so many of the nodes in the user's URLs are down that the cluster has probably lost its majority. One
     // node is never enough, because a list of two URLs usually names only a part of a larger cluster.
-    let is_in_minority = down > 1 && 2 * down > connection.other_nodes.len();
+    let is_in_minority = down_count > 1 && 2 * down_count > connection.other_nodes.len();
 
     match connection.request_briefly(work.as_str(), request) {
         Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
-        Some(Err(fault)) if fault.is_transient() => Err(unknown(fault.kind, no_leader)),
-        Some(Err(fault)) if fault.kind == Kind::Refused && is_in_minority => Err(unknown(
+        Some(Err(fault)) if fault.is_transient() => Err(uncountable(fault.kind, no_leader)),
+        Some(Err(fault)) if fault.kind == Kind::Refused && is_in_minority => Err(uncountable(
             Kind::Unavailable,
             "too many nodes are down, and asking its leader needs the read permission",
         )),
         // The leader cannot be asked, because the user lacks the read permission or the queue has a
         // single active consumer. Trust the counts.
         Some(Err(_)) => Ok(counts),
-        None => Err(unknown(Kind::Unavailable, no_leader)),
+        None => Err(uncountable(Kind::Unavailable, no_leader)),
     }
 }
 

@@ -70,7 +70,7 @@ impl DeclareRequest {
 
     /// Sends this declare request. Returns the queue's message and consumer counts, and the channel unless
     /// the broker closed it. The counts may falsely be zero, as for a quorum queue without a leader.
-    pub fn put(
+    pub fn send(
         &self,
         channel: Channel,
         version: BrokerVersion,

@@ -45,7 +45,7 @@ impl WorkQueue {
 
     /// If `fault` says that the queue already exists with another type, returns that type. Returns
     /// `None` if the user has required a type.
-    fn other_type(&self, fault: &Fault) -> Option<String> {
+    fn adoptable_type(&self, fault: &Fault) -> Option<String> {
         let mismatch = mismatch(fault)?;
         let adoptable = self.queue_type.is_none() && mismatch.argument == "x-queue-type";
         if adoptable {
@@ -60,12 +60,12 @@ impl WorkQueue {
     /// March 2026 and as `quorum` since then.
     pub(super) fn ensure(
         &self,
-        care: Thoroughness,
+        thoroughness: Thoroughness,
         request: &mut Requester<'_>,
     ) -> Result<KnownQueue, Stop> {
         let name = self.name.as_str();
         let is_new = is_new(request, name)?;
-        if !is_new && care == Thoroughness::Quick {
+        if !is_new && thoroughness == Thoroughness::Quick {
             return Ok(KnownQueue::default());
         }
 
@@ -77,14 +77,14 @@ impl WorkQueue {
         let known = match try_declare(request, name, mode)? {
             None => self.detect_type(request)?,
             // The broker refused. If the reason is another type, and the user required none, adopt that type.
-            Some(fault) => match self.other_type(&fault).as_deref() {
+            Some(refusal) => match self.adoptable_type(&refusal).as_deref() {
                 // With a long queue name, the broker's error text is cut off before the type, so try both types.
                 Some("") => match self.adopt(QueueType::Quorum.name(), request) {
                     Err(Stop::Refused(_)) => self.adopt(QueueType::Classic.name(), request)?,
                     adopted => adopted?,
                 },
-                Some(current) => self.adopt(current, request)?,
-                None => return Err(Stop::Refused(fault)),
+                Some(actual_type) => self.adopt(actual_type, request)?,
+                None => return Err(Stop::Refused(refusal)),
             },
         };
 
@@ -106,7 +106,7 @@ impl WorkQueue {
 
         let classic = QueueType::Classic;
         let arguments = self.arguments().with_text("x-queue-type", classic.name());
-        let Some(fault) =
+        let Some(refusal) =
             try_declare(request, self.name.as_str(), DeclareMode::Declare(arguments))?
         else {
             return Ok(KnownQueue::of(classic));
@@ -114,17 +114,17 @@ impl WorkQueue {
 
         // LavinMQ refuses without naming an argument, because it compares the arguments literally.
         // It has no quorum queues, so the queue is classic.
-        if fault.reply().is_some_and(is_unexplained_mismatch) {
+        if refusal.reply().is_some_and(is_unexplained_mismatch) {
             return Ok(KnownQueue::of(classic));
         }
 
-        let queue_type = mismatch(&fault).and_then(|found| match found.current.as_str() {
+        let queue_type = mismatch(&refusal).and_then(|found| match found.current.as_str() {
             // With a long queue name, the broker's error text is cut off before the type. The queue
             // is not classic, so assume quorum.
             "" => Some(QueueType::Quorum),
             current => QueueType::named(current),
         });
-        queue_type.map(KnownQueue::of).ok_or(Stop::Refused(fault))
+        queue_type.map(KnownQueue::of).ok_or(Stop::Refused(refusal))
     }
 
     /// Uses the existing queue, whose type is named `current`. Fails if it is a stream, or if it differs in anything
@@ -148,15 +148,15 @@ impl WorkQueue {
 
         // Redeclaring with the actual type reveals whether the queue is durable.
         let arguments = self.arguments().with_text("x-queue-type", current);
-        let Some(fault) = try_declare(request, name, DeclareMode::Declare(arguments))? else {
+        let Some(refusal) = try_declare(request, name, DeclareMode::Declare(arguments))? else {
             return Ok(adopted);
         };
 
-        let differing = mismatch(&fault).map(|found| found.argument);
+        let differing = mismatch(&refusal).map(|found| found.argument);
         let is_tolerable = differing
             .is_some_and(|argument| argument.starts_with("x-") && argument != "x-queue-type");
         if !is_tolerable {
-            return Err(Stop::Refused(fault));
+            return Err(Stop::Refused(refusal));
         }
 
         // The queue has further arguments, such as a delivery limit: use it unchanged.
@@ -179,7 +179,7 @@ impl WorkQueue {
                     Some(open) => open,
                     None => connection.channel().map_err(Stop::Refused)?,
                 };
-                let (reply, open) = request.put(open, version);
+                let (reply, open) = request.send(open, version);
                 channel = open;
                 reply.map(drop).map_err(Stop::Refused)
             });

@@ -125,6 +125,7 @@ impl Peer {
             client_cert,
         } = match self.tls.read() {
             Ok(loaded) => {
+                // Only the first `set` takes effect, so later connections leave the fallback unchanged.
                 let _ = fallback.set(loaded.clone());
                 loaded
             }

@@ -56,18 +56,18 @@ pub(super) fn client_cert(
     let cert = PemFile::read("--cert", cert)?;
     let chain = cert.certificates()?;
 
-    let (key, hint) = match key {
+    let (key, missing_key_hint) = match key {
         Some(path) => (PemFile::read("--key", path)?, ""),
         None => (cert.clone(), "; pass the key file with --key"),
     };
-    let private = key.private_key(hint)?;
+    let private_key = key.private_key(missing_key_hint)?;
 
-    let loaded = provider
+    let signing_key = provider
         .key_provider
-        .load_private_key(private)
+        .load_private_key(private_key)
         .map_err(|_| key.invalid("its private key is damaged, or of an unsupported type"))?;
 
-    let client_cert = CertifiedKey::new(chain, loaded);
+    let client_cert = CertifiedKey::new(chain, signing_key);
     match client_cert.keys_match() {
         Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => {
             let cert = cert.path.display();

@@ -67,10 +67,10 @@ pub(super) struct EarlyReplies {
     request: Vec<u8>,
     /// Whether the first `channel.open` has been sent on amiquip's behalf, and amiquip has not yet opened that channel
     /// itself.
-    pub(super) is_pending: bool,
+    pub(super) is_channel_opened_early: bool,
     /// Whether some of amiquip's requests are answered locally, without waiting for the broker. Turning this on makes
     /// incoming bytes be split into frames, which must start at a frame boundary. So set it only between two incoming
-    /// frames, or while `is_pending` is true and they are being split already.
+    /// frames, or while `is_channel_opened_early` is true and they are being split already.
     pub(super) is_pipelined: bool,
     pub(super) abandoned: Abandoned,
     /// The channel and payload of each reply that was generated locally so that amiquip need not wait for the broker.
@@ -101,14 +101,14 @@ impl EarlyReplies {
     /// Returns the frames that open the first channel on amiquip's behalf, and starts to buffer the broker's replies on
     /// that channel.
     pub(super) fn start(&mut self) -> &[u8] {
-        self.is_pending = true;
+        self.is_channel_opened_early = true;
         &self.request
     }
 
     /// Lets amiquip read the frames that were buffered for the first channel. Call this once amiquip has opened that
     /// channel itself.
     pub(super) fn release(&mut self) {
-        self.is_pending = false;
+        self.is_channel_opened_early = false;
         self.ready.extend(self.held.drain(..));
         if !self.is_pipelined {
             self.ready.extend(self.partial.drain(..));
@@ -151,7 +151,7 @@ impl EarlyReplies {
 
     /// Whether bytes from the broker must be filtered by [`Self::receive`] instead of going straight to amiquip.
     pub(super) fn is_sorting(&self) -> bool {
-        self.is_pending || self.is_pipelined
+        self.is_channel_opened_early || self.is_pipelined
     }
 
     /// Splits incoming `bytes` into frames, and drops each frame, holds it back or passes it on to
@@ -161,7 +161,7 @@ impl EarlyReplies {
 
         let mut offset = 0;
         while let Some(frame) = Frame::complete(&self.partial[offset..]) {
-            let complete = &self.partial[offset..offset + frame.len];
+            let frame_bytes = &self.partial[offset..offset + frame.len];
             offset += frame.len;
 
             let is_answered = |(channel, reply): &(u16, Vec<u8>)| {
@@ -175,13 +175,16 @@ impl EarlyReplies {
             } else if self.muted.contains(&frame.channel) {
                 // amiquip takes this channel's consumer as cancelled already, so pass on only the channel's closing.
                 if frame.is(CHANNEL_CLOSE) || frame.is(CHANNEL_CLOSE_OK) {
-                    self.ready.extend(complete);
+                    self.ready.extend(frame_bytes);
                 }
-            } else if self.is_pending && frame.channel == CHANNEL && self.held.len() < HELD_MAX {
+            } else if self.is_channel_opened_early
+                && frame.channel == CHANNEL
+                && self.held.len() < HELD_MAX
+            {
                 // The channel was opened early, and amiquip does not know it yet.
-                self.held.extend(complete);
+                self.held.extend(frame_bytes);
             } else {
-                self.ready.extend(complete);
+                self.ready.extend(frame_bytes);
             }
 
             // A channel that the broker has closed gets no further replies.

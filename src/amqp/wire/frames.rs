@@ -64,7 +64,7 @@ impl FrameScanner {
     /// overwrites it with a nonzero interval. Returns the broker's reply code and text if the bytes contain a
     /// `connection.close`.
     pub(super) fn scan(&mut self, mut bytes: &mut [u8]) -> Result<Option<Reply>, Violation> {
-        let mut close = None;
+        let mut close_reason = None;
         while !bytes.is_empty() {
             // Skip the rest of a frame whose head has been validated.
             if self.remaining > 0 {
@@ -107,7 +107,7 @@ impl FrameScanner {
                     let text = text.get(..usize::from(*length));
                     let text = text.map(|text| String::from_utf8_lossy(text).into_owned());
                     let code = u16::from_be_bytes([*high, *low]);
-                    close = close.or(text.map(|text| Reply { code, text }));
+                    close_reason = close_reason.or(text.map(|text| Reply { code, text }));
                 }
                 // `connection.open-ok`
                 (METHOD, [0, 10, 0, 41, ..]) => self.is_open = true,
@@ -131,7 +131,7 @@ impl FrameScanner {
             self.head.clear();
         }
 
-        Ok(close)
+        Ok(close_reason)
     }
 
     pub(super) fn is_between_frames(&self) -> bool {

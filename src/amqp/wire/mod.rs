@@ -228,8 +228,8 @@ impl Write for GuardedStream {
         let replies = &mut self.outbound.early_replies;
         // Pipelining splits the incoming bytes into frames, so it can start only where the frame boundary is known.
         let wants_pipelining = self.wire.pipelined.get().is_some();
-        replies.is_pipelined |=
-            wants_pipelining && (replies.is_pending || self.inbound.is_between_frames());
+        replies.is_pipelined |= wants_pipelining
+            && (replies.is_channel_opened_early || self.inbound.is_between_frames());
 
         // A replacement that is left from the previous call must be finished first. amiquip is then repeating that
         // write.

@@ -98,6 +98,7 @@ impl Outbound {
             }
 
             let end = offset + frame.len;
+            // The bytes to write instead of `bytes[..end]`, or `None` if the frame needs no special handling.
             let replacement = match incomplete {
                 Some(IncompleteMessage { channel, missing })
                     if frame.is(CHANNEL_CLOSE_OK) && frame.channel == channel =>
@@ -106,7 +107,7 @@ impl Outbound {
                     let filler = padding(channel, missing, frame_max);
                     filler.map(|filler| [&filler, &bytes[..end]].concat())
                 }
-                _ if frame.is(CHANNEL_OPEN) && self.early_replies.is_pending => {
+                _ if frame.is(CHANNEL_OPEN) && self.early_replies.is_channel_opened_early => {
                     // This frame was already sent on amiquip's behalf, so omit it.
                     self.early_replies.release();
                     Some(Vec::new())

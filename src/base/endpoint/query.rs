@@ -31,17 +31,17 @@ impl UrlOptions {
     /// Fails if two URLs disagree about an unset option, or if a key has no certificate.
     pub fn or_from_urls(mut self, endpoints: &[Endpoint]) -> Result<Self, Fault> {
         let urls = || endpoints.iter().map(|endpoint| &endpoint.options);
-        fill(
+        fill_if_unset(
             &mut self.heartbeat,
             "heartbeat",
             urls().filter_map(|url| url.heartbeat),
         )?;
-        fill(
+        fill_if_unset(
             &mut self.connect_timeout,
             "connection_timeout",
             urls().filter_map(|url| url.connect_timeout),
         )?;
-        fill(
+        fill_if_unset(
             &mut self.cacert,
             "cacertfile",
             urls().filter_map(|url| url.cacert.clone()),
@@ -49,12 +49,12 @@ impl UrlOptions {
 
         // A key belongs to its certificate, so with `--cert` the URL's `certfile` and `keyfile` are both ignored.
         if self.cert.is_none() {
-            fill(
+            fill_if_unset(
                 &mut self.cert,
                 "certfile",
                 urls().filter_map(|url| url.cert.clone()),
             )?;
-            fill(
+            fill_if_unset(
                 &mut self.key,
                 "keyfile",
                 urls().filter_map(|url| url.key.clone()),
@@ -69,7 +69,7 @@ impl UrlOptions {
 }
 
 /// Sets `option` to the first of `values`, unless it is already set. Fails if the `values` differ from each other.
-fn fill<T: PartialEq>(
+fn fill_if_unset<T: PartialEq>(
     option: &mut Option<T>,
     name: &str,
     mut values: impl Iterator<Item = T>,

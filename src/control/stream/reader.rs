@@ -43,8 +43,8 @@ impl<'a> Reader<'a> {
 
         let mut position = None;
         while position < end {
-            let delivery =
-                receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)?;
+            let delivery = receive_and_ack(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?
+                .ok_or_else(timed_out)?;
             position = offset(&delivery);
             if let Some(record) = StreamRecord::decode(&delivery, &name) {
                 on_record(record);
@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
 
     /// Waits for the next record. Returns `None` if `wake` receives a message or disconnects.
     pub fn next<T>(&mut self, wake: &Receiver<T>) -> Result<Option<StreamRecord>, Fault> {
-        while let Some(delivery) = receive(&mut self.consumer, wake, Duration::MAX)? {
+        while let Some(delivery) = receive_and_ack(&mut self.consumer, wake, Duration::MAX)? {
             if let Some(record) = StreamRecord::decode(&delivery, &self.name) {
                 return Ok(Some(record));
             }
@@ -90,6 +90,7 @@ pub fn read_from(
     let channel = connection.channel()?;
     let end = end_offset(connection, &channel, name)?;
     let is_empty = end.is_none();
+    // `None` compares as less than any offset, so reading from the oldest message never starts after the end.
     let starts_after_end = start > end;
     if is_empty || starts_after_end {
         return Ok(());
@@ -101,8 +102,8 @@ pub fn read_from(
     };
 
     loop {
-        let delivery =
-            receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)?;
+        let delivery = receive_and_ack(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?
+            .ok_or_else(timed_out)?;
         let position = offset(&delivery);
         let flow = on_message(position.unwrap_or(0), &delivery.body);
         if flow.is_break() || position >= end {
@@ -161,13 +162,13 @@ pub fn read_recent(
     // read.
     let end = end_offset(connection, &channel, name)?;
 
-    let mut next = receive(&mut consumer, &never::<()>(), Duration::ZERO)?;
+    let mut next = receive_and_ack(&mut consumer, &never::<()>(), Duration::ZERO)?;
     while let Some(delivery) = next {
         on_message(&delivery.body);
         if offset(&delivery) >= end {
             break;
         }
-        let received = receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?;
+        let received = receive_and_ack(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?;
         next = Some(received.ok_or_else(timed_out)?);
     }
 
@@ -190,7 +191,7 @@ fn end_offset(
         if started.elapsed() > STREAM_TIMEOUT {
             return Err(timed_out());
         }
-        match receive(&mut consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)? {
+        match receive_and_ack(&mut consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)? {
             Some(delivery) => end = offset(&delivery),
             None if channel.inspect(name)?.ready == 0 => empty_checks += 1,
             None => {}
@@ -206,7 +207,7 @@ fn end_offset(
 
 /// Receives one message from a stream and acknowledges it, so that the broker sends more. Returns `None` on timeout, or
 /// if `wake` receives an item or disconnects.
-fn receive<T>(
+fn receive_and_ack<T>(
     consumer: &mut Consuming<'_>,
     wake: &Receiver<T>,
     timeout: Duration,

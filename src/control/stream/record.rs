@@ -74,22 +74,24 @@ impl StreamRecord {
     /// Encodes the record as one or more messages. Only the last message carries the record's ID.
     pub(super) fn encode(&self) -> Vec<(Properties, Vec<u8>)> {
         let properties = Properties::persistent().with_timestamp(self.at);
-        let batch = |id: &str| properties.clone().with_header(BATCH_HEADER, id.to_owned());
-        let json = |json: Json| vec![(batch(JSON_MARKER), envelope::encode(json))];
+        let with_batch_header =
+            |id: &str| properties.clone().with_header(BATCH_HEADER, id.to_owned());
+        let json_message =
+            |json: Json| vec![(with_batch_header(JSON_MARKER), envelope::encode(json))];
 
         let mut messages = match &self.change {
             Change::Cancel(Cancelled::Ids(ids)) => ids
                 .chunks(IDS_PER_MESSAGE)
                 .map(|ids| (properties.clone(), ids.join("\0").into_bytes()))
                 .collect(),
-            Change::Cancel(Cancelled::Batch(id)) => vec![(batch(id), Vec::new())],
+            Change::Cancel(Cancelled::Batch(id)) => vec![(with_batch_header(id), Vec::new())],
             Change::Cancel(Cancelled::Bodies(bodies)) => bodies
                 .iter()
                 .map(|body| BASE64_STANDARD.encode(body))
-                .flat_map(|body_base64| json(Json::CancelBody { body_base64 }))
+                .flat_map(|body_base64| json_message(Json::CancelBody { body_base64 }))
                 .collect(),
-            Change::Pause { host } => json(Json::Pause { host: host.clone() }),
-            Change::Resume => json(Json::Resume),
+            Change::Pause { host } => json_message(Json::Pause { host: host.clone() }),
+            Change::Resume => json_message(Json::Resume),
         };
 
         if let Some((last, _)) = messages.last_mut() {

@@ -143,7 +143,7 @@ impl<'a, 'r> Collector<'a, 'r> {
 
         let mut prefetch = PREFETCH;
         let mut consuming = self.consume(connection, &channel, prefetch)?;
-        let mut delivered = 0;
+        let mut delivered_to_consumer = 0;
         let mut journal_read_at = Instant::now();
         // Whether all results had been collected when the journal (the broker's record of collected results) was last
         // read. If so, the loop exits after one more check for deliveries that were still in transit.
@@ -152,13 +152,13 @@ impl<'a, 'r> Collector<'a, 'r> {
         loop {
             // Receive results. Block only if nothing awaits recording or acknowledgement, and more results are due.
             let is_complete = self.state.is_complete();
-            let is_idle = self.is_settled() && !is_complete;
-            let limit = if is_idle { TICK } else { Duration::ZERO };
-            match consuming.wait(&connector.options.when_interrupted, limit) {
+            let is_idle = self.is_all_recorded_and_acked() && !is_complete;
+            let timeout = if is_idle { TICK } else { Duration::ZERO };
+            match consuming.wait(&connector.options.when_interrupted, timeout) {
                 ConsumerEvent::Delivery(delivery) => {
                     is_last_pass = false;
-                    delivered += 1;
-                    self.receive(delivery)?;
+                    delivered_to_consumer += 1;
+                    self.accept_result(delivery)?;
                     // Keep receiving until `PREFETCH` results await acknowledgement, so that many results can be
                     // recorded as collected with one message to the broker.
                     if self.printer.pending_acks() < usize::from(PREFETCH.get()) {
@@ -173,13 +173,12 @@ impl<'a, 'r> Collector<'a, 'r> {
                 ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {}
             }
 
-            // Record the printed results in the journal, and acknowledge them.
-            if !self.is_settled() {
-                self.settle(connection, &channel)?;
+            if !self.is_all_recorded_and_acked() {
+                self.record_and_ack(connection, &channel)?;
                 continue;
             }
 
-            // Everything is settled, so check whether to stop.
+            // No work is pending, so check whether to stop.
             let now = Instant::now();
             if is_interrupted(&connector.options.when_interrupted) {
                 return Err(Fault::new(Kind::Interrupted, "interrupted"));
@@ -196,21 +195,22 @@ impl<'a, 'r> Collector<'a, 'r> {
 
             if is_complete || journal_read_at + JOURNAL_POLL_INTERVAL <= now {
                 let is_drained = self.catch_up_with_journal(connection, &mut journal_read_at)?;
-                is_last_pass = is_drained && self.state.is_complete() && self.is_settled();
+                is_last_pass =
+                    is_drained && self.state.is_complete() && self.is_all_recorded_and_acked();
                 self.check_for_stall(connection, connector, now);
             }
 
             let capacity = usize::from(prefetch.get());
-            if delivered >= capacity && self.printer.held() >= capacity {
+            if delivered_to_consumer >= capacity && self.printer.held() >= capacity {
                 // No further result can arrive, because the unacknowledged results that `--keep-order` holds back fill
                 // the prefetch limit. Replace the consumer, since a new consumer's limit does not count them.
                 for delivery in consuming.cancel()? {
-                    self.receive(delivery)?;
+                    self.accept_result(delivery)?;
                 }
                 drop(consuming);
                 prefetch = prefetch.saturating_add(prefetch.get());
                 consuming = self.consume(connection, &channel, prefetch)?;
-                delivered = 0;
+                delivered_to_consumer = 0;
             }
         }
 
@@ -288,12 +288,16 @@ impl<'a, 'r> Collector<'a, 'r> {
         }
     }
 
-    fn is_settled(&self) -> bool {
+    fn is_all_recorded_and_acked(&self) -> bool {
         self.printer.pending_acks() == 0 && self.printer.printed().is_empty()
     }
 
     /// Records the printed results as collected in the broker's journal queue, then acknowledges their messages.
-    fn settle(&mut self, connection: &mut Connection, channel: &Channel) -> Result<(), Fault> {
+    fn record_and_ack(
+        &mut self,
+        connection: &mut Connection,
+        channel: &Channel,
+    ) -> Result<(), Fault> {
         if !self.printer.printed().is_empty() {
             journal::append(connection, &self.config.queue, self.printer.printed())?;
             self.printer.clear_printed();
@@ -302,7 +306,7 @@ impl<'a, 'r> Collector<'a, 'r> {
     }
 
     /// Passes a result to the printer, unless it is a duplicate.
-    fn receive(&mut self, delivery: Delivery) -> Result<(), Fault> {
+    fn accept_result(&mut self, delivery: Delivery) -> Result<(), Fault> {
         self.last_delivery = Instant::now();
         let token = delivery.token;
 
@@ -319,7 +323,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         result.body.get_or_insert_default();
 
         let is_done = result.is_success();
-        let is_already_collected = self.state.has(key, is_done);
+        let is_already_collected = self.state.is_collected(key, is_done);
         if is_already_collected {
             self.printer.discard(token);
             return Ok(());

@@ -23,12 +23,12 @@ pub fn print(
     report.event(
         "results",
         || {
-            let open = match counts.open {
+            let sending_note = match counts.open {
                 0 => "",
                 _ => " (still sending)",
             };
             Some(format!(
-                "results {name}: sent {}{open}, done {}, failed {}, ready {ready}, waiting {waiting}",
+                "results {name}: sent {}{sending_note}, done {}, failed {}, ready {ready}, waiting {waiting}",
                 counts.sent, counts.done, counts.failed
             ))
         },

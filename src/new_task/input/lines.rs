@@ -69,14 +69,14 @@ impl<R: Read> LineReader<R> {
             match end {
                 LineEnd::Separator => {
                     body.pop();
-                    let (body, end) = self.clean(&mut chunk, body)?;
-                    self.push(&mut chunk, body, end)?;
+                    let (body, terminator) = self.strip_and_warn(&mut chunk, body)?;
+                    self.push(&mut chunk, body, terminator)?;
                 }
                 LineEnd::EndOfInput => {
-                    let (body, end) = self.clean(&mut chunk, body)?;
+                    let (body, terminator) = self.strip_and_warn(&mut chunk, body)?;
                     // The text after the last separator is a record only if it is not empty.
                     if !body.is_empty() {
-                        self.push(&mut chunk, body, end)?;
+                        self.push(&mut chunk, body, terminator)?;
                     }
                     let is_empty = chunk == Chunk::default();
                     return Ok(if is_empty { None } else { Some(chunk) });
@@ -117,7 +117,7 @@ impl<R: Read> LineReader<R> {
 
     /// Removes a line's byte order mark and carriage return, and adds any warnings about the line to `chunk`. Returns
     /// the body and its terminator.
-    fn clean(
+    fn strip_and_warn(
         &mut self,
         chunk: &mut Chunk,
         mut body: Vec<u8>,
@@ -139,16 +139,16 @@ impl<R: Read> LineReader<R> {
             }
         }
 
-        let mut end: &'static [u8] = b"\n";
+        let mut terminator: &'static [u8] = b"\n";
         if body.last() == Some(&b'\r') {
             body.pop();
-            end = b"\r\n";
+            terminator = b"\r\n";
         }
 
         chunk
             .warnings
-            .extend(self.doubts.check(self.count + 1, &body));
-        Ok((body, end))
+            .extend(self.doubts.new_warning(self.count + 1, &body));
+        Ok((body, terminator))
     }
 
     fn push(&mut self, chunk: &mut Chunk, body: Vec<u8>, end: &'static [u8]) -> io::Result<()> {

@@ -167,7 +167,7 @@ impl Pending {
     }
 
     /// Fails if the input could not be read to its end.
-    pub fn check(&self) -> Result<(), Fault> {
+    pub fn fail_on_read_error(&self) -> Result<(), Fault> {
         self.read_error.clone().map_or(Ok(()), Err)
     }
 

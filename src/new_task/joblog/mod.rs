@@ -194,7 +194,9 @@ impl JobLog {
             .transpose()
             .map_err(|error| read_error(path, &error))?;
 
-        let kept_len = content.as_ref().map_or(0, |(_, end)| *end);
+        let kept_len = content
+            .as_ref()
+            .map_or(0, |(_, complete_len)| *complete_len);
         let mut log = Self {
             path: path.to_owned(),
             file,
@@ -234,7 +236,7 @@ impl JobLog {
 /// Fails with [`io::ErrorKind::InvalidData`] if the input is not a job log.
 fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64)> {
     let mut logged = LoggedTasks::default();
-    let mut end = 0;
+    let mut complete_len = 0;
     let mut line = Vec::new();
 
     // Limit the first line to the length of a job log's header, because another kind of file may
@@ -252,14 +254,14 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
         let is_partial_header = HEADER.as_bytes().starts_with(&line);
         // A log that ends before its header is complete, as after a crash, counts as new.
         if is_empty || is_partial_header {
-            return Ok((logged, end));
+            return Ok((logged, complete_len));
         }
         return Err(invalid_log("its first line is not a job log header"));
     }
 
     for number in 2_u64.. {
         // Count the previous line, which was complete.
-        end += line.len() as u64;
+        complete_len += line.len() as u64;
         line.clear();
         if bounded_line::read(&mut input, b'\n', MAX_LINE, &mut line)? == LineEnd::TooLong {
             return Err(invalid_log(format!(
@@ -289,7 +291,7 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
         }
     }
 
-    Ok((logged, end))
+    Ok((logged, complete_len))
 }
 
 fn invalid_log(why: impl Into<String>) -> io::Error {

@@ -45,7 +45,7 @@ pub fn read(
     connection: &mut Connection,
     queue: &ResultsQueue,
 ) -> Result<(u32, JournalState), Fault> {
-    let Some(found) = inspect_briefly(connection, &queue.name)? else {
+    let Some(counts) = inspect_briefly(connection, &queue.name)? else {
         let text = format!(
             "there are no results `{}` (queue `{}`): they were never sent, were all collected, or have expired",
             queue.results,
@@ -54,11 +54,11 @@ pub fn read(
         return Err(Fault::new(Kind::Queue, text));
     };
 
-    let name = queue.state().name;
+    let journal_name = queue.state().name;
     // Readers take turns under a lock, because the messages that one reader holds are invisible to another.
-    let lock_name = Auxiliary::ResultsLock.name(&name);
+    let lock_name = Auxiliary::ResultsLock.name(&journal_name);
     let channel = lock(connection, &lock_name)?;
-    let (state, tokens) = messages(&channel, connection, &name)?;
+    let (state, tokens) = consume_and_merge(&channel, connection, &journal_name)?;
 
     let needs_compaction = tokens.len() > COMPACTION_THRESHOLD;
     if needs_compaction && append(connection, queue, &state).is_ok() {
@@ -70,12 +70,12 @@ pub fn read(
     // Closing the channel requeues the messages before the lock is released.
     drop(channel);
     connection.channel()?.delete_nowait(&lock_name)?;
-    Ok((found.ready, state))
+    Ok((counts.ready, state))
 }
 
 /// Consumes the messages that are now in the journal `queue`. Returns their merged content, and the tokens that
 /// acknowledge them.
-fn messages(
+fn consume_and_merge(
     channel: &Channel,
     connection: &Connection,
     queue: &str,
@@ -138,8 +138,8 @@ fn declare_queues(
         if !must_exist && inspect(connection, work.name.as_str())?.is_none() {
             // Any existing results belong to an earlier job. If there are none, the loop below corrects `found`.
             found = Found::Leftovers;
-            let (_, known) = work.open(connection)?;
-            has_new_quorum_queue = known.queue_type != Some(QueueType::Classic);
+            let (_, work_queue) = work.open(connection)?;
+            has_new_quorum_queue = work_queue.queue_type != Some(QueueType::Classic);
         }
     }
 
@@ -183,8 +183,8 @@ fn declare_queue(
 
     let channel = connection.channel()?;
     let (declared, _) = match index {
-        Some(index) => index.put(&request, channel, connection.version(), drop),
-        None => request.put(channel, connection.version()),
+        Some(index) => index.send_declare(&request, channel, connection.version(), drop),
+        None => request.send(channel, connection.version()),
     };
     declared.map(drop)
 }

@@ -154,7 +154,7 @@ impl Printer {
     pub fn discard_collected(&mut self, state: &JournalState) -> Vec<ResultKey> {
         let dropped = self
             .buffer
-            .drop_collected(|key, is_done| state.has(key, is_done));
+            .drop_collected(|key, is_done| state.is_collected(key, is_done));
         self.acks
             .extend(dropped.iter().filter_map(|(_, token)| *token));
         dropped.into_iter().map(|(key, _)| key).collect()

@@ -129,7 +129,7 @@ impl JournalState {
 
     /// Whether the result `key` was already collected. If that result is a success (`is_done`), an
     /// earlier collected failure of the same task does not count.
-    pub fn has(&self, key: ResultKey, is_done: bool) -> bool {
+    pub fn is_collected(&self, key: ResultKey, is_done: bool) -> bool {
         let run = self.runs.get(&key.run);
         let collected = run.map(|run| if is_done { &run.done } else { &run.collected });
         collected.is_some_and(|collected| collected.contains(key.number))

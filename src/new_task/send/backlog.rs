@@ -52,15 +52,15 @@ impl Backlog {
     /// Fails if the backlog timeout expires or the queue cannot be inspected.
     pub fn on_poll(
         &mut self,
-        found: Result<Declared, Fault>,
+        reply: Result<Declared, Fault>,
         queue: &WorkQueue,
         now: Instant,
     ) -> Result<Option<u32>, Fault> {
         self.next_poll = now + POLL_INTERVAL;
 
         let is_missing = |fault: &Fault| fault.reply().is_some_and(|reply| reply.code == 404);
-        let ready = match found {
-            Ok(found) => found.ready,
+        let ready = match reply {
+            Ok(counts) => counts.ready,
             Err(fault) if fault.is_transient() => return Ok(None),
             // A missing queue counts as empty, because it will be declared when the next task is sent.
             Err(fault) if queue.declare == Declare::Yes && is_missing(&fault) => 0,
@@ -76,10 +76,10 @@ impl Backlog {
         let has_just_filled = self.full_since.is_none();
         let full_since = *self.full_since.get_or_insert(now);
         let waited = now - full_since;
-        let left = self.timeout.saturating_sub(waited);
-        self.next_poll = now + left.min(POLL_INTERVAL);
+        let time_left = self.timeout.saturating_sub(waited);
+        self.next_poll = now + time_left.min(POLL_INTERVAL);
 
-        if left.is_zero() {
+        if time_left.is_zero() {
             Err(self.timed_out(ready, queue))
         } else if has_just_filled {
             Ok(Some(ready))

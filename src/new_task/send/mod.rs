@@ -90,7 +90,7 @@ pub fn publish(
     let flushed = parts.recorder.flush();
     let is_reachable = !outcome.as_ref().is_err_and(Fault::is_transient);
     let connector = journal::for_cleanup(connector);
-    let closed = match awaited.queue() {
+    let results_closed = match awaited.queue() {
         // Without a results queue, the results that `--keep-order` holds back exist nowhere else, so print them now.
         None => parts
             .printer
@@ -104,16 +104,16 @@ pub fn publish(
         Some(queue) => journal::close_run(&connector, queue, &awaited.closing_update()),
     };
 
-    let Err(fault) = outcome.and(flushed).and(closed) else {
+    let Err(fault) = outcome.and(flushed).and(results_closed) else {
         return Ok(());
     };
 
     // Report each unfinished task as failed.
     let fault = explain_unfinished(fault, &unfinished, config);
     parts.reporter.clear_bar();
-    for (_, pending, _) in &unfinished {
-        parts.recorder.failed(pending);
-        parts.reporter.failed(&pending.task, &fault);
+    for (_, payload, _) in &unfinished {
+        parts.recorder.failed(payload);
+        parts.reporter.failed(&payload.task, &fault);
     }
     Err(fault)
 }
@@ -236,7 +236,7 @@ fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connect
 
     // Only tasks with a priority need the thorough declaration, which spends one or two round trips
     // on finding out whether the queue supports priorities.
-    let care = if config.has_priority {
+    let thoroughness = if config.has_priority {
         Thoroughness::Thorough
     } else {
         Thoroughness::Quick
@@ -244,7 +244,7 @@ fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connect
 
     Config {
         work: config.queue.clone(),
-        declared_by: DeclaredBy::Publisher(care),
+        declared_by: DeclaredBy::Publisher(thoroughness),
         // This is the type of the dead-letter queue. Any value will do, because `new_task` sends no dead letters.
         queue_type: QueueType::Classic,
         window: Size {

@@ -28,20 +28,23 @@ pub(super) fn rows(
 ) -> Vec<String> {
     // The last column stays empty, because a full row moves the cursor to the next row in some terminals.
     let columns = columns.saturating_sub(1);
-    let available = height.saturating_sub(RESERVED_ROWS).max(1);
-    let visible = if slots.len() <= available {
+    let available_rows = height.saturating_sub(RESERVED_ROWS).max(1);
+    let visible_slots = if slots.len() <= available_rows {
         slots.len()
     } else {
         // Leave one row for the summary of the other slots.
-        available - 1
+        available_rows - 1
     };
 
-    let mut rows: Vec<String> = (slots.iter().take(visible).enumerate())
+    let mut rows: Vec<String> = (slots.iter().take(visible_slots).enumerate())
         .map(|(slot, task)| row(slot + 1, task.as_ref(), now, columns))
         .collect();
-    if visible < slots.len() {
-        let running = slots[visible..].iter().flatten().count();
-        let more = format!("   + {} more, {running} running", slots.len() - visible);
+    if visible_slots < slots.len() {
+        let running = slots[visible_slots..].iter().flatten().count();
+        let more = format!(
+            "   + {} more, {running} running",
+            slots.len() - visible_slots
+        );
         rows.push(dim(&fit(&more, columns)));
     }
 

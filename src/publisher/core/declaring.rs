@@ -76,16 +76,16 @@ impl<P: Content> Core<P> {
         let route = &mut self.routes[index];
 
         let mut replies = route.replies.iter().cloned();
-        let mut request = |request| match replies.next() {
+        let mut replay_reply = |request| match replies.next() {
             Some(reply) => reply.map_err(Stop::Refused),
             None => Err(Stop::Unanswered(request)),
         };
         let result = route
             .actual
-            .ensure(&config.work, config.queue_type, care, &mut request);
+            .ensure(&config.work, config.queue_type, care, &mut replay_reply);
 
         match result {
-            Ok(known) => self.on_declared(index, &known, now),
+            Ok(queue) => self.on_declared(index, &queue, now),
             Err(Stop::Refused(fault)) => self.on_declare_failed(index, &fault, now),
             Err(Stop::Unanswered(request)) => {
                 self.last_request += 1;
@@ -110,10 +110,10 @@ impl<P: Content> Core<P> {
     }
 
     /// Lets messages be published to `self.routes[index]`, whose queue is now known to exist.
-    fn on_declared(&mut self, index: usize, known: &KnownQueue, now: Instant) {
+    fn on_declared(&mut self, index: usize, queue: &KnownQueue, now: Instant) {
         let route = &mut self.routes[index];
         route.replies.clear();
-        route.state = if known.is_declared {
+        route.state = if queue.is_declared {
             QueueState::Ready
         } else {
             QueueState::Found
@@ -125,7 +125,7 @@ impl<P: Content> Core<P> {
                 // Clear the failure of the earlier attempt to declare the queue, as a confirm would.
                 route.throttle.on_confirm();
             }
-            if known.is_newly_declared {
+            if queue.is_newly_declared {
                 // Pause publishing until the new queue is on disk. If the broker is killed within a second of declaring
                 // a quorum queue, the queue restarts empty and leaderless (RabbitMQ 3.10 writes its member directory
                 // late). A queue that already existed gets no pause, although another client may only just have created
@@ -134,7 +134,7 @@ impl<P: Content> Core<P> {
             }
         }
 
-        if let Some(queue_type) = known.queue_type {
+        if let Some(queue_type) = queue.queue_type {
             self.outbox
                 .push_back(PublisherAction::QueueTypeDetected(queue_type));
         }
@@ -187,7 +187,7 @@ impl<P: Content> Core<P> {
         let route = &mut self.routes[index];
         route.replies.clear();
         route.state = QueueState::Unknown;
-        let is_result = matches!(route.actual, Destination::Results(_));
+        let is_results_queue = matches!(route.actual, Destination::Results(_));
         let is_mismatch = is_mismatch(fault, &route.queue);
 
         if self.is_work_queue_missing(fault) && config.work.declare == Declare::Yes {
@@ -204,7 +204,7 @@ impl<P: Content> Core<P> {
                 let refusal = Refusal::Undeclared(fault.to_string());
                 self.routes[dependent].throttle.on_refusal(refusal, now);
             }
-        } else if is_result {
+        } else if is_results_queue {
             // The results queue was deleted after its results were collected, or it expired unused. No
             // client can receive these results, so they count as confirmed.
             for entry in self.routes.take_if(|entry| entry.route == index) {

@@ -56,12 +56,12 @@ impl<T> InFlight<T> {
 
     /// Removes the items that a confirm covers and passes them to `on_settled` in publishing order.
     pub(super) fn settle(&mut self, tag: u64, multiple: bool, mut on_settled: impl FnMut(T)) {
-        let next = self.first_tag + self.items.len() as u64;
+        let next_tag = self.first_tag + self.items.len() as u64;
         let tag = match tag {
             // With `multiple`, tag 0 means all so far (AMQP 0-9-1, basic.ack).
-            0 if multiple => next - 1,
+            0 if multiple => next_tag - 1,
             // Ignore a tag that was never assigned.
-            tag if tag >= next => return,
+            tag if tag >= next_tag => return,
             tag => tag,
         };
 

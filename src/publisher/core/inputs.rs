@@ -185,7 +185,7 @@ impl<P: Content> Core<P> {
 
         let routes = &mut self.routes;
         let outbox = &mut self.outbox;
-        let mut republish = Vec::new();
+        let mut nacked = Vec::new();
         let mut unroutable = Vec::new();
         let mut any_accepted = false;
         self.in_flight.settle(tag, multiple, |mut entry| {
@@ -215,7 +215,7 @@ impl<P: Content> Core<P> {
                 unroutable.push(entry);
             } else {
                 route.throttle.on_refusal(Refusal::Nack, now);
-                republish.push(entry);
+                nacked.push(entry);
             }
         });
 
@@ -234,7 +234,7 @@ impl<P: Content> Core<P> {
             self.connection.on_confirm();
         }
 
-        self.routes.requeue(republish);
+        self.routes.requeue(nacked);
         self.on_unroutable(unroutable);
     }
 
@@ -298,11 +298,11 @@ impl<P: Content> Core<P> {
 
         for index in routes {
             let route = &mut self.routes[index];
-            let is_result = matches!(route.actual, Destination::Results(_));
+            let is_results_queue = matches!(route.actual, Destination::Results(_));
             // The queue may have been deleted, so mark it to be declared again. If a request to declare it is already
             // under way, that request will detect the deletion.
             if !route.is_requested() {
-                route.state = if is_result {
+                route.state = if is_results_queue {
                     QueueState::Unknown
                 } else {
                     initial_state(&route.actual, &self.config)
@@ -310,7 +310,7 @@ impl<P: Content> Core<P> {
             }
 
             // A results queue gets no backoff: its next declaration shows whether the results are still wanted.
-            if !is_result {
+            if !is_results_queue {
                 let reason = reason.to_owned();
                 route.throttle.on_refusal(Refusal::Unroutable(reason), now);
             }

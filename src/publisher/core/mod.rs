@@ -123,10 +123,10 @@ impl<P: Content> Core<P> {
         let is_busy = !self.connection.may_publish(self.in_flight.len())
             || self.is_isolating(now)
             || self.is_draining(now);
-        let is_empty = self.unfinished() == 0;
+        let has_no_messages = self.unfinished() == 0;
         let route = &mut self.routes[index];
 
-        if is_empty && route.is_undeclared() {
+        if has_no_messages && route.is_undeclared() {
             // The queue cannot be declared at present, but let the caller hand over one message anyway. The failure is
             // reported, and eventually times out, only while a message is waiting.
             return true;

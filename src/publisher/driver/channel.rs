@@ -38,10 +38,10 @@ impl<C: Client> Driver<'_, C> {
         let mut exit = self.publish_loop(connection, channel, &mut confirms, &mut consumer);
 
         // Process the confirms and results that arrived before the loop ended, because they are still valid.
-        let drained = self.drain_events(&mut confirms);
+        let drain_result = self.drain_events(&mut confirms);
         let is_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
         if is_usable {
-            let is_failing = exit.is_err() || drained.is_err();
+            let is_failing = exit.is_err() || drain_result.is_err();
             let written_before = connection.written();
             let has_acked = matches!(self.ack_results(channel, None), Ok(true));
             if has_acked && is_failing {
@@ -55,7 +55,7 @@ impl<C: Client> Driver<'_, C> {
             // Abort, because a broker that blocks the connection would never reply to the closing of the channel.
             connection.abort();
         }
-        drained?;
+        drain_result?;
 
         // Returning drops the consumer, which cancels it and would wait for an unresponsive broker.
         if consumer.is_some() {
@@ -102,7 +102,7 @@ impl<C: Client> Driver<'_, C> {
                 return Err(interrupted("interrupted"));
             }
             self.core.handle(Input::Written(connection.written()), now);
-            let until = match self.next(Some(&mut *connection), Some(channel), now)? {
+            let until = match self.perform_actions(Some(&mut *connection), Some(channel), now)? {
                 NextStep::Again | NextStep::Connect { .. } => continue,
                 NextStep::Failed(fault) => return Ok(Exit::Broken(fault)),
                 NextStep::Disconnect => return Ok(Exit::Abandoned),
@@ -150,7 +150,7 @@ impl<C: Client> Driver<'_, C> {
         until: Option<Instant>,
         now: Instant,
     ) -> Result<Option<Exit>, Fault> {
-        let timeout = self.timeout(until, now)?;
+        let timeout = self.tick_and_get_timeout(until, now)?;
         let nothing = never();
         let inbox = self.client.inbox().unwrap_or(&nothing);
 

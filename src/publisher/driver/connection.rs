@@ -22,9 +22,9 @@ impl<C: Client> Driver<'_, C> {
 
         loop {
             let now = Instant::now();
-            let until = match self.next(None, None, now)? {
+            let until = match self.perform_actions(None, None, now)? {
                 NextStep::Wait(until) => until,
-                // Do not reconnect for a client that has finished.
+                // Do not reconnect for a client that has finished. `last_address` is set by the first connection.
                 NextStep::Connect { .. }
                     if self.last_address.is_some() && self.client.is_done(&mut self.core) =>
                 {
@@ -50,15 +50,15 @@ impl<C: Client> Driver<'_, C> {
                         // thread is not worth its cost.
                         let retrying = |fault: &Fault| report_retry(self.client, fault);
                         match connector.connect_with(self.last_address.as_deref(), Ok, retrying) {
-                            Ok(connection) => return Ok(Some(self.connected(connection))),
-                            Err(fault) => self.connect_failed(fault),
+                            Ok(connection) => return Ok(Some(self.on_connected(connection))),
+                            Err(fault) => self.on_connect_failed(fault),
                         }
                         continue;
                     }
 
                     match connector.connect_on_thread(self.last_address.clone(), pause) {
                         Ok(steps) => connecting = Some(steps),
-                        Err(fault) => self.connect_failed(fault),
+                        Err(fault) => self.on_connect_failed(fault),
                     }
                     continue;
                 }
@@ -78,17 +78,19 @@ impl<C: Client> Driver<'_, C> {
             let attempt = connecting.as_ref().unwrap_or(&no_attempt);
             match self.wait(attempt, until, now)? {
                 Some(Connecting::Retrying(fault)) => report_retry(self.client, &fault),
-                Some(Connecting::Done(connection)) => return Ok(Some(self.connected(connection))),
+                Some(Connecting::Done(connection)) => {
+                    return Ok(Some(self.on_connected(connection)));
+                }
                 Some(Connecting::Failed(fault)) => {
                     connecting = None;
-                    self.connect_failed(fault);
+                    self.on_connect_failed(fault);
                 }
                 None => {}
             }
         }
     }
 
-    fn connected(&mut self, connection: Connection) -> Connection {
+    fn on_connected(&mut self, connection: Connection) -> Connection {
         // Discard the pending acknowledgements, because they belong to a channel of the previous connection.
         drop(self.take_acks());
 
@@ -106,7 +108,7 @@ impl<C: Client> Driver<'_, C> {
         connection
     }
 
-    fn connect_failed(&mut self, fault: Fault) {
+    fn on_connect_failed(&mut self, fault: Fault) {
         self.core
             .handle(Input::ConnectFailed(fault), Instant::now());
     }
@@ -131,6 +133,7 @@ impl<C: Client> Driver<'_, C> {
                 Ok(channel) => channel,
                 Err(fault) => match self.report_channel_failure(connection, fault) {
                     Some(exit) => return Ok(exit),
+                    // The connection has survived, so wait until a channel is wanted again.
                     None => continue,
                 },
             };
@@ -223,7 +226,7 @@ impl<C: Client> Driver<'_, C> {
     ) -> Result<Option<Exit>, Fault> {
         loop {
             let now = Instant::now();
-            let until = match self.next(Some(&mut *connection), None, now)? {
+            let until = match self.perform_actions(Some(&mut *connection), None, now)? {
                 NextStep::OpenChannel => return Ok(None),
                 NextStep::Disconnect => return Ok(Some(Exit::Abandoned)),
                 NextStep::Wait(until) => until,
@@ -235,8 +238,8 @@ impl<C: Client> Driver<'_, C> {
                 return Ok(Some(Exit::Done));
             }
 
-            let check = now + LIVENESS_INTERVAL;
-            let until = until.map_or(check, |until| until.min(check));
+            let liveness_check_at = now + LIVENESS_INTERVAL;
+            let until = until.map_or(liveness_check_at, |until| until.min(liveness_check_at));
             self.wait(&never::<()>(), Some(until), now)?;
             if !connection.is_alive() {
                 let text = "the connection broke";

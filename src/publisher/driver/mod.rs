@@ -28,9 +28,9 @@ const REPLY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// reached. With backoff, the retries take several seconds.
 const QUEUE_LIMIT_RETRIES: u32 = 10;
 
-/// What the event loop that called `Driver::next` must do next.
+/// What the event loop that called `Driver::perform_actions` must do next.
 enum NextStep {
-    /// More work is ready, so the caller should check for events and then call `next` again without waiting.
+    /// More work is ready, so the caller should check for events and call `perform_actions` again without waiting.
     Again,
     Wait(Option<Instant>),
     Connect {
@@ -155,7 +155,7 @@ impl<'a, C: Client> Driver<'a, C> {
 
     /// Carries out the state machine's actions, such as publishing, until there is an action that the calling loop must
     /// handle, such as connecting or waiting. `channel` is the publishing channel, if there is one.
-    fn next(
+    fn perform_actions(
         &mut self,
         mut connection: Option<&mut Connection>,
         channel: Option<&Channel>,
@@ -276,7 +276,9 @@ impl<'a, C: Client> Driver<'a, C> {
                         .on_connection(ConnectionEvent::QueueFound(queue, *counts));
                 }
 
-                let result = result.map(drop).map_err(|fault| self.declare_failed(fault));
+                let result = result
+                    .map(drop)
+                    .map_err(|fault| self.on_declare_failed(fault));
                 self.core.handle(Input::Reply { number, result }, now);
             }
         }
@@ -293,7 +295,7 @@ impl<'a, C: Client> Driver<'a, C> {
     /// Handles the `fault` of a failed queue declaration, and returns it. Tells the client if a broker limit is the
     /// cause. In a worker, hitting the limit on queues (`max-queues`) is turned into a transient fault several times,
     /// so that workers have time to delete their non-essential queues. `new_task` has none, so it is not retried.
-    fn declare_failed(&mut self, mut fault: Fault) -> Fault {
+    fn on_declare_failed(&mut self, mut fault: Fault) -> Fault {
         report_limit(self.client, &fault);
         if fault.limit() == Some(Limit::Queues)
             && self.core.config().declared_by == DeclaredBy::Consumer
@@ -316,7 +318,7 @@ impl<'a, C: Client> Driver<'a, C> {
         until: Option<Instant>,
         now: Instant,
     ) -> Result<Option<T>, Fault> {
-        let timeout = self.timeout(until, now)?;
+        let timeout = self.tick_and_get_timeout(until, now)?;
         let nothing = never();
         let inbox = self.client.inbox().unwrap_or(&nothing);
         let when_interrupted = &self.connector.options.when_interrupted;
@@ -333,7 +335,11 @@ impl<'a, C: Client> Driver<'a, C> {
     }
 
     /// Lets the client do its periodic work, and returns how long the event loop may block before anything is due.
-    fn timeout(&mut self, until: Option<Instant>, now: Instant) -> Result<Duration, Fault> {
+    fn tick_and_get_timeout(
+        &mut self,
+        until: Option<Instant>,
+        now: Instant,
+    ) -> Result<Duration, Fault> {
         const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
         let tick = self.client.tick(&mut self.core, now)?;

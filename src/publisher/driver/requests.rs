@@ -78,7 +78,7 @@ impl Requests {
         let started = self.start(connection, move |channel| {
             let mut warning = None;
             let (result, channel) =
-                index.put(&request, channel, version, |text| warning = Some(text));
+                index.send_declare(&request, channel, version, |text| warning = Some(text));
             let reply = Reply::Declare {
                 number,
                 result: result.map(|counts| (request.queue, counts)),

@@ -96,7 +96,8 @@ impl<C: Client> Driver<'_, C> {
     /// channel tries again, using the source of results that the client then names.
     fn consumer_failed(&mut self, queue: &ResultsQueue, fault: Fault) -> Result<Exit, Fault> {
         if fault.limit() == Some(Limit::Queues) {
-            if !self.delete_optional_queue() {
+            let has_made_room = self.delete_optional_queue();
+            if !has_made_room {
                 notify_results(self.client, ResultEvent::QueueRefused(fault))?;
             }
             return Ok(Exit::Replaced);

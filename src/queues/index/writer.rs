@@ -101,21 +101,21 @@ impl IndexWriter {
         let _ = self.try_briefly(prune);
     }
 
-    /// Sends the declare `request` like [`DeclareRequest::put`], with two additions.
+    /// Sends the declare `request` like [`DeclareRequest::send`], with two additions.
     ///
     /// If the reply shows that a delay queue is missing, the queue is added to the list of delay queues. This happens
     /// before the queue is created, so that no crash leaves it unlisted.
     ///
     /// If the broker's `max-queues` is reached, non-essential queues are deleted one at a time, and the request is
     /// repeated after each deletion.
-    pub fn put(
+    pub fn send_declare(
         &self,
         request: &DeclareRequest,
         channel: Channel,
         version: BrokerVersion,
         mut warn: impl FnMut(String),
     ) -> (Result<Declared, Fault>, Option<Channel>) {
-        let (mut result, channel) = request.put(channel, version);
+        let (mut result, channel) = request.send(channel, version);
 
         let fault = result.as_ref().err();
         let new_delay = fault.and_then(|fault| self.missing_delay(request, fault));
@@ -132,7 +132,7 @@ impl IndexWriter {
                 // any gap, a worker could have used the freed place under `max-queues` for another queue.
                 self.delete_with(optional, &mut warn, |channel, queue| {
                     channel.delete_nowait(queue)?;
-                    (result, _) = request.put(channel, version);
+                    (result, _) = request.send(channel, version);
                     Ok(())
                 });
             }
@@ -279,7 +279,7 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     let queue = object.name(work);
 
     let channel = connection.channel()?;
-    let Some(mut entries) = Index::Results.hold(&channel, connection, work)? else {
+    let Some(mut entries) = Index::Results.consume_unacked(&channel, connection, work)? else {
         return Ok(());
     };
 

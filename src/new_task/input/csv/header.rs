@@ -87,11 +87,11 @@ impl Header {
     pub fn check(&self, row: &Row) -> io::Result<()> {
         let width = self.names.len();
         let mut columns = self.keys.iter().zip(&row.fields);
-        let unnamed = columns.position(|(key, value)| key.is_none() && !value.is_empty());
+        let unnamed_column = columns.position(|(key, value)| key.is_none() && !value.is_empty());
 
         let cause = if row.fields.iter().skip(width).any(|value| !value.is_empty()) {
             self.describe_surplus(row)
-        } else if let Some((index, line)) = unnamed.zip(self.line) {
+        } else if let Some((index, line)) = unnamed_column.zip(self.line) {
             format!(
                 "column {} has a value, but no name in the header on line {line}; name it, or \
                  confirm the header with --csv-header {line}",

@@ -175,20 +175,21 @@ fn best_candidate(
     let mut others: Vec<Candidate> = SEPARATORS.iter().copied().map(&parse).collect();
     others.sort_by_key(|candidate| Reverse(candidate.score()));
     let best = others.remove(0);
-    let Some(line) = best.header_line() else {
+    let Some(header_line) = best.header_line() else {
         return Ok(best);
     };
 
-    let ambiguity = |rival: &Candidate| {
+    let ambiguity_error = |rival: &Candidate| {
         let cause = format!(
             "the separator could be `{}` or `{}`; choose with --csv-separator",
             best.separator.escape_ascii(),
             rival.separator.escape_ascii()
         );
-        malformed(line, cause)
+        malformed(header_line, cause)
     };
 
-    let splits_header = |other: &Candidate| other.score() > 0 && other.header_line() <= Some(line);
+    let splits_header =
+        |other: &Candidate| other.score() > 0 && other.header_line() <= Some(header_line);
     // Whether the separator `other` is as plausible as the best separator, which is so if their scores are equal. If
     // the best is the comma, which also occurs in text and numbers, it is enough that `other` splits the header or a
     // row above it.
@@ -197,7 +198,7 @@ fn best_candidate(
     };
     if best.score() > 0 {
         if let Some(rival) = others.iter().find(is_rival) {
-            return Err(ambiguity(rival));
+            return Err(ambiguity_error(rival));
         }
     }
 
@@ -205,12 +206,12 @@ fn best_candidate(
     // If it fits, warn, or fail if the chosen separator does not split the header properly.
     let pipe = parse(b'|');
     if splits_header(&pipe) && pipe.score() >= best.score() {
-        let is_only_split = best.score() == 0 || pipe.header_line() < Some(line);
+        let is_only_split = best.score() == 0 || pipe.header_line() < Some(header_line);
         let is_clearly_better = is_only_split && pipe.score() > best.score();
         if is_clearly_better || best.splits_parentheses() {
-            return Err(ambiguity(&pipe));
+            return Err(ambiguity_error(&pipe));
         }
-        warnings.push(ambiguity(&pipe).to_string());
+        warnings.push(ambiguity_error(&pipe).to_string());
     }
     Ok(best)
 }

@@ -52,7 +52,7 @@ pub struct CsvReader {
     number_columns: Vec<bool>,
     warnings: Vec<String>,
     /// The kinds of suspicious rows that have been warned about.
-    reported: Vec<&'static str>,
+    reported_doubts: Vec<&'static str>,
     error: Option<io::Error>,
     is_finished: bool,
 }
@@ -86,7 +86,7 @@ impl CsvReader {
             starts_with_words: layout.starts_with_words,
             number_columns: layout.number_columns,
             warnings,
-            reported: Vec::new(),
+            reported_doubts: Vec::new(),
             error: None,
             is_finished: false,
         })
@@ -107,7 +107,7 @@ impl CsvReader {
     }
 
     /// Reads rows and adds them to `chunk` as JSON bodies, until the chunk is full or reading would block.
-    fn fill(&mut self, chunk: &mut Chunk) -> io::Result<()> {
+    fn fill_chunk(&mut self, chunk: &mut Chunk) -> io::Result<()> {
         let mut size = 0;
         while self.read_row()? {
             if self.row.is_blank() && self.empty == EmptyRecords::Skip {
@@ -181,7 +181,7 @@ impl CsvReader {
         }
 
         if self.starts_with_words || self.header.is_found_in(&self.row) {
-            self.reported.push(REPEATS_HEADER);
+            self.reported_doubts.push(REPEATS_HEADER);
             self.warnings.push(format!(
                 "line {line} looks like a header, but is sent as a task; to replace it with the \
                  names of --csv-columns, add --csv-header {line}"
@@ -222,8 +222,8 @@ impl CsvReader {
             return;
         };
 
-        if !self.reported.contains(&doubt) {
-            self.reported.push(doubt);
+        if !self.reported_doubts.contains(&doubt) {
+            self.reported_doubts.push(doubt);
             self.warnings
                 .push(format!("line {} {doubt}{advice}", self.row.line));
         }
@@ -240,7 +240,7 @@ impl Iterator for CsvReader {
 
         let start = self.rows.position();
         let mut chunk = Chunk::default();
-        if let Err(error) = self.fill(&mut chunk) {
+        if let Err(error) = self.fill_chunk(&mut chunk) {
             self.error = Some(error);
             self.is_finished = true;
         }

@@ -146,6 +146,7 @@ impl<R: Read> Filter<R> {
 
             let follows_cr = std::mem::replace(&mut self.follows_cr, byte == b'\r');
             match byte {
+                // Skip the LF of a CRLF, whose CR was already returned as a line end.
                 b'\n' if follows_cr => {}
                 b'\n' | b'\r' => {
                     self.line += 1;

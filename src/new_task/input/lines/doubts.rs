@@ -25,7 +25,7 @@ pub struct Doubts {
 
 impl Doubts {
     /// Returns a warning if `line`, the body of task `number`, is suspicious in a way that has not been reported yet.
-    pub fn check(&mut self, number: u64, line: &[u8]) -> Option<String> {
+    pub fn new_warning(&mut self, number: u64, line: &[u8]) -> Option<String> {
         if number == 1 {
             if let Some(warning) = pretty_json_warning(line) {
                 return Some(warning);

@@ -15,7 +15,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                 number, payload, ..
             } => {
                 self.looks_for_leftovers = false;
-                let recorded = self.parts.recorder.confirmed(&payload);
+                let record_result = self.parts.recorder.confirmed(&payload);
 
                 if !self.config.is_list {
                     self.parts.reporter.sent(&payload.task);
@@ -24,7 +24,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                 if let Some(id) = self.awaited.confirmed(number) {
                     self.report_unanswered(&[id])?;
                 }
-                recorded
+                record_result
             }
             PublishOutcome::Refused {
                 number,
