@@ -62,7 +62,7 @@ pub enum ConfirmsEvent<T> {
     /// The channel or the connection is gone.
     Closed,
     /// The user has interrupted the program.
-    Cancelled,
+    Interrupted,
     /// The deadline has passed.
     Timeout,
 }
@@ -220,7 +220,7 @@ impl Confirms<'_> {
                     None => !self.is_consumer_cancelled,
                 },
                 recv(inbox) -> item => return ConfirmsEvent::Inbox(item.ok()),
-                recv(when_interrupted) -> _ => return ConfirmsEvent::Cancelled,
+                recv(when_interrupted) -> _ => return ConfirmsEvent::Interrupted,
                 default(timeout) => return ConfirmsEvent::Timeout,
             };
 

@@ -70,19 +70,20 @@ fn ensure_dead_letter_queue(
             QueueType::Classic if is_new => DeclareMode::Create(tried_type.arguments()),
             _ => DeclareMode::Declare(tried_type.arguments()),
         };
-        let Some(refusal) = try_declare(request, name, mode)? else {
-            return Ok(KnownQueue {
-                is_newly_declared: is_new && tried_type == QueueType::Quorum,
-                ..KnownQueue::unverified()
-            });
-        };
 
-        match mismatch(&refusal).map(|found| found.argument) {
-            // The queue has the other type, which the next iteration tries.
-            Some(argument) if argument == "x-queue-type" => {}
-            Some(argument) if argument.starts_with("x-") => break,
-            _ => return Err(Stop::Refused(refusal)),
+        if let Some(refusal) = try_declare(request, name, mode)? {
+            match mismatch(&refusal).map(|found| found.argument) {
+                Some(argument) if argument == "x-queue-type" => continue,
+                Some(argument) if argument.starts_with("x-") => break,
+                _ => return Err(Stop::Refused(refusal)),
+            }
         }
+
+        // `Create` has waited until a new classic queue is on disk, which a new quorum queue may not be yet.
+        return Ok(KnownQueue {
+            is_newly_declared: is_new && tried_type == QueueType::Quorum,
+            ..KnownQueue::unverified()
+        });
     }
 
     // The queue has arguments that someone else chose: use it unchanged.

@@ -165,7 +165,7 @@ impl<C: Client> Driver<'_, C> {
                 let text = "the connection broke before the broker had confirmed";
                 return Ok(Some(Exit::Broken(Fault::new(Kind::Lost, text))));
             }
-            ConfirmsEvent::Cancelled => {
+            ConfirmsEvent::Interrupted => {
                 // Process the confirms that have already arrived, because they are valid despite the interrupt.
                 self.drain_events(confirms)?;
                 return Err(interrupted("interrupted"));

@@ -294,7 +294,7 @@ impl<'a> Broadcast<'a> {
                 }
                 ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
                 ConfirmsEvent::Timeout => return Ok(None),
-                ConfirmsEvent::Cancelled => return Err(Fault::interrupted()),
+                ConfirmsEvent::Interrupted => return Err(Fault::interrupted()),
                 ConfirmsEvent::Closed | ConfirmsEvent::ConsumerCancelled => {
                     let lost = || Fault::new(Kind::Lost, "the connection to the broker was lost");
                     return Err(confirms.take_cause().unwrap_or_else(lost));

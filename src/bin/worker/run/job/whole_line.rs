@@ -16,11 +16,12 @@ pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<
     options.retain(|option| !source.options().contains(option));
     options.extend_from_slice(source.options());
 
-    // A job that is named with `-q` ignores the outcomes of other jobs.
-    let name = if record.consults_others {
-        String::new()
-    } else {
+    // Only a job that was named with `-q` ignores the outcomes of other jobs.
+    let was_named = !record.consults_others;
+    let name = if was_named {
         format!(" {}", job.name.as_option("-q"))
+    } else {
+        String::new()
     };
     let run = format!("worker run --resume{name}{access_options}");
     let options = display(&options);

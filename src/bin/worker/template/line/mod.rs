@@ -84,6 +84,7 @@ impl Line {
             .map_err(|why| format!("cannot parse the quoting of COMMAND: {why}"))?;
         match (evaluation, found.evaluator) {
             (Evaluation::Allowed, _) => {
+                // Drop the checks that keep a value from running as code in the shell's arithmetic.
                 found.exposure = None;
                 for hole in &mut found.holes {
                     hole.number = None;

@@ -255,9 +255,13 @@ impl Ledger {
     /// Returns the position (number) under which to record a task's outcome. For a task from the job's input list, this
     /// is `input`, its position in that list. Any other task gets the next free number from `FIRST_ADDED` on.
     pub fn position(&self, input: Option<u64>) -> u64 {
-        let list = 1..=self.length.unwrap_or(FIRST_ADDED - 1);
-        let own = input.filter(|position| list.contains(position));
+        let own = input.filter(|position| self.is_in_list(*position));
         own.unwrap_or(self.next_added)
+    }
+
+    /// Whether the list has an input at `position`, or may get one because the list's length is still unknown.
+    pub fn is_in_list(&self, position: u64) -> bool {
+        (1..=self.length.unwrap_or(FIRST_ADDED - 1)).contains(&position)
     }
 
     pub fn step(&self, position: u64) -> Step {

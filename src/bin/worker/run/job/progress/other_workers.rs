@@ -169,9 +169,7 @@ impl Others {
 
         let mut successes = Successes::default();
         for (position, ending) in self.inputs.iter_from(0) {
-            // For a position beyond the end of the list, `Ledger::position` returns another number.
-            let is_in_list = ledger.position(Some(position)) == position;
-            let is_new = is_in_list && !ledger.is_finished(position);
+            let is_new = ledger.is_in_list(position) && !ledger.is_finished(position);
             if let Some(ending) = ending.filter(|_| is_new) {
                 add(ledger, position, ending);
                 successes.all += u64::from(ending == Ending::Done);
@@ -191,7 +189,8 @@ impl Others {
                 .filter(|added| **added == ending)
                 .count();
             for _ in recorded_count..count as u64 {
-                add(ledger, ledger.position(None), ending);
+                let next_free_position = ledger.position(None);
+                add(ledger, next_free_position, ending);
             }
         }
         successes
