@@ -9,7 +9,6 @@
 //!   `consumer::event_loop` carries them out; `consumer::slots` run the commands; `consumer::fleet`
 //!   receives pauses, cancellations and requests.
 //! - [`ssh`]: runs workers on other hosts, for `-S`.
-//! - [`sink`]: the interface through which workers hand their outcomes to `worker run`.
 //! - [`transfer`]: carries files to the hosts and back, for `--transfer`.
 //! - [`output_file`]: the files of `--output`. `output_file::rules` decides what is made and what is deleted.
 //! - [`template`]: placeholders and shell lines, without I/O.
@@ -21,6 +20,7 @@
 //!   `completion::core` makes the decisions, without I/O; `completion::driver` carries them out.
 //! - [`observe`]: takes snapshots of a job's queues, workers and senders, and reads its history.
 //! - [`requests`]: the requests to running workers, and their replies.
+//! - [`sink`]: the interface through which workers hand their outcomes to `worker run`.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.

@@ -3,11 +3,12 @@
 //! Such a worker prints no output itself. It hands each final outcome to an [`OutcomeSink`], and acknowledges the task
 //! once the sink has recorded it.
 
+mod files;
 mod hosts;
 
+pub use files::{ByteCounts, InputCheck, ListedInput, Listing};
 pub use hosts::{HostFate, HostFates};
 
-use crate::transfer::{ByteCounts, InputCheck};
 use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
 use std::io;

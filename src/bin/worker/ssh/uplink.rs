@@ -3,9 +3,9 @@
 
 use super::host_setup::Hosted;
 use crate::sink::{
-    JobSettings, Live, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+    InputCheck, JobSettings, Live, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
+    Waker,
 };
-use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;

@@ -9,13 +9,6 @@
 use crate::output_file::Skip;
 use serde::{Deserialize, Serialize};
 
-/// An input as a host names it. The user's machine checks both fields against the job's list.
-#[derive(Clone, Copy)]
-pub struct ListedInput<'a> {
-    pub position: u64,
-    pub body: &'a [u8],
-}
-
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) enum Request {
     /// Starts an attempt at the input at this position.

@@ -1,9 +1,8 @@
 //! Counts the bytes of the files that travel, for the progress display and the summary.
 
+use crate::sink::ByteCounts;
 use indicatif::DecimalBytes;
-use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
-use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -23,32 +22,6 @@ impl Traffic {
             sent: self.sent.load(Ordering::Relaxed),
             received: self.received.load(Ordering::Relaxed),
         }
-    }
-}
-
-/// How many bytes of files the user's machine has sent and received.
-#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
-pub struct ByteCounts {
-    pub sent: u64,
-    pub received: u64,
-}
-
-impl ByteCounts {
-    pub fn add(&mut self, more: Self) {
-        self.sent = self.sent.saturating_add(more.sent);
-        self.received = self.received.saturating_add(more.received);
-    }
-
-    pub fn total(self) -> u64 {
-        self.sent.saturating_add(self.received)
-    }
-}
-
-impl fmt::Display for ByteCounts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let sent = DecimalBytes(self.sent);
-        let received = DecimalBytes(self.received);
-        write!(f, "{sent} sent, {received} received")
     }
 }
 

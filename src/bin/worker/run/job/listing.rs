@@ -5,7 +5,7 @@ use super::ledger::DigestFile;
 use super::ledger::matching::digest_of;
 use super::outputs::ClaimedPositions;
 use super::store::Job;
-use crate::transfer::{InputCheck, Listing};
+use crate::sink::{InputCheck, Listing};
 use std::sync::Mutex;
 use work_queue::base::lock;
 

@@ -10,9 +10,9 @@ use crate::run::line::options::RunOptions;
 use crate::run::output::stdout;
 use crate::run::output::tally::Tally;
 use crate::sink::{
-    JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker, WantedFiles,
+    InputCheck, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+    WantedFiles,
 };
-use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
 use std::ops::Range;

@@ -21,10 +21,9 @@ use crate::run::output::joblog::JobLog;
 
 use crate::run::output::summary::{Earlier, Observed};
 use crate::sink::{
-    Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
-    TaskOutcome, Waker, WantedFiles,
+    Ending, Halt, InputCheck, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress,
+    Receipt, TaskOutcome, Waker, WantedFiles,
 };
-use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;

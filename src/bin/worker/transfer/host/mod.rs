@@ -13,10 +13,11 @@ pub use workspace::{Returned, Workspace};
 
 use super::error::TransferError;
 use super::link::{Channel, FilePacket, MAX_BLOCK, MustStop, Stream};
-use super::messages::{ListedInput, Reply, Request};
+use super::messages::{Reply, Request};
 use super::settings::TransferSettings;
 use super::tree::{Source, receive_files};
 use crate::output_file::Skip;
+use crate::sink::ListedInput;
 use base::Base;
 use crossbeam_channel::Receiver;
 use scratch::Subdirectory;

@@ -1,12 +1,13 @@
 //! Answers one request of a host.
 
-use super::{Listing, Server, hint};
+use super::{Server, hint};
 use crate::output_file::{
     Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Start, Target, Warning,
 };
+use crate::sink::{ListedInput, Listing};
 use crate::transfer::error::TransferError;
 use crate::transfer::link::Stream;
-use crate::transfer::messages::{CommandReport, ListedInput, Reply, Request};
+use crate::transfer::messages::{CommandReport, Reply, Request};
 use crate::transfer::names;
 use crate::transfer::tree::{Destination, Source, receive_files, send_files};
 use std::ffi::OsStr;

@@ -8,10 +8,10 @@ mod exchange;
 mod hint;
 
 use super::link::{Channel, FilePacket, Stream};
-use super::messages::ListedInput;
 use super::settings::TransferSettings;
-use super::traffic::{ByteCounts, Traffic};
+use super::traffic::Traffic;
 use crate::output_file::{Warning, shown};
+use crate::sink::{ByteCounts, InputCheck};
 use crossbeam_channel::Receiver;
 use exchange::Exchange;
 use rustix::fs::Access;
@@ -30,18 +30,6 @@ const OPEN_FILES: u64 = 10_240;
 
 /// How many missing files are pointed out.
 const MAX_HINTS: usize = 3;
-
-/// What the job's records say about an input that a host names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Listing {
-    Unknown,
-    /// The input is in the list, and may make its output, if it has one.
-    Listed,
-    /// The input is in the list, but its output belongs to another input.
-    WithoutClaim,
-}
-
-pub type InputCheck = Box<dyn Fn(ListedInput<'_>) -> io::Result<Listing> + Send + Sync>;
 
 /// Serves the files of one job to all of its hosts.
 pub struct Server {
