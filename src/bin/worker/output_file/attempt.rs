@@ -127,6 +127,11 @@ impl<'a> Attempt<'a> {
         sources.map(|source| source.path.clone()).collect()
     }
 
+    /// Whether the output would replace a file that the command reads.
+    pub fn replaces_input(&self) -> bool {
+        !self.before.own_inputs.is_empty()
+    }
+
     /// Returns the command's error `text` with the output's directory in place of the attempt's directory, whose name
     /// means nothing to the user and differs for each attempt.
     pub fn with_final_names(&self, text: &[u8]) -> Vec<u8> {

@@ -52,7 +52,10 @@ fn extra_files_come_back_on_request_if_they_have_the_stem_of_the_output() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
     };
-    fleet.script("make", r#"touch "$1.bam" "$1.bam.bai" "$1-log" unrelated"#);
+    fleet.script(
+        "make",
+        r#"echo reads > "$1.bam"; touch "$1.bam.bai" "$1-log" unrelated"#,
+    );
     let call = |options: &str| {
         let ended = fleet.worker(&format!("run -S a --transfer --output {{}}.bam {options}"));
         ended.expect(0)
@@ -101,7 +104,6 @@ fn an_output_that_is_incomplete_or_dangerous_stays_away() {
         r#"case $1 in
         failed) echo half > "$2"; exit 1 ;;
         misnamed) touch other ;;
-        edited) echo more >> edited; touch "$2" ;;
         setuid) touch "$2"; chmod u+s "$2" ;;
         pipe) mkfifo "$2" ;;
         link) ln -s ../make "$2" ;;
@@ -110,17 +112,15 @@ fn an_output_that_is_incomplete_or_dangerous_stays_away() {
         good) touch "$2" ;;
         esac"#,
     );
-    fleet.sh("touch edited");
 
     let ended = fleet.worker(
         "run -S a --transfer --retries 0 --output out/{} ./make {} {out} \
-         ::: failed misnamed edited setuid pipe link upward absolute good",
+         ::: failed misnamed setuid pipe link upward absolute good",
     );
 
-    let mut ended = ended.expect(1).says("1 done, 8 failed");
+    let mut ended = ended.expect(1).says("1 done, 7 failed");
     for reason in [
         "created `other` instead of `out/misnamed`",
-        "has changed `edited` on the host, and only its empty output",
         "`setuid` is refused, because it has a setuid",
         "`pipe` cannot travel",
         "`link` is refused, because it is a symbolic link",
@@ -129,6 +129,53 @@ fn an_output_that_is_incomplete_or_dangerous_stays_away() {
     ] {
         ended = ended.says(reason);
     }
-    assert_eq!(fleet.listing(""), "edited make out out/good");
+    assert_eq!(fleet.listing(""), "make out out/good");
     fleet.assert_hosts_are_clean();
+}
+
+#[test]
+fn an_empty_output_does_not_stand_for_work_that_stays_on_the_host() {
+    let Some(fleet) = Fleet::new(&["a"]) else {
+        return;
+    };
+    fleet.script(
+        "work",
+        r#"case $1 in
+        converted) cp converted converted.png ;;
+        edited) echo more >> edited ;;
+        removed) rm removed ;;
+        esac
+        touch "$2""#,
+    );
+    fleet.sh("touch converted edited read removed");
+    let line = "--output done/{} ./work {} {out} ::: converted edited read removed";
+
+    let ended = fleet.worker(&format!("run -S a --transfer {line}"));
+    let mut ended = ended.expect(1).says("1 done, 3 failed");
+    for name in ["converted.png", "edited", "removed"] {
+        ended = ended.says(&format!("`{name}` on the host, and only its empty output"));
+    }
+    assert_eq!(fleet.listing("done"), "read");
+
+    let discarding = format!("run -S a --transfer --extra-files delete {line}");
+    fleet.worker(&discarding).expect(0);
+    assert_eq!(fleet.listing("done"), "converted edited read removed");
+}
+
+#[test]
+fn an_output_never_replaces_its_own_input() {
+    let Some(fleet) = Fleet::new(&["a"]) else {
+        return;
+    };
+    // A file that was made from no other file may be made again, although an input names it.
+    fleet
+        .worker("run --output {}.txt 'seq {} > {out}' ::: 3")
+        .expect(0);
+
+    fleet
+        .worker("run -S a --transfer --force --output {} 'sort -r {} > {out}' ::: 3.txt")
+        .expect(1)
+        .says("`3.txt` is its own input");
+    assert_eq!(fleet.sh("cat 3.txt"), "1\n2\n3\n");
+    assert_eq!(fleet.listing(""), "3.txt");
 }

@@ -132,7 +132,7 @@ impl RunArgs {
         if has_spelling && outputs.count() > 1 {
             return Some(
                 "each input has one output, which may be a directory; `--extra-files keep` also brings back the files \
-             whose names begin with the output's stem",
+                 whose names begin with the output's stem",
             );
         }
 

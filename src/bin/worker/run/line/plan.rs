@@ -183,6 +183,12 @@ fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Re
                 "--output names a file for each input, so it cannot be used with -n".to_owned(),
             );
         }
+        Some(_) if value_of(Name::Transfer).is_some() => {
+            return Err(
+                "--transfer sends the files of single inputs, so it cannot be used with -n, which makes groups of inputs"
+                    .to_owned(),
+            );
+        }
         Some(size) if size == "0" => {
             return Err(format!("-n must be at least 1; {}", tip("-N0")));
         }

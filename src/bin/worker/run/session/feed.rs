@@ -274,6 +274,13 @@ impl Feed {
 
             let previous_count = shared_count.swap(matcher.inputs(), Ordering::SeqCst);
             let has_just_passed_limit = (previous_count..matcher.inputs()).contains(&MAX_DIGESTS);
+            if has_just_passed_limit && job.record.work().transfers() {
+                let text = format!(
+                    "{}, and --transfer sends files only for remembered inputs; split the list",
+                    too_long(&job)
+                );
+                return Err(Fault::new(Kind::Config, text));
+            }
             if job.record.keeps_ledger && has_just_passed_limit {
                 report.warn_always(&format!(
                     "{}; the job keeps running, but you cannot resume it by repeating this command line",

@@ -159,20 +159,19 @@ impl<'a> Workspace<'a> {
             return Err(TransferError::Failed(describe_missing(output, &written)));
         };
 
-        // An empty output only marks that the command has run, so the edits are the real work.
-        let mut edited = after.changed_since(&self.before);
-        edited.retain(|path| after.0.contains_key(path));
-        let discards_changes = self.settings.extra_files == Some(ExtraFiles::Delete);
-        if result.is_file() && result.len() == 0 && !edited.is_empty() && !discards_changes {
-            return Err(TransferError::Impossible(format!(
-                "the command has changed {} on the host, and only its empty output would come back; make the command \
-                 write its result to {{out}}, or discard such changes with `--extra-files delete`",
-                listed(&edited)
-            )));
-        }
-        written.extend(edited);
-
         let keeps_extras = self.settings.extra_files == Some(ExtraFiles::Keep);
+        let discards_changes = self.settings.extra_files == Some(ExtraFiles::Delete);
+        let mut changed = after.changed_since(&self.before);
+
+        // An empty output only marks that the command has run, so the real work is whatever else it has done.
+        let is_marker = result.is_file() && result.len() == 0;
+        if is_marker && !discards_changes {
+            let new_files: &[PathBuf] = if keeps_extras { &[] } else { &written };
+            fail_if_work_vanishes(&[new_files, &changed].concat())?;
+        }
+
+        changed.retain(|path| after.0.contains_key(path));
+        written.extend(changed);
         let (mut returned, left_behind): (Vec<_>, Vec<_>) = written.into_iter().partition(|path| {
             let has_stem = path
                 .file_name()
@@ -185,7 +184,7 @@ impl<'a> Workspace<'a> {
         if keeps_extras && returned.is_empty() && left_behind.iter().any(is_beside_output) {
             return Err(TransferError::Impossible(format!(
                 "the command has written {}, but `--extra-files keep` brings back only names that begin with the output's \
-         stem; rename the files, or make the output a directory",
+                 stem; rename the files, or make the output a directory",
                 listed(&left_behind)
             )));
         }
@@ -221,6 +220,19 @@ impl<'a> Workspace<'a> {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Fails if a command with an empty output has `touched` files that do not come back.
+fn fail_if_work_vanishes(touched: &[PathBuf]) -> Result<(), TransferError> {
+    if touched.is_empty() {
+        return Ok(());
+    }
+
+    Err(TransferError::Impossible(format!(
+        "the command has created, changed or removed {} on the host, and only its empty output would come back; make \
+         the command write its result to {{out}}, or discard such changes with `--extra-files delete`",
+        listed(touched)
+    )))
 }
 
 /// Prepares the place for the output with this `name`, and returns that place's path within `directory`.

@@ -140,6 +140,14 @@ impl Exchange<'_> {
             }
         };
 
+        // On the host, the input and the output would be one file.
+        if attempt.replaces_input() {
+            attempt.discard();
+            return self.refuse(format!(
+                "its output `{target}` is its own input, and --transfer never changes an input; give --output another name"
+            ));
+        }
+
         let names = match names::of_input(&attempt.sources(), body) {
             Ok(names) => names,
             Err(reason) => {
