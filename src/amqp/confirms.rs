@@ -156,7 +156,7 @@ impl Connection {
                 }
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => is_routed = false,
                 ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
-                    blocked_reason = Some(reason)
+                    blocked_reason = Some(reason);
                 }
                 ConfirmsEvent::Event(PublishEvent::Unblocked) => blocked_reason = None,
                 ConfirmsEvent::Closed => break true,

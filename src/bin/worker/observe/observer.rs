@@ -96,7 +96,7 @@ impl Observer {
             } else {
                 None
             };
-            let read_senders = || {
+            let list_senders = || {
                 history_connection.map(|connection| recent_senders(&mut connection?, work, *feeds))
             };
             let mut survey_workers = || match plan.workers {
@@ -107,9 +107,9 @@ impl Observer {
             };
 
             if is_concurrent {
-                concurrently(read_senders, survey_workers)
+                concurrently(list_senders, survey_workers)
             } else {
-                (read_senders(), survey_workers())
+                (list_senders(), survey_workers())
             }
         };
 
