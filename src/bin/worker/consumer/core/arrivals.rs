@@ -87,29 +87,35 @@ impl Worker {
     /// replaced by a copy that counts the redelivery, or is dead-lettered.
     pub(super) fn classify_redelivery(&mut self, mut held: Held) {
         let count = redeliveries(&held.job);
-        // A task that has used half of its allowed redeliveries may be killing its workers, so it must run with no
-        // other task in the worker. The minimum is two redeliveries, because any crash or restart causes one.
-        let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
-        held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
+        held.runs_alone = self.must_run_alone(count);
 
-        let task = &held.job.task;
+        // A stopping worker that starts no more tasks only holds the task until it is requeued.
+        if !self.stop.allows_starts() {
+            return self.put(Stage::Ready, held);
+        }
+
         // A task without a token was delivered on a lost connection, so the broker redelivers it even if it still runs
         // here.
+        let task = &held.job.task;
         let may_be_original =
             |in_slot: &Held| in_slot.token.is_none() && is_same_task(&in_slot.job.task, task);
-        if !self.stop.allows_starts() {
-            self.put(Stage::Ready, held);
-        } else if self.tasks.iter(IN_SLOT).any(may_be_original) {
-            self.put(Stage::Duplicate, held);
-        } else if self.recently_finished.remove_if_finished(self.now, task) {
-            // The task has finished here, but its acknowledgement was lost.
-            self.report_task(&held, TaskEvent::Skipped);
-            let text = "already done; removed from the queue without running it again";
-            self.report(Event::Note(format!("{text}: {}", task.line())));
-            self.queue_ack(held);
-        } else if let Some(report) = self.redelivery_limit_report(&held) {
-            self.settle(held, Disposition::DeadLetter, report);
-        } else if self.counts_redeliveries() && headers::uncounted(task, held.job.redelivered) > 0 {
+        if self.tasks.iter(IN_SLOT).any(may_be_original) {
+            return self.put(Stage::Duplicate, held);
+        }
+
+        let has_finished_here = self.recently_finished.remove_if_finished(self.now, task);
+        if has_finished_here {
+            return self.skip_already_done(held);
+        }
+
+        if let Some(report) = self.redelivery_limit_report(&held) {
+            return self.settle(held, Disposition::DeadLetter, report);
+        }
+
+        // The count must be stored in a copy before the task runs, because the task may kill this worker.
+        let needs_counting_copy =
+            self.counts_redeliveries() && headers::uncounted(task, held.job.redelivered) > 0;
+        if needs_counting_copy {
             let text = format!("redelivery {count}: {}", task.line());
             self.report(Event::Detail(text));
             self.settle(held, Disposition::CountRedelivery, AttemptReport::default());
@@ -118,6 +124,22 @@ impl Worker {
         } else {
             self.put(Stage::Ready, held);
         }
+    }
+
+    /// Whether a task that was redelivered `count` times must run with no other task in the worker. A task that has
+    /// used half of its allowed redeliveries may be killing its workers.
+    fn must_run_alone(&self, count: u64) -> bool {
+        // The minimum is two redeliveries, because any crash or restart causes one.
+        let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
+        self.counts_redeliveries() && count >= u64::from(threshold)
+    }
+
+    /// Acknowledges a task without running it, because it has finished here and only its acknowledgement was lost.
+    fn skip_already_done(&mut self, held: Held) {
+        self.report_task(&held, TaskEvent::Skipped);
+        let text = "already done; removed from the queue without running it again";
+        self.report(Event::Note(format!("{text}: {}", held.job.task.line())));
+        self.queue_ack(held);
     }
 
     /// Tries again with a failed task that the broker has refused to accept as a dead letter. Requeues the task instead

@@ -284,20 +284,23 @@ impl Worker {
         }
     }
 
+    /// Resets the state that belonged to the lost connection. Then reconnects, unless the worker is stopping or `fault`
+    /// is permanent.
     pub(super) fn on_connection_lost(&mut self, fault: Fault) {
-        // A fault without a reply from the broker means that the connection broke silently. The broker may then keep
-        // the unacknowledged tasks out of the queue for a while, which the worker must remember before it exits. A
-        // broker that closed the connection itself has requeued them.
-        if self.settings.ack == Ack::After && fault.reply().is_none() && self.has_consumed() {
+        // A broker that closes a connection itself sends a reply, and requeues the unacknowledged tasks. After a silent
+        // break it may keep them out of the queue for a while, which the worker must remember before it exits.
+        let broke_silently = fault.reply().is_none();
+        if broke_silently && self.settings.ack == Ack::After && self.has_consumed() {
             let all_tasks = self.tasks.iter(Stage::VARIANTS);
             let delivered = all_tasks.filter(|held| held.token.is_some());
             self.exit
                 .on_deliveries_lost(delivered.map(|held| &*held.job.task), self.now);
         }
 
-        let detection_time = match fault.reply() {
-            Some(_) => Duration::ZERO,
-            None => self.settings.loss_detection_time,
+        let detection_time = if broke_silently {
+            self.settings.loss_detection_time
+        } else {
+            Duration::ZERO
         };
         self.exit.on_connection_lost(detection_time, self.now);
 

@@ -36,51 +36,55 @@ pub(super) fn next(
     now: SystemTime,
 ) -> (Destination, Task) {
     let task = &job.task;
+
+    // `reply` is set only once any copy of the task is confirmed, so the result is the last message.
+    if let Some(to) = &settlement.reply {
+        return (to.clone(), result(settings, task, settlement, now));
+    }
+
     let dead = || Destination::Dead(settings.dead_letters.clone());
-    // For the circuit breaker, a copy of a failed task records the host and the worker on which it has failed.
-    let mark_failed_here = |copy| {
-        if settings.breaker == BreakerMode::Off {
-            return copy;
-        }
-
-        let places = [
-            Place::Host(&settings.host),
-            Place::Worker(&settings.worker_id),
-        ];
-        places
-            .into_iter()
-            .fold(without_deferrals(copy), with_failure_on)
-    };
-
-    // `reply` is set only once any copy of the task is confirmed, so the result is the last message. `is_reduced` means
-    // that the broker has refused the message in its full form.
-    match (&settlement.reply, settlement.disposition) {
-        (Some(to), _) => (to.clone(), result(settings, task, settlement, now)),
-        (_, Disposition::Retry(delay)) => (
+    match settlement.disposition {
+        Disposition::Retry(delay) => (
             Destination::Delay(delay),
-            mark_failed_here(with_failed_attempt(task)),
+            mark_failed_here(settings, with_failed_attempt(task)),
         ),
-        (_, Disposition::DeadLetter) if settlement.is_reduced => {
+        // The broker has refused the full dead letter, so it is sent again without the headers about the failure.
+        Disposition::DeadLetter if settlement.is_reduced => {
             (dead(), without_placement(fresh_copy(task)))
         }
-        (_, Disposition::DeadLetter) => {
+        Disposition::DeadLetter => {
             let letter = dead_letter(settings, task, &settlement.report, now);
             let id = unique_id(settings, task, settlement.number, now);
             (dead(), with_headers(letter, [(FAILURE_ID, id)]))
         }
-        (_, Disposition::CountRedelivery) => (
+        Disposition::CountRedelivery => (
             Destination::Work,
             with_redeliveries(task, redeliveries(task, job.redelivered)),
         ),
-        (_, Disposition::Release) => (Destination::Work, released(task)),
-        (_, Disposition::FreeRetry) => (Destination::Work, mark_failed_here(uncounted_copy(task))),
-        (_, Disposition::Defer { delay }) => (
+        Disposition::Release => (Destination::Work, released(task)),
+        Disposition::FreeRetry => (
+            Destination::Work,
+            mark_failed_here(settings, uncounted_copy(task)),
+        ),
+        Disposition::Defer { delay } => (
             delay.map_or(Destination::Work, Destination::Delay),
             deferred(task, now),
         ),
         // This is `Requeue`. The remaining dispositions publish no copy.
         _ => (Destination::Work, with_failed_attempt(task)),
     }
+}
+
+/// Records in the `copy` of a failed task that it has failed on this host and this worker. Only the circuit breaker
+/// needs that record.
+fn mark_failed_here(settings: &Settings, copy: Task) -> Task {
+    if settings.breaker == BreakerMode::Off {
+        return copy;
+    }
+
+    let copy = without_deferrals(copy);
+    let copy = with_failure_on(copy, Place::Host(&settings.host));
+    with_failure_on(copy, Place::Worker(&settings.worker_id))
 }
 
 /// Builds the result message for the client that waits for `task`.

@@ -19,24 +19,37 @@ impl Worker {
         // After the worker has signalled a command, even exit code 0 does not mean that the work is
         // complete: the command may have trapped the signal.
         if self.stop.is_forced() {
-            self.interrupt(held);
-        } else if self.settings.ack != Ack::After {
-            self.complete_attempt(held, outcome);
-        } else if self.cancelled.has(&held.job.task) {
-            self.budget.refund();
-            self.cancel(held);
-        } else if self.was_stopped_with_worker(&outcome)
-            || (outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0))
-            || self.detect_missing_program(&held, &outcome)
-        {
-            // The task is not to blame, so the attempt does not count. `detect_missing_program` also records the
-            // outcome, which may lead to a decision to stop the worker.
-            self.apply_health_decisions();
-            self.budget.refund();
-            self.release(held);
-        } else {
-            self.complete_attempt(held, outcome);
+            return self.interrupt(held);
         }
+        // Only `--ack after` settles a task by its outcome, so in the other modes every attempt counts.
+        if self.settings.ack != Ack::After {
+            return self.complete_attempt(held, outcome);
+        }
+        if self.cancelled.has(&held.job.task) {
+            self.budget.refund();
+            return self.cancel(held);
+        }
+
+        // The attempt does not count if the task is not to blame for its outcome.
+        let failed_without_terminal =
+            outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0);
+        if self.was_stopped_with_worker(&outcome) || failed_without_terminal {
+            return self.release_uncounted(held);
+        }
+        // This also records the outcome, which may lead to a decision to stop the worker.
+        let may_lack_program = self.detect_missing_program(&held, &outcome);
+        if may_lack_program {
+            return self.release_uncounted(held);
+        }
+
+        self.complete_attempt(held, outcome);
+    }
+
+    /// Returns a task to the queue without counting its attempt, either for its retries or for `--max-tasks`.
+    fn release_uncounted(&mut self, held: Held) {
+        self.apply_health_decisions();
+        self.budget.refund();
+        self.release(held);
     }
 
     fn detect_missing_program(&mut self, held: &Held, outcome: &Outcome) -> bool {

@@ -7,6 +7,7 @@ use super::health::{self, Probe};
 use super::long_tasks::Load;
 use super::tasks::{IN_SLOT, STARTABLE, Stage};
 use super::{ConsumeOn, Counts, Event, HoldCause, PeerSurvey, Worker, WorkerAction};
+use std::time::Instant;
 
 impl Worker {
     pub(super) fn situation(&self) -> Situation {
@@ -91,21 +92,16 @@ impl Worker {
             return;
         }
 
-        let in_slots = self.tasks.iter(IN_SLOT);
-        let starts = in_slots.map(|held| held.unstarted_since.unwrap_or(held.since));
         let may_prefetch = !self.estimator.has_priorities()
             && !self.tally.cannot_copy
             && !self.health.is_probing()
             && !self.budget.is_limited();
+        let wants_to_prefetch = may_prefetch && self.estimator.target() > 0;
         let oldest_ready = self.tasks.first(&[Stage::Ready]);
 
-        // No running task counts as long while the next task waits only for `--rate`. Handing the next task to another
-        // worker would not help, because the same rate applies there.
-        let earliest_start = starts.min().filter(|_| !self.awaits_turn());
         let load = Load {
-            becomes_long: earliest_start.map(|start| start + self.estimator.long_task_threshold()),
-            is_prefetching: (may_prefetch && self.estimator.target() > 0)
-                || self.tasks.has(STARTABLE),
+            becomes_long: self.oldest_task_becomes_long_at(),
+            is_prefetching: wants_to_prefetch || self.tasks.has(STARTABLE),
             oldest_prefetched: oldest_ready.map(|held| held.delivered_at),
             may_count: self.consumer.may_count(),
         };
@@ -117,6 +113,19 @@ impl Worker {
         if self.long_tasks.blocks_prefetch() || !may_prefetch {
             self.estimator.reset_target();
         }
+    }
+
+    /// Returns from when the oldest running task counts as long, or `None` if no task can count as long now.
+    fn oldest_task_becomes_long_at(&self) -> Option<Instant> {
+        // No running task counts as long while the next task waits only for `--rate`. Handing the next task to another
+        // worker would not help, because the same rate applies there.
+        if self.awaits_turn() {
+            return None;
+        }
+
+        let in_slots = self.tasks.iter(IN_SLOT);
+        let starts = in_slots.map(|held| held.unstarted_since.unwrap_or(held.since));
+        Some(starts.min()? + self.estimator.long_task_threshold())
     }
 
     fn count_queues(&mut self, delay_queues: Vec<String>) {

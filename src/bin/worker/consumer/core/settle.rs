@@ -113,9 +113,10 @@ impl Worker {
                 Disposition::Defer { .. } => self.on_deferral_refused(held, &fault),
                 _ => self.on_failed_task_refused(held, &fault),
             },
-            // The copy is undecided or withdrawn. It would only have counted a redelivery, so the original runs without
-            // that count.
-            _ if disposition == Disposition::CountRedelivery => {
+            // The copy would only have counted a redelivery, so the original runs without that count.
+            PublishOutcome::Undecided(_) | PublishOutcome::Withdrawn
+                if disposition == Disposition::CountRedelivery =>
+            {
                 if held.token.is_some() {
                     let text = "the broker does not let this worker record how often a task was redelivered";
                     self.warn_once(
@@ -131,6 +132,8 @@ impl Worker {
         }
     }
 
+    /// Handles the outcome of publishing a task's result. A refused result is sent once more without the command's
+    /// output. If that cannot help or is refused too, the task is settled without a result.
     fn on_result_outcome(&mut self, mut held: Held, outcome: PublishOutcome) {
         let is_direct_reply = matches!(held.settlement.reply, Some(Destination::Reply(_)));
         match outcome {
@@ -170,7 +173,9 @@ impl Worker {
         self.requeue(held);
     }
 
-    /// Handles a retry or dead letter that the broker refused.
+    /// Handles a retry or dead letter that the broker refused, by falling back one step: from a retry to a dead letter,
+    /// then to a dead letter without failure headers, then to running the task again later. If the broker would refuse
+    /// any message, the worker requeues the task and fails instead.
     fn on_failed_task_refused(&mut self, mut held: Held, fault: &Fault) {
         const STAYS: &str = "a failed task cannot be scheduled for a retry or kept as a dead letter and stays in the \
             work queue";

@@ -41,52 +41,69 @@ impl Worker {
                 continue;
             }
 
-            let is_cancelled = self.cancelled.has(&next.job.task);
-            let rate_need = self.output_check.need(&next.job.task);
+            // `--rate` does not end the loop yet, because it limits only the start of commands. The steps before the
+            // start may still discard the task or leave it to another worker.
+            let is_rate_limited = match self.may_start() {
+                Ok(_) => false,
+                Err(Blocker::RateLimit) => true,
+                Err(Blocker::Memory) => return self.note_memory_ramp_once(),
+                Err(_) => return,
+            };
 
-            // An arm that neither returns nor continues lets the task be taken below, to be started or discarded.
-            match self.may_start() {
-                // The worker decides whether to leave the task to another worker even if `--rate` allows no start now,
-                // because handing a task over starts no command.
-                Ok(_) | Err(Blocker::RateLimit) if !is_cancelled && self.needs_placement(next) => {
-                    let placement = self.health.placement(&next.job.task, self.moment());
-                    if self.place_first(stages, placement).is_break() {
-                        return;
-                    }
-                    // The task has either left, or is marked as placed here and skips this arm in the next iteration.
-                    continue;
+            if self.cancelled.has(&next.job.task) {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    self.skip_cancelled(held);
                 }
-                // A cancelled task is discarded even if `--rate` allows no start, because discarding it starts nothing.
-                Ok(_) | Err(Blocker::RateLimit) if is_cancelled => {}
-                // Under `--rate`, this starts persistent commands in advance. The task waits until one of them is
-                // ready.
-                Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
-                Ok(_) => {}
-                // A task whose `--output` file is up to date starts no command, so it needs no permit from `--rate`.
-                Err(Blocker::RateLimit) if self.settings.has_outputs => match rate_need {
+                continue;
+            }
+
+            if self.needs_placement(next) {
+                let placement = self.health.placement(&next.job.task, self.moment());
+                match self.place_first(stages, placement) {
+                    // The task has either left, or is marked as placed here and passes in the next iteration.
+                    ControlFlow::Continue(()) => continue,
+                    ControlFlow::Break(()) => return,
+                }
+            }
+
+            // A task needs a turn under `--rate`, unless its `--output` file is up to date so that no command starts.
+            let rate_need = if self.settings.has_outputs {
+                self.output_check.need(&next.job.task)
+            } else {
+                Some(Need::Turn)
+            };
+
+            // Under `--rate`, persistent commands start in advance. The task waits until one of them is ready.
+            let has_ready_slot = self.prepare_slots();
+            if !has_ready_slot {
+                return;
+            }
+
+            if is_rate_limited {
+                match rate_need {
                     // No slot has been asked to check the file yet.
                     None => return self.request_output_check(stages),
                     // A slot is still checking the file.
                     Some(Need::Unknown) => return,
                     Some(Need::Turn) => return self.request_permit(),
                     Some(Need::Nothing) => {}
-                },
-                Err(Blocker::RateLimit) => return self.request_permit(),
-                Err(Blocker::Memory) => return self.note_memory_ramp_once(),
-                Err(_) => return,
+                }
             }
 
-            match self.tasks.take_first(stages) {
-                Some(held) if is_cancelled => self.skip_cancelled(held),
-                Some(held) => {
-                    let prepared = self.prepared.take_ready();
-                    let slot = prepared.unwrap_or_else(|| self.tasks.free_slot());
-                    let job = self.mark_running(held, slot);
-                    self.act(WorkerAction::Start(slot, job));
-                }
-                None => return,
-            }
+            self.start_first(stages);
         }
+    }
+
+    /// Starts the first task in `stages`, preferably in a slot whose persistent command is ready.
+    fn start_first(&mut self, stages: &[Stage]) {
+        let Some(held) = self.tasks.take_first(stages) else {
+            return;
+        };
+
+        let prepared = self.prepared.take_ready();
+        let slot = prepared.unwrap_or_else(|| self.tasks.free_slot());
+        let job = self.mark_running(held, slot);
+        self.act(WorkerAction::Start(slot, job));
     }
 
     fn note_memory_ramp_once(&mut self) {

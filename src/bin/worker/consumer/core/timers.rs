@@ -11,10 +11,12 @@ impl Worker {
         } else if self.is_paused() {
             self.exit.idle_deadline(self.situation())
         } else {
-            let long_task_check = self
-                .long_tasks
-                .next_check()
-                .filter(|_| !self.is_suspended() && !self.has_lone_task());
+            // `step` does not check for long tasks in these states, so a timer for that check would never be cleared.
+            let long_task_check = if self.is_suspended() || self.has_lone_task() {
+                None
+            } else {
+                self.long_tasks.next_check()
+            };
             let timers = [
                 self.readiness.wakes_at(),
                 self.exit.idle_deadline(self.situation()),

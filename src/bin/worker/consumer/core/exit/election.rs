@@ -132,24 +132,12 @@ impl Election {
     /// finished). The step is to count the queue's consumers, to start or stop watching, or to tell the watching thread
     /// that the worker has become busy or idle.
     pub fn step(&mut self, situation: Situation) -> Option<Decision> {
-        // Bring the worker's own state up to date.
         let now = situation.now;
-        if situation.has_consumed {
-            self.joined_at.get_or_insert(now);
-        }
-
-        self.is_working = situation.has_consumed
-            && situation.phase != Phase::Disconnected
-            && !situation.is_stopping;
-        let is_idle = situation.is_idle && self.is_working;
-        self.idle_since = if is_idle {
-            self.idle_since.or(Some(now))
-        } else {
-            None
-        };
+        self.track_activity(situation);
 
         // Watching needs extra connections, so a busy worker gives it up once a broker limit has been hit.
-        if situation.is_stopping || (self.is_limited && !is_idle) {
+        let is_busy = self.idle_since.is_none();
+        if situation.is_stopping || (self.is_limited && is_busy) {
             return self.stop_watching();
         }
 
@@ -159,18 +147,39 @@ impl Election {
             return Some(Decision::Count(Vec::new()));
         }
 
-        // Start watching if it is time to take over. A worker that already watches reports only a change of occupation.
+        let is_watcher =
+            self.watching.is_some() || self.takes_over_at().is_some_and(|at| at <= now);
+        if !is_watcher {
+            return None;
+        }
+
+        // `Watch` starts the watching thread, or tells the running thread that the occupation has changed.
         let occupation = match self.considered_idle_at() {
             Some(at) if at <= now => Occupation::Idle,
             _ => Occupation::Busy,
         };
-        let is_elected = self.watching.is_some() || self.takes_over_at()? <= now;
-        if !is_elected || self.watching == Some(occupation) {
+        if self.watching == Some(occupation) {
             return None;
         }
-
         self.watching = Some(occupation);
         Some(Decision::Watch(occupation))
+    }
+
+    /// Records when the worker first consumed, whether it takes part in the work now, and since when it has been idle.
+    fn track_activity(&mut self, situation: Situation) {
+        if situation.has_consumed {
+            self.joined_at.get_or_insert(situation.now);
+        }
+
+        self.is_working = situation.has_consumed
+            && situation.phase != Phase::Disconnected
+            && !situation.is_stopping;
+
+        if situation.is_idle && self.is_working {
+            self.idle_since.get_or_insert(situation.now);
+        } else {
+            self.idle_since = None;
+        }
     }
 
     /// Returns when [`Self::step`] must next be called.
@@ -303,9 +312,9 @@ impl Election {
             // This worker ignores the report that the job is finished, but the other workers that were checking for the
             // job's end will exit on it. So this worker stops waiting for their periodic announcements.
             self.announced_at = None;
+            return Vec::new();
         }
-
-        if !has_announced_itself || situation.is_stopping {
+        if situation.is_stopping {
             return Vec::new();
         }
 

@@ -270,28 +270,36 @@ impl Breaker {
             return self.open(now + gap, &format!(" here, but not on another {WORKER}"));
         }
 
+        // No other worker is healthy. The breaker still opens during a suspected outage, until the time limit of
+        // `--circuit-breaker` is used up.
         let gap = self.pace.next_gap_shared_by(probing_peers + 1);
-        // No other worker is healthy, so the breaker closes, unless an outage or departed workers may explain that.
-        let reason_to_close = match self.mode {
-            BreakerMode::Outage(limit) if self.streak.suggests_outage() => {
-                let since = *self.checks.outage_since.get_or_insert(now);
-                let remaining = limit.saturating_sub(now.saturating_duration_since(since));
-                let limit = format_duration(limit);
-                if !remaining.is_zero() {
-                    let text = format!(", which may be an outage (--circuit-breaker {limit})");
-                    return self.open(now + gap.min(remaining), &text);
-                }
-                format!("{TASK}s still fail after {limit} (--circuit-breaker)")
-            }
-            _ => format!("no other {WORKER} is healthy"),
+        let outage_limit = match self.mode {
+            BreakerMode::Outage(limit) if self.streak.suggests_outage() => Some(limit),
+            _ => None,
         };
+        if let Some(limit) = outage_limit {
+            let since = *self.checks.outage_since.get_or_insert(now);
+            let remaining = limit.saturating_sub(now.saturating_duration_since(since));
+            if !remaining.is_zero() {
+                let limit = format_duration(limit);
+                let text = format!(", which may be an outage (--circuit-breaker {limit})");
+                return self.open(now + gap.min(remaining), &text);
+            }
+        }
 
+        // Tasks did succeed on workers that have left, so this host may still be to blame.
         if fleet == Fleet::SuccessfulPeersLeft {
             self.checks.is_stranded = true;
             let text = format!(" here, and the {WORKER}s on which {TASK}s succeeded have left");
             return self.open(now + gap, &text);
         }
-        self.close(&reason_to_close)
+
+        // Nothing but the tasks themselves explains the failures, so the breaker closes.
+        let reason = match outage_limit.map(format_duration) {
+            Some(limit) => format!("{TASK}s still fail after {limit} (--circuit-breaker)"),
+            None => format!("no other {WORKER} is healthy"),
+        };
+        self.close(&reason)
     }
 
     fn open(&mut self, until: Instant, circumstances: &str) -> Option<Event> {

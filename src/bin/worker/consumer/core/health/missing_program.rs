@@ -31,18 +31,16 @@ impl MissingProgram {
     /// missing on this host.
     pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
         self.unread_in_a_row = 0;
-        // A shell exits with 126 or 127 if it cannot run a program. Any other end of a command that has started shows
-        // for good that no program is missing. A command that has not started, or whose task is to blame, proves
-        // nothing either way.
-        let suggests_missing_program = match outcome.status {
-            ExitStatus::Exit(126 | 127) => !blames_task,
-            ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => false,
-            _ => {
-                self.is_refuted = true;
-                false
-            }
-        };
-        if !suggests_missing_program || self.is_refuted {
+
+        match outcome.status {
+            // A shell exits with 126 or 127 if it cannot run a program.
+            ExitStatus::Exit(126 | 127) => {}
+            // A command that has not started proves nothing either way.
+            ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => return false,
+            // Any other end shows for good that no program is missing.
+            _ => self.is_refuted = true,
+        }
+        if self.is_refuted || blames_task {
             return false;
         }
 

@@ -347,14 +347,12 @@ impl HostHealth {
 
     /// Decides whether `task` runs here, on another worker or later.
     pub fn placement(&self, task: &Task, now: Moment) -> Placement {
-        // A priority task that has failed here is delayed, or it would be every trial task of the open circuit breaker.
-        let is_within_deferral = |since| now.instant < since + PRIORITY_DEFERRAL;
-        if self
-            .breaker
-            .awaits_probe_since()
-            .is_some_and(is_within_deferral)
-            && self.would_be_every_probe(task)
-        {
+        // A priority task that has failed here returns to the head of the queue, so the open circuit breaker would try
+        // no other task. It is delayed to let another task be the trial, but only for a limited time.
+        let probe_awaited_since = self.breaker.awaits_probe_since();
+        let may_still_defer =
+            probe_awaited_since.is_some_and(|since| now.instant < since + PRIORITY_DEFERRAL);
+        if may_still_defer && self.would_be_every_probe(task) {
             return Placement::Later(PRIORITY_DEFERRAL);
         }
         if !self.is_last_attempt(task) {

@@ -150,6 +150,8 @@ impl Peers {
     /// Stores the other workers' replies to a status request, and decides how long they may be reused.
     pub fn record(&mut self, survey: PeerSurvey, now: Instant) {
         let during = self.asked_at.take().unwrap_or(now)..now;
+
+        // The more a survey costs, in replies or in time, the longer its result is reused.
         let took = now.saturating_duration_since(during.start);
         let replies = u32::try_from(survey.peers.len()).unwrap_or(u32::MAX);
         let lifetime = MIN_LIFETIME
@@ -167,17 +169,19 @@ impl Peers {
         }
 
         // Forget the silent peers. After an inconclusive survey they may only be slow, so a few misses are allowed.
-        self.by_id.retain(|_, peer| {
-            peer.missed_surveys == 0
-                || (!survey.is_conclusive && peer.missed_surveys <= MAX_MISSED_SURVEYS)
-        });
+        let allowed_misses = if survey.is_conclusive {
+            0
+        } else {
+            MAX_MISSED_SURVEYS
+        };
+        self.by_id
+            .retain(|_, peer| peer.missed_surveys <= allowed_misses);
 
         // If no remaining peer has had a success, `has_seen_success` keeps its value, so that it still describes the
         // peers that have left.
-        let mut successful = self.by_id.values().filter(|peer| peer.has_succeeded());
-        let is_any_successful = successful.clone().next().is_some();
-        if is_any_successful {
-            self.has_seen_success = successful.any(|peer| !peer.keeps_failing());
+        let successful_peers = || self.by_id.values().filter(|peer| peer.has_succeeded());
+        if successful_peers().next().is_some() {
+            self.has_seen_success = successful_peers().any(|peer| !peer.keeps_failing());
         }
     }
 }

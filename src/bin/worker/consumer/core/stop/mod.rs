@@ -235,7 +235,8 @@ impl Worker {
         }
     }
 
-    /// Advances the shutdown.
+    /// Advances the shutdown: starts the tasks that may still start, returns the others to the queue, and exits once no
+    /// command runs and no confirm is awaited.
     pub(super) fn step_stop(&mut self) {
         self.interrupt_all(&[Stage::Unstarted]);
 
@@ -268,7 +269,12 @@ impl Worker {
         // either.
         let has_stopped = self.stop.escalation == Escalation::Abandoned
             || matches!(self.phase(), Phase::Stopped | Phase::Disconnected);
-        if has_stopped && self.running() == 0 && !self.keep_waiting_for_confirms() {
+        if !has_stopped || self.running() > 0 {
+            return;
+        }
+
+        let awaits_confirms = self.keep_waiting_for_confirms();
+        if !awaits_confirms {
             self.exit();
         }
     }
