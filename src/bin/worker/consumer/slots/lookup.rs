@@ -45,42 +45,55 @@ fn candidates(name: &OsStr) -> Vec<PathBuf> {
 
 /// Explains why none of the `candidates` for the program `name` can run, and what to do about it.
 fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
-    let shown = escape(name.as_bytes());
+    // Find the file that the user has probably meant, and the reason why it cannot run.
     let is_path = is_path(name);
-    let is_on_ssh_host = env::var_os(MARK_VARIABLE).is_some();
-    let unusable = candidates.iter().find(|path| is_path || path.is_file());
-    let path_and_reason = unusable.and_then(|path| {
+    let meant = candidates.iter().find(|path| is_path || path.is_file());
+    let path_and_reason = meant.and_then(|path| {
         let reason = check_executable(path).err()?;
         Some((path, reason))
     });
 
     match path_and_reason {
+        // The file exists, but is not executable.
         Some((path, reason)) if is_path && path.exists() => reason,
         Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
+        // No such file exists. A name with a space is probably a whole command line.
         _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),
-        Some((_, reason)) if Path::new(name).is_relative() && is_on_ssh_host => {
+        Some((_, reason)) if Path::new(name).is_relative() && is_on_ssh_host() => {
             format!(
                 "{reason}; `worker run --transfer` sends the program and the inputs to the hosts"
             )
         }
         Some((_, reason)) => reason,
-        None if exported_function(&name.to_string_lossy()).is_some() => format!(
-            "it is an exported bash function, which only bash can run; write: bash -c '{shown} \"$1\"' bash {{}}"
-        ),
-        None if Path::new(name).is_file() => {
-            format!("not found in PATH; for the one in this folder, write ./{shown}")
-        }
-        // This worker runs on an SSH host of `worker -S`. The message is shown on the user's own machine, so "this
-        // machine" in it means the user's machine, not the SSH host.
-        None if is_on_ssh_host => {
-            format!(
-                "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"
-            )
-        }
-        None => format!(
-            "not found in PATH; an alias cannot run, and a function needs `export -f {shown}` in bash"
-        ),
+        None => why_not_in_path(name),
     }
+}
+
+/// Explains what to do about a program `name` that is in no directory of `PATH`.
+fn why_not_in_path(name: &OsStr) -> String {
+    let shown = escape(name.as_bytes());
+
+    if exported_function(&name.to_string_lossy()).is_some() {
+        format!(
+            "it is an exported bash function, which only bash can run; write: bash -c '{shown} \"$1\"' bash {{}}"
+        )
+    } else if Path::new(name).is_file() {
+        format!("not found in PATH; for the one in this folder, write ./{shown}")
+    } else if is_on_ssh_host() {
+        // The message is shown on the user's own machine, so "this machine" does not mean the SSH host.
+        format!(
+            "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"
+        )
+    } else {
+        format!(
+            "not found in PATH; an alias cannot run, and a function needs `export -f {shown}` in bash"
+        )
+    }
+}
+
+/// Whether this worker runs on an SSH host of `worker -S`.
+fn is_on_ssh_host() -> bool {
+    env::var_os(MARK_VARIABLE).is_some()
 }
 
 /// Returns the name and value of the environment variable in which `export -f` has stored the function `name`.

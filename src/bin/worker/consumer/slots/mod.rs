@@ -133,6 +133,7 @@ impl Slots {
         Ok(())
     }
 
+    /// Starts the thread of slot `index`, and registers the slot with the watchdog and for suspension.
     fn add_slot(&mut self, index: usize) -> Result<(), Fault> {
         let registration = self
             .watchdog

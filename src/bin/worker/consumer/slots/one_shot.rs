@@ -170,8 +170,8 @@ fn run(
     };
     let started = Instant::now();
 
-    // `exchange` returns once the command has exited.
-    let (written, deadline) = exchange(slot, &mut child, body, buffer, &mut capture, read_delay);
+    let (written, deadline) =
+        exchange_until_exit(slot, &mut child, body, buffer, &mut capture, read_delay);
     let unread = child.unread_input();
 
     // A command that traps TERM may exit with 0 just before the same signal reaches the worker. A brief wait keeps such
@@ -202,7 +202,7 @@ fn run(
 
 /// Writes `body` to the `child` and reads its output, until the child has exited. Returns how many bytes were written,
 /// and the deadline that was enforced.
-fn exchange(
+fn exchange_until_exit(
     slot: &Slot,
     child: &mut Child,
     body: &[u8],
@@ -213,7 +213,7 @@ fn exchange(
     let mut deadline = Deadline::for_task(slot.command().limits(), slot.control());
     // With `--log-dir`, read without delay. A log file needs stdout and stderr in their original order, which only
     // immediate reads of both pipes preserve.
-    let mut read_at = if slot.has_logs() {
+    let mut postponed_until = if slot.has_logs() {
         None
     } else {
         Some(Instant::now() + read_delay)
@@ -227,31 +227,37 @@ fn exchange(
             child.close_stdin();
         }
 
-        // Read the output, or postpone that until `read_at`. While `read_at` is `None`, new output ends the poll below.
+        // Read the output if that is due and possible. Otherwise `postponed_until` says when to try again.
         let now = Instant::now();
-        if read_at.is_none_or(|at| at <= now) {
-            read_at = if slot.awaits_start_line() {
-                Some(now + SHORT_READ_DELAY)
+        let is_read_due = postponed_until.is_none_or(|at| at <= now);
+        if is_read_due {
+            if slot.awaits_start_line() {
+                // The output must not overtake the line that announces the task's start.
+                postponed_until = Some(now + SHORT_READ_DELAY);
             } else if let Err(reason) = capture.make_room() {
                 if !has_warned_of_no_room {
                     slot.outbox()
                         .warn(reason + "; the command is blocked until there is room");
                 }
                 has_warned_of_no_room = true;
-                Some(now + DISK_RETRY_INTERVAL)
+                postponed_until = Some(now + DISK_RETRY_INTERVAL);
             } else {
                 read_output(child, buffer, capture);
-                None
-            };
+                postponed_until = None;
+            }
         }
 
         deadline.enforce(slot.control());
+
+        // Wait until the command exits or accepts input, or a timer is due. New output ends the wait too, unless
+        // reading is postponed.
         let mut interest = PollFlags::OUT;
-        interest.set(PollFlags::IN, read_at.is_none());
-        child.poll(interest, deadline.due().into_iter().chain(read_at).min());
+        interest.set(PollFlags::IN, postponed_until.is_none());
+        let next_timer = deadline.due().into_iter().chain(postponed_until).min();
+        child.poll(interest, next_timer);
     }
 
-    // The output must not overtake the line that announces the task's start.
+    // If the line that announces the task's start is still not printed, the output must wait for it in the buffer.
     if slot.awaits_start_line() {
         capture.buffer_all();
     }
@@ -333,22 +339,24 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
         waited += start.elapsed().min(2 * SPAWN_TIME);
     }
 
+    // A background process has held the pipes open for long, and has then closed them without writing anything.
     let has_waited_in_vain =
         !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2;
     if has_waited_in_vain {
         slot.warn_once(NEEDLESS_WAIT);
     }
 
-    // On a busy machine, a pipe may still be open after a short wait, so check that a process is really left.
-    let has_leftovers = || session::members(&[child.pid()].into()).next().is_some();
-    if child.has_open_output() && waits_long {
-        slot.warn_always_once(LATE_OUTPUT);
-    } else if child.has_open_output()
-        && !has_warned
-        && !slot.control().is_interrupted()
-        && has_leftovers()
-    {
-        slot.warn_once(LATE_OUTPUT);
+    // Any output that is still to come is dropped, which deserves a warning.
+    if child.has_open_output() {
+        if waits_long {
+            slot.warn_always_once(LATE_OUTPUT);
+        } else if !has_warned && !slot.control().is_interrupted() {
+            // On a busy machine, a pipe may still be open after a short wait, so check that a process is really left.
+            let has_leftovers = session::members(&[child.pid()].into()).next().is_some();
+            if has_leftovers {
+                slot.warn_once(LATE_OUTPUT);
+            }
+        }
     }
 
     child.close();

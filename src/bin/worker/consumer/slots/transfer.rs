@@ -33,13 +33,14 @@ pub(super) fn attempt(
         Err(reason) => return Ok(ExitStatus::Impossible(reason).into()),
     };
 
-    // A stopping worker waits for commands and their outputs, but an upload has done no work yet.
+    // Fetch the task's files. A draining worker aborts that transfer, because no work is lost yet. Sending the output
+    // back, further down, is aborted only by an interruption.
     let is_interrupted = || slot.control().is_interrupted();
     let is_stopping = || is_interrupted() || slot.is_draining();
     let workspace = match client.fetch(listed_input(slot, task), output.as_deref(), &is_stopping) {
         Ok(Fetched::Run(workspace)) => *workspace,
         Ok(Fetched::Skip(skip)) => return Ok(output_file::skipped(slot, skip)),
-        // Only the worker's stop has ended the upload, so the task is not to blame.
+        // Only the worker's draining has aborted the transfer, so the task is not to blame.
         Err(TransferError::Interrupted) if !is_interrupted() => {
             return Err(CannotRun::ForNow(INTERRUPTED.to_owned()));
         }
@@ -115,7 +116,6 @@ fn status_of(
     client: &Client,
     job: &DeliveredTask,
 ) -> Result<ExitStatus, CannotRun> {
-    // An input that fits on no host must not drive all hosts out of the job.
     let has_been_tried = job.redelivered || headers::attempt(&job.task) > 1;
 
     let reason_to_leave = match error {
@@ -124,6 +124,7 @@ fn status_of(
         TransferError::Interrupted => return Ok(ExitStatus::Refused(INTERRUPTED.to_owned())),
         TransferError::Closed => return Err(CannotRun::ForNow(INTERRUPTED.to_owned())),
         TransferError::Shortage(reason) => return Err(CannotRun::ForNow(reason)),
+        // An input that has failed before may fit on no host. It fails, or it would drive all hosts out of the job.
         TransferError::Disk(reason) if has_been_tried && client.has_room() => {
             return Ok(ExitStatus::Refused(reason));
         }

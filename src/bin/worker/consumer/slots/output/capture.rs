@@ -79,6 +79,7 @@ pub struct Capture<'a> {
 }
 
 impl<'a> Capture<'a> {
+    /// Prepares to capture the output of the command that runs `job` in `slot`, as `plan` prescribes.
     pub(in crate::consumer::slots) fn new(
         plan: &'a OutputPlan,
         slot: usize,
@@ -87,10 +88,10 @@ impl<'a> Capture<'a> {
         outbox: &Outbox,
         control: &'a Control,
     ) -> Self {
-        let fill = |tag: &TagTemplate| {
-            Tagger::new(&tag.fill(input(slot, Some(job)))).with_meters(plan.is_live())
-        };
-        let tagger = plan.tag().map(fill);
+        let tagger = plan.tag().map(|template: &TagTemplate| {
+            let tag = template.fill(input(slot, Some(job)));
+            Tagger::new(&tag).with_meters(plan.is_live())
+        });
         let relay = |tagger| Relay {
             tagger,
             ..Relay::default()
@@ -154,6 +155,7 @@ impl<'a> Capture<'a> {
         output.size = output.size.saturating_add(bytes.len());
         output.may_have_stdout |= !bytes.is_empty();
         output.is_line_open = bytes.last().is_some_and(|byte| *byte != b'\n');
+
         if self.wants_result {
             let room = RESULT_MAX - outcome.result.len();
             outcome
@@ -162,12 +164,15 @@ impl<'a> Capture<'a> {
             outcome.is_truncated |= bytes.len() > room;
         }
 
-        // Pass the output on: live through the event loop, or else directly, except for the part that is buffered.
+        // Live output goes through the event loop.
         let bytes = self.stdout.tagged(bytes);
-        if let Some(live) = self.live.as_ref().filter(|_| self.plan.has_live_stdout()) {
-            return live.push(OutputStream::Stdout, &mut output.stdout, &bytes);
+        if self.plan.has_live_stdout() {
+            if let Some(live) = &self.live {
+                return live.push(OutputStream::Stdout, &mut output.stdout, &bytes);
+            }
         }
 
+        // Any other output is split into a part to write at once, and a part to buffer.
         let (relayed, buffered) = self.stdout.split(&bytes, self.plan.buffers_stdout());
         output.stdout.push(buffered);
         if relayed.is_empty() {

@@ -91,9 +91,10 @@ impl Directory {
                 // Close the file explicitly, because NFS reports a full disk only on `close`, and a drop would ignore
                 // that error.
                 nix::unistd::close(log.file)?;
-                // `is_failing` survives only an empty log, which proves nothing about the disk. Any other complete log
-                // clears it.
-                self.is_failing.fetch_and(log.is_empty, Ordering::Relaxed);
+                // A complete log shows that the disk works, unless the log is empty.
+                if !log.is_empty {
+                    self.is_failing.store(false, Ordering::Relaxed);
+                }
             }
             (Operation::Remove, Some(log)) => {
                 drop(log.file);
@@ -149,6 +150,8 @@ pub(super) struct LogWriter {
 }
 
 impl LogWriter {
+    /// Starts the thread that carries out log operations in `directory`, in order. After each operation, the thread
+    /// reduces the backlog and wakes the slot that may be waiting for that.
     pub fn start(directory: Arc<Directory>) -> Result<Self, Fault> {
         let (operations, receiver) = unbounded::<Operation>();
         let empty = Backlog {

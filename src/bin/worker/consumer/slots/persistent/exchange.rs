@@ -177,10 +177,12 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         // Without a timeout, it does not matter when the request is read, so that is not tracked.
         let mut is_unread = limits.timeout.is_some();
 
-        // Set a deadline by which the command must read the request. A process that has not replied yet gets no
-        // deadline, because it may take any time to load.
-        let read_by = deadline.due().filter(|_| program.replies() > 0);
-        let mut read_by = read_by.and_then(|due| due.checked_add(limits.kill_after));
+        // The command must read the request within `--timeout` plus `--kill-after`. A process that has not replied yet
+        // gets no such deadline, because it may take any time to load.
+        let mut read_by = match deadline.due() {
+            Some(due) if program.replies() > 0 => due.checked_add(limits.kill_after),
+            _ => None,
+        };
 
         loop {
             self.unwritten = program.child().write(self.unwritten);
@@ -188,16 +190,14 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Err(Problem::Disconnected);
             }
 
-            // Wait for the command. No event says that it has read the request, so that must be polled for.
+            // No event says that the command has read the request, so that must be polled for.
             let due = if is_unread {
                 Some(Instant::now() + READ_POLL_INTERVAL)
             } else {
                 deadline.due()
             };
             let until = due.into_iter().chain([stall.next_check()]).min();
-            let mut interest = PollFlags::IN;
-            interest.set(PollFlags::OUT, !self.unwritten.is_empty());
-            program.poll(interest, until, self);
+            self.read_output(program, until);
 
             if self.decoder.has_reply() {
                 return Ok(());
@@ -217,14 +217,13 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 deadline = Deadline::for_task(limits, self.slot.control());
                 is_unread = !self.was_read(program);
             }
-            if !is_unread {
-                deadline.enforce(self.slot.control());
-            } else if read_by.is_some_and(|at| at <= Instant::now()) {
-                self.slot.outbox().warn_always(STOPPED_READING.to_owned());
-                self.slot.control().signal(Signal::TERM);
-                return Err(Problem::StoppedReading);
-            }
 
+            // Enforce `read_by` while the request is unread, and the timeout from then on.
+            if is_unread {
+                self.terminate_if_past(read_by)?;
+            } else {
+                deadline.enforce(self.slot.control());
+            }
             if let Some(status) = deadline.timed_out() {
                 return Err(Problem::Failed(status));
             }
@@ -232,22 +231,51 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Err(Problem::Interrupted);
             }
 
-            if stall.is_overdue() {
-                // Print the buffered stderr at once, because it may explain why the reply is overdue. With several
-                // slots, it would otherwise stay in the buffer until the task ends.
-                self.capture.flush_stderr();
-            }
-            // A command has skipped its reply if it has read the task and waits for more input.
-            let has_skipped_reply = stall.warn_and_detect_skipped_reply(self.slot, program.child());
-            if has_skipped_reply {
-                if self.slot.is_draining() && program.replies() == 0 {
-                    return Err(Problem::Unflushed);
-                }
-                return Err(Problem::Failed(ExitStatus::Refused(
-                    SKIPPED_REPLY.to_owned(),
-                )));
-            }
+            self.check_for_stall(program, &mut stall)?;
         }
+    }
+
+    /// Waits until `program` has output or accepts more of the request, or until `until`, and reads any output.
+    fn read_output(&mut self, program: &mut Program, until: Option<Instant>) {
+        let mut interest = PollFlags::IN;
+        interest.set(PollFlags::OUT, !self.unwritten.is_empty());
+        program.poll(interest, until, self);
+    }
+
+    /// Terminates the command and fails if `read_by`, its deadline for reading the request, has passed.
+    fn terminate_if_past(&self, read_by: Option<Instant>) -> Result<(), Problem> {
+        if read_by.is_some_and(|at| at <= Instant::now()) {
+            self.slot.outbox().warn_always(STOPPED_READING.to_owned());
+            self.slot.control().signal(Signal::TERM);
+            return Err(Problem::StoppedReading);
+        }
+        Ok(())
+    }
+
+    /// Warns about a slow reply. Fails if the command has read the task, and waits for more input without replying.
+    fn check_for_stall(
+        &mut self,
+        program: &mut Program,
+        stall: &mut StallDetector,
+    ) -> Result<(), Problem> {
+        if stall.is_overdue() {
+            // Print the buffered stderr at once, because it may explain why the reply is overdue. With several slots,
+            // it would otherwise stay in the buffer until the task ends.
+            self.capture.flush_stderr();
+        }
+
+        let has_skipped_reply = stall.warn_and_detect_skipped_reply(self.slot, program.child());
+        if !has_skipped_reply {
+            return Ok(());
+        }
+
+        // A process that has never replied may only be buffering its reply until its stdin is closed.
+        if self.slot.is_draining() && program.replies() == 0 {
+            return Err(Problem::Unflushed);
+        }
+        Err(Problem::Failed(ExitStatus::Refused(
+            SKIPPED_REPLY.to_owned(),
+        )))
     }
 
     fn check_output_size(&mut self) -> Result<(), String> {
@@ -314,7 +342,9 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         let exit = program.close(self.slot, self);
 
         let succeeded = exit.status == ExitStatus::Exit(0);
+        let has_crashed = exited_by_itself && !succeeded;
         let refused = |reason: &str| Conclusion::Failed(ExitStatus::Refused(reason.to_owned()));
+
         // Some problems decide the result by themselves. For the others, it depends on how the program has ended.
         match problem {
             Problem::Failed(status) => return Conclusion::Failed(status),
@@ -323,7 +353,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             }
             Problem::StoppedReading if !was_read => return Conclusion::Restarted,
             Problem::StoppedReading => return refused(NO_REPLY),
-            Problem::Stray(stray) if succeeded || !exited_by_itself => {
+            // An unexpected line violates the protocol, unless the program has crashed right after it.
+            Problem::Stray(stray) if !has_crashed => {
                 return Conclusion::Stray(stray);
             }
             Problem::Stray(_)
@@ -332,16 +363,18 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             | Problem::Interrupted => {}
         }
 
-        // Under `--lines`, if the program writes a line and then exits with a failure, the line is taken for a crash
-        // message and not for a reply. The exception is a line that starts with the NAK byte, which marks a deliberate
-        // failure reply.
-        let is_credible = was_read && (succeeded || self.decoder.is_refusal());
-        if is_credible || !self.decoder.is_positional() {
+        // The program may have replied before it ended. A reply with an ID is always trusted. Under `--lines`, the last
+        // line of a program that has failed is taken for a crash message, unless it starts with the NAK byte, which
+        // marks a deliberate failure reply.
+        let has_reply_ids = !self.decoder.is_positional();
+        let is_line_credible = was_read && (succeeded || self.decoder.is_refusal());
+        if has_reply_ids || is_line_credible {
             if let Some(reply) = self.decoder.take_reply() {
                 return Conclusion::Replied(reply);
             }
         }
 
+        // A command that has never replied, and exits without reading anything, may be unable to run on this host.
         let has_read_nothing = unread == self.request_size as u64;
         if has_read_nothing && !exit.was_killed && !self.slot.command_has_replied() {
             self.capture.mark_unread();

@@ -157,6 +157,7 @@ impl Program {
         is_ready: impl Fn(ProcessState) -> bool,
         sink: &mut impl Sink,
     ) -> ProcessState {
+        // The process is usually ready almost at once, so first sample it without sleeping.
         for _ in 0..YIELDS {
             if is_ready(self.sample()) {
                 return ProcessState::Idle;
@@ -164,6 +165,7 @@ impl Program {
             thread::yield_now();
         }
 
+        // Then sample it at growing intervals, and read its output in between.
         let started = Instant::now();
         let mut previous = ProcessState::Running;
         let mut changed_at = started;

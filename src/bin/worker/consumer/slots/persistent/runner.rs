@@ -227,20 +227,13 @@ impl Runner<'_> {
                 Some(reason) => Err(reason),
                 None => codec::encode(self.protocol, &job.task),
             };
-            // A task that cannot be sent ends here, so it is marked as finished. That fails only if the task was
-            // interrupted.
-            let is_interrupted = match encoded {
-                Ok(_) => self.slot.control().is_interrupted(),
-                Err(_) => !self.slot.control().try_finish_task(),
-            };
-            if is_interrupted {
-                self.retire(self.idle_output());
-                return Ok(interrupted());
-            }
             let (request, decoder) = match encoded {
                 Ok(encoded) => encoded,
-                Err(reason) => return Ok(ExitStatus::Impossible(reason)),
+                Err(reason) => return Ok(self.finish_unsendable_task(reason)),
             };
+            if self.slot.control().is_interrupted() {
+                return Ok(self.retire_after_interruption());
+            }
 
             let program = match self.take_or_start_program() {
                 Ok(program) => program,
@@ -286,6 +279,23 @@ impl Runner<'_> {
                 }
             }
         }
+    }
+
+    /// Ends a task that cannot be sent to the command for `reason`, and returns its status. An interruption of the task
+    /// takes precedence over `reason`.
+    fn finish_unsendable_task(&mut self, reason: String) -> ExitStatus {
+        let is_finished = self.slot.control().try_finish_task();
+        if is_finished {
+            ExitStatus::Impossible(reason)
+        } else {
+            self.retire_after_interruption()
+        }
+    }
+
+    /// Closes the program because its task was interrupted before it was sent, and returns the status of that task.
+    fn retire_after_interruption(&mut self) -> ExitStatus {
+        self.retire(self.idle_output());
+        interrupted()
     }
 
     /// Sleeps until a failed command may be restarted. Returns at once if the command has ever replied to a task.
@@ -417,7 +427,10 @@ impl Runner<'_> {
         }
         let exit = program.close(self.slot, &mut output);
 
-        if replies == 0 || self.slot.control().is_stopping() || exit.status.is_stop() {
+        // The exit does not matter if the process has no results to save, or if it was told to stop.
+        let is_exit_irrelevant =
+            replies == 0 || self.slot.control().is_stopping() || exit.status.is_stop();
+        if is_exit_irrelevant {
             Ok(())
         } else if output.has_stray_line {
             Err(self.record_extra_line(replies))

@@ -76,12 +76,7 @@ impl StallDetector {
         if now < self.next_check {
             return false;
         }
-        // Checks become rarer with time only for a command that has replied before. Any other command may buffer its
-        // replies, and would delay a stop unless it is checked often.
-        self.next_check = now + MIN_CHECK_INTERVAL;
-        if slot.command_has_replied() {
-            self.next_check = self.next_check.max(now + (now - self.sent_at) / 16);
-        }
+        self.schedule_next_check(slot, now);
 
         if child.unread_input() > 0 {
             self.waiting_since = now;
@@ -103,12 +98,29 @@ impl StallDetector {
             }
         }
 
-        let is_slow = waited >= self.stall_timeout();
-        if is_slow && !self.slowest_reply.is_zero() && slot.command().limits().timeout.is_none() {
+        // Without `--timeout` the worker may wait for ever, so it warns about a task far slower than the earlier ones.
+        let has_earlier_replies = !self.slowest_reply.is_zero();
+        let is_unusually_slow = has_earlier_replies && waited >= self.stall_timeout();
+        if is_unusually_slow && slot.command().limits().timeout.is_none() {
             slot.warn_once(UNUSUALLY_SLOW);
         }
 
-        // The command waits for input if two checks in a row find it blocked on stdin, with no activity in between.
+        self.detect_wait_for_input(child)
+    }
+
+    fn schedule_next_check(&mut self, slot: &Slot, now: Instant) {
+        self.next_check = now + MIN_CHECK_INTERVAL;
+
+        // Checks become rarer with time only for a command that has replied before. Any other command may buffer its
+        // replies, and would delay a stop unless it is checked often.
+        if slot.command_has_replied() {
+            self.next_check = self.next_check.max(now + (now - self.sent_at) / 16);
+        }
+    }
+
+    /// Takes a snapshot of the command's processes. Returns whether this snapshot and the previous one both find the
+    /// command blocked on stdin, with no activity in between.
+    fn detect_wait_for_input(&mut self, child: &Child) -> bool {
         let previous = self.input_wait.take();
         self.input_wait = child
             .stdin_inode()

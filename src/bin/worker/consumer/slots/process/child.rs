@@ -88,6 +88,7 @@ impl Child {
             fcntl_setfl(end, OFlags::NONBLOCK)?;
         }
 
+        // Choose the descriptors that become the command's stdin and stdout.
         let input = match source {
             Stdin::File(file) => Some(file),
             Stdin::Pipe | Stdin::RetainedPipe => child_stdin.as_ref().map(AsFd::as_fd),
@@ -100,14 +101,21 @@ impl Child {
             None => child_stdout.as_ref().map(AsFd::as_fd),
         };
 
+        // The process has no ID yet. If the worker dies during the spawn, the watchdog finds it by its stderr pipe.
         let stderr = File::from(stderr);
         let stderr_inode = stderr.metadata()?.ino();
         control.register(WatchdogEntry::Starting { stderr_inode });
         let spawned = spawn([input, output, Some(child_stderr.as_fd())]);
-        let pid = spawned.inspect_err(|_| control.register(WatchdogEntry::Empty))?;
+        if spawned.is_err() {
+            control.register(WatchdogEntry::Empty);
+        }
+        let pid = spawned?;
         control.attach(pid);
 
-        let retained = child_stdin.filter(|_| matches!(source, Stdin::RetainedPipe));
+        let retained = match source {
+            Stdin::RetainedPipe => child_stdin,
+            Stdin::Pipe | Stdin::File(_) => None,
+        };
         Ok(Self {
             pid,
             pidfd: pidfd(pid),
