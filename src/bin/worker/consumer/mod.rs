@@ -88,6 +88,8 @@ pub fn run_job(
     })
 }
 
+/// Resolves the command, warns about likely mistakes in it, and runs the worker. With `-S` the workers run on SSH hosts
+/// instead, and `--dry-run` only prints the command. `sink` is given if the worker belongs to a `worker run`.
 fn run_with(
     args: &WorkerArgs,
     sink: Option<&dyn OutcomeSink>,
@@ -114,8 +116,14 @@ fn run_with(
             is_for_run: sink.is_some(),
             ..config
         });
-    let command = config.map(TaskCommand::new).transpose();
-    let command = command.inspect_err(|_| report.tell_launcher(Tag::NoProgram, ""))?;
+    let command = match config.map(TaskCommand::new).transpose() {
+        Ok(command) => command,
+        Err(fault) => {
+            report.tell_launcher(Tag::NoProgram, "");
+            return Err(fault.into());
+        }
+    };
+
     for hint in args.command.hints() {
         report.warn(&hint);
     }

@@ -166,42 +166,60 @@ impl<'a> Outcomes<'a> {
             is_line_open,
             stderr,
         } = exited.unwrap_or_default();
-        // `ending` is `None` if the task has no final outcome yet.
+
+        // The output of a failed attempt may break off in mid-line, and the next output must not continue that line.
         let ending = describe::ending(job, event);
-        if is_line_open && !ending.is_some_and(Ending::is_success) {
+        let has_succeeded = ending.is_some_and(Ending::is_success);
+        if is_line_open && !has_succeeded {
             output.stdout.push(b"\n");
         }
 
         let failure = describe::failure(job, event, &stderr).map(Box::new);
         if let Some(ending) = ending {
-            let attempt = if self.sink.settings().wants_attempts {
-                Some(describe::attempt(job, event, &self.config.core.host).into())
-            } else {
-                None
-            };
-            let (is_up_to_date, remark) = match *event {
-                TaskEvent::Done {
-                    is_up_to_date,
-                    remark,
-                    ..
-                } => (is_up_to_date, remark),
-                _ => (false, None),
-            };
-            let outcome = TaskOutcome {
-                position: self.position_of_outcome(job, ending),
-                ending,
+            let outcome = self.final_outcome(job, event, ending, failure);
+            self.record(&outcome, &output);
+            return;
+        }
+
+        // The task has no final outcome yet.
+        let must_print_rest = self.is_live && failure.is_some() && !output.is_empty();
+        if must_print_rest {
+            let rest = std::mem::take(&mut output);
+            self.on_lines(job, &rest);
+        }
+        self.report_retry(position, failure, output);
+    }
+
+    /// Describes, for the `worker run`, the final outcome of the task that `event` has ended.
+    fn final_outcome(
+        &self,
+        job: &DeliveredTask,
+        event: &TaskEvent,
+        ending: Ending,
+        failure: Option<Box<Failure>>,
+    ) -> TaskOutcome {
+        let attempt = if self.sink.settings().wants_attempts {
+            Some(describe::attempt(job, event, &self.config.core.host).into())
+        } else {
+            None
+        };
+        let (is_up_to_date, remark) = match *event {
+            TaskEvent::Done {
                 is_up_to_date,
                 remark,
-                failure,
-                attempt,
-                file: self.stored_file(job, ending).map(Box::new),
-            };
-            self.record(&outcome, &output);
-        } else {
-            if self.is_live && failure.is_some() && !output.is_empty() {
-                self.on_lines(job, &std::mem::take(&mut output));
-            }
-            self.report_retry(position, failure, output);
+                ..
+            } => (is_up_to_date, remark),
+            _ => (false, None),
+        };
+
+        TaskOutcome {
+            position: self.position_of_outcome(job, ending),
+            ending,
+            is_up_to_date,
+            remark,
+            failure,
+            attempt,
+            file: self.stored_file(job, ending).map(Box::new),
         }
     }
 

@@ -126,6 +126,7 @@ impl Publishing {
         }
     }
 
+    /// Starts the publisher thread, and returns the channel on which it takes requests.
     fn start(&self, queue_type: Option<QueueType>) -> Result<Sender<Requests>, Fault> {
         let (sender, requests) = unbounded();
         let mut relay = Relay {
@@ -255,6 +256,8 @@ impl MessageSource for Relay {
 }
 
 impl ConfirmHandler<Payload> for Relay {
+    /// Reports to the event loop whether a message was confirmed, refused or withdrawn. A message that was withdrawn
+    /// after it may have been sent is reported as undecided.
     fn on_outcome(&mut self, outcome: publishing::PublishOutcome<Payload>) -> Result<(), Fault> {
         use publishing::PublishOutcome::{Confirmed, Refused, Withdrawn};
         match outcome {
@@ -271,9 +274,11 @@ impl ConfirmHandler<Payload> for Relay {
             } => {
                 // Under `--no-declare`, replace the error about a missing queue with one that says what to do.
                 let is_not_declared = self.declare == Declare::No && scope == Scope::Destination;
-                let queue = fault.reply().and_then(refusal::missing_queue);
-                let explained = queue.filter(|_| is_not_declared).map(missing);
-                self.report(number, PublishOutcome::Refused(explained.unwrap_or(fault)));
+                let fault = match fault.reply().and_then(refusal::missing_queue) {
+                    Some(queue) if is_not_declared => missing(queue),
+                    _ => fault,
+                };
+                self.report(number, PublishOutcome::Refused(fault));
             }
             Withdrawn {
                 number,

@@ -149,6 +149,7 @@ impl Recorder {
             match event {
                 TaskEvent::DeadLettered { .. } => return self.record_if_ended(run, Outcome::Dead),
                 TaskEvent::Dropped => return self.record_if_ended(run, Outcome::Dropped),
+                // Any other event leaves the attempt a plain failure, and is then handled as usual below.
                 _ => self.record_if_ended(run, Outcome::Failed),
             }
         }
@@ -167,20 +168,13 @@ impl Recorder {
                 status,
                 disposition,
             } => {
-                let Some(run) = self.remove_run_with_duration(job, *elapsed, status) else {
-                    return;
-                };
-                let is_final = matches!(disposition, Disposition::DeadLetter | Disposition::Drop);
-                match self.ack {
-                    // The record waits for the task's next event, because the broker may yet refuse the dead letter.
-                    Ack::After if is_final => self.settling.push(run),
-                    Ack::Auto => self.record_if_ended(run, Outcome::Dropped),
-                    Ack::After | Ack::Never => self.record_if_ended(run, Outcome::Failed),
+                if let Some(run) = self.remove_run_with_duration(job, *elapsed, status) {
+                    self.record_or_hold_failure(run, *disposition);
                 }
             }
-            TaskEvent::Cancelled => match self.remove_run(job).filter(|run| run.end.is_some()) {
-                Some(run) => self.record_if_ended(run, Outcome::Cancelled),
-                None => self.record_without_run(job, Outcome::Cancelled, None),
+            TaskEvent::Cancelled => match self.remove_run(job) {
+                Some(run) if run.end.is_some() => self.record_if_ended(run, Outcome::Cancelled),
+                _ => self.record_without_run(job, Outcome::Cancelled, None),
             },
             TaskEvent::DeadLettered { reason } => {
                 self.record_without_run(job, Outcome::Dead, Some(reason.clone()));
@@ -197,6 +191,17 @@ impl Recorder {
                 self.record_without_run(job, Outcome::Cancelled, None);
             }
             TaskEvent::Retried { .. } | TaskEvent::Skipped => {}
+        }
+    }
+
+    /// Writes the record of a failed attempt. If the task has failed for good, the record waits in `settling` for the
+    /// task's next event instead, because the broker may yet refuse the dead letter.
+    fn record_or_hold_failure(&mut self, run: Run, disposition: Disposition) {
+        let is_final = matches!(disposition, Disposition::DeadLetter | Disposition::Drop);
+        match self.ack {
+            Ack::After if is_final => self.settling.push(run),
+            Ack::Auto => self.record_if_ended(run, Outcome::Dropped),
+            Ack::After | Ack::Never => self.record_if_ended(run, Outcome::Failed),
         }
     }
 

@@ -18,7 +18,7 @@ use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, spawn};
 use work_queue::output::Report;
 
-/// Runs tasks until the worker stops.
+/// Installs the signal handlers, builds the configuration, starts the slots, and runs tasks until the worker stops.
 pub fn run(
     args: &WorkerArgs,
     command: Option<TaskCommand>,
@@ -52,9 +52,12 @@ pub fn run(
     args.check_history_variable(report);
 
     let log_path = args.command.log_dir.as_deref();
-    if let Some(hint) = log_path.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
-        report.warn_always(hint);
+    if let (Some(path), Some(command)) = (log_path, &command) {
+        if let Some(hint) = command.log_dir_hint(path) {
+            report.warn_always(hint);
+        }
     }
+    // Opening the directory may block on an unresponsive disk, so a signal must be able to interrupt it.
     let open_log_dir = |path: &Path| {
         let path = path.to_owned();
         let outbox = outbox.clone();
@@ -67,6 +70,8 @@ pub fn run(
     Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)
 }
 
+/// Starts the slots that run `command`, and lets signals suspend their commands. Returns a simulator instead if there
+/// is no command.
 fn start_executor(
     config: &Config,
     command: Option<TaskCommand>,
@@ -79,10 +84,11 @@ fn start_executor(
         return Ok(Executor::Simulated(Simulator::new(config.dot)));
     };
 
-    let other_files = config
-        .metrics
-        .as_ref()
-        .map_or(0, |_| super::monitoring::OPEN_FILES);
+    let other_files = if config.metrics.is_some() {
+        super::monitoring::OPEN_FILES
+    } else {
+        0
+    };
     let slot_count = config.core.slots;
     let replies = config.core.replies.clone();
     let mut output = OutputPlan::new(command.protocol(), replies, report).with_logs(logs);

@@ -396,11 +396,7 @@ impl CommandArgs {
     /// Returns the usage error in `--output` and its related options, if any.
     fn output_mistake(&self) -> Option<String> {
         let Some(template) = self.output() else {
-            let discards_changes = self.transfer && self.extra_files == Some(ExtraFiles::Delete);
-            let needs_output = self.force || (self.extra_files.is_some() && !discards_changes);
-            let lacks_output = self.is_given() && needs_output;
-            return lacks_output
-                .then(|| "--force and --extra-files work only with --output".to_owned());
+            return self.missing_output_mistake();
         };
 
         if self.protocol().is_some() {
@@ -430,40 +426,63 @@ impl CommandArgs {
         Some(text.to_owned())
     }
 
+    /// Returns the usage error for an option that needs `--output`, if any. Assumes that `--output` is not given.
+    fn missing_output_mistake(&self) -> Option<String> {
+        // With `--transfer`, `--extra-files delete` makes sense even without `--output`.
+        let discards_changes = self.transfer && self.extra_files == Some(ExtraFiles::Delete);
+        let needs_output = self.force || (self.extra_files.is_some() && !discards_changes);
+
+        if self.is_given() && needs_output {
+            Some("--force and --extra-files work only with --output".to_owned())
+        } else {
+            None
+        }
+    }
+
     /// Returns the usage error in the way that COMMAND uses its placeholders, if any.
     fn command_mistake(&self) -> Option<String> {
-        if self.shell && self.protocol().is_none() {
-            return self.line().err();
-        }
-
         if self.protocol().is_some() {
-            if !self.command.iter().any(|word| word == "{}") {
-                return None;
-            }
-            let option = if self.lines {
-                "--lines"
-            } else {
-                "--json-lines"
-            };
-            let text = format!(
-                "with {option} COMMAND reads its tasks from stdin, so `{{}}` cannot be used"
-            );
-            return Some(text);
+            self.persistent_command_mistake()
+        } else if self.shell {
+            self.line().err()
+        } else {
+            self.shell_script_mistake()
+        }
+    }
+
+    /// Returns a usage error if a persistent command has `{}` as an argument.
+    fn persistent_command_mistake(&self) -> Option<String> {
+        let has_placeholder = self.command.iter().any(|word| word == "{}");
+        if !has_placeholder {
+            return None;
         }
 
-        // What remains is a command such as `sh -c SCRIPT`. First choose the placeholder that the message names: if the
-        // task's own placeholders cause no mistake, only `{out}` can.
-        let default = if self.fields { "{name}" } else { "{}" };
-        let misuses_task_placeholder =
-            script_mistake(&self.command, &self.input_syntax()).is_some();
-        let placeholder = if misuses_task_placeholder {
-            self.replace.as_deref().unwrap_or(default)
+        let option = if self.lines {
+            "--lines"
         } else {
+            "--json-lines"
+        };
+        Some(format!(
+            "with {option} COMMAND reads its tasks from stdin, so `{{}}` cannot be used"
+        ))
+    }
+
+    /// Returns the usage error in the placeholders of a command such as `sh -c SCRIPT`, if any.
+    fn shell_script_mistake(&self) -> Option<String> {
+        let mistake = script_mistake(&self.command, &self.syntax())?;
+
+        // The message names the placeholder at fault. That is `{out}` if the mistake disappears once only the task's
+        // own placeholders are considered.
+        let is_caused_by_out = script_mistake(&self.command, &self.input_syntax()).is_none();
+        let placeholder = if is_caused_by_out {
             "{out}"
+        } else {
+            let default = if self.fields { "{name}" } else { "{}" };
+            self.replace.as_deref().unwrap_or(default)
         };
         let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
 
-        match script_mistake(&self.command, &self.syntax())? {
+        match mistake {
             ScriptMistake::RunsTask if self.body_as_code => None,
             ScriptMistake::RunsTask => Some(format!(
                 "`{placeholder}` in a shell's script would run the task's body as code; pass it as an \

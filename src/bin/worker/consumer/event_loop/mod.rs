@@ -92,21 +92,24 @@ impl<'a> EventLoop<'a> {
             report,
         )?;
 
+        // The state machine must know whether the host is busy before it takes its first task.
         let mut core = Worker::new(config.core.clone(), Moment::now());
         let first_host_check = host::watch(config.host.clone(), outbox.clone())?;
         for input in first_host_check {
             core.handle(Moment::now(), input);
         }
 
-        let is_live = executor.slots().is_some_and(Slots::has_live_output);
+        // A `sink` means that this worker belongs to a `worker run`, which receives the outcomes of the tasks.
         if sink.is_some() {
             terms::use_for_job(report);
         }
+        let is_live = executor.slots().is_some_and(Slots::has_live_output);
         let outcomes = sink.map(|sink| Outcomes::new(sink, config, is_live, outbox.clone()));
         if let Some(outcomes) = &outcomes {
             core.handle(Moment::now(), outcomes.first_input());
         }
 
+        // Start the optional threads for `--rate` and `--history`. A failure to start is returned below.
         let rate_limiter = config
             .core
             .start_interval
@@ -117,6 +120,8 @@ impl<'a> EventLoop<'a> {
         } else {
             None
         };
+
+        // A dismissal is handled on the thread that receives it, because the event loop may be blocked.
         let obey_dismissal = hosted::obey_dismissal(config, &executor);
 
         Ok(Self {
@@ -171,6 +176,8 @@ impl<'a> EventLoop<'a> {
         self.check_lost_tasks();
     }
 
+    /// Passes a message from another thread to the component that handles it, such as the state machine or the
+    /// reporter.
     fn receive(&mut self, incoming: Incoming) {
         match incoming {
             Incoming::Input(Input::Concurrency(slots)) => self.set_concurrency(slots),

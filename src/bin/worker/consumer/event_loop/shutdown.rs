@@ -20,6 +20,7 @@ const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
 const HURRIED_HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl EventLoop<'_> {
+    /// Closes the history and the persistent commands, prints the summary, and returns the worker's exit code or error.
     pub(super) fn shut_down(mut self, exit: Exit) -> Result<ExitCode, Fault> {
         self.show_state();
         self.reporter.hide_progress();
@@ -69,31 +70,37 @@ impl EventLoop<'_> {
         }
     }
 
+    /// Returns the exit code or error of a worker that has stopped for `reason`. `has_doubtful_results` means that a
+    /// persistent command may have given wrong replies.
     fn exit_code(
         &self,
         reason: StopReason,
-        mut fault: Option<Fault>,
+        fault: Option<Fault>,
         has_doubtful_results: bool,
     ) -> Result<ExitCode, Fault> {
-        if self.config.is_embedded {
-            // In a `worker run`, failed tasks do not affect this exit code, because the run judges them itself. The
-            // exit code is `FAILURE` only to tell the run that a persistent command may have given wrong replies, which
-            // the run cannot know otherwise.
-            return match (fault, reason) {
-                (Some(fault), _) => Err(fault),
-                (None, StopReason::Done) if has_doubtful_results => Ok(ExitCode::FAILURE),
-                (None, StopReason::Done) => Ok(ExitCode::DONE),
-                (None, _) => Ok(ExitCode::NOT_ACCEPTED),
-            };
+        if let Some(fault) = fault {
+            return Err(fault);
         }
 
-        if self.config.core.exit.until_done.is_some() && fault.is_none() {
-            fault = self.until_done_fault(reason);
+        if self.config.is_embedded {
+            // In a `worker run`, failed tasks do not affect this exit code, because the run judges them itself. The
+            // exit code is `FAILURE` only to tell the run about doubtful results, which the run cannot know otherwise.
+            return Ok(match reason {
+                StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
+                StopReason::Done => ExitCode::DONE,
+                _ => ExitCode::NOT_ACCEPTED,
+            });
         }
-        if fault.is_none() && reason == StopReason::Interrupted {
+
+        if self.config.core.exit.until_done.is_some() {
+            if let Some(fault) = self.until_done_fault(reason) {
+                return Err(fault);
+            }
+        }
+        if reason == StopReason::Interrupted {
             return Ok(ExitCode::INTERRUPTED);
         }
-        if let Some(fault) = fault.or(self.reporter.write_error()) {
+        if let Some(fault) = self.reporter.write_error() {
             return Err(fault);
         }
 

@@ -123,6 +123,7 @@ impl Listener {
         self.schedule.has_duties() || self.topology.has_deletions()
     }
 
+    /// Applies a request from the event loop: to switch connections, to delete queues, or to take on new duties.
     fn apply_request(&mut self, request: ListenerRequest) {
         match request {
             ListenerRequest::Connection {
@@ -253,6 +254,7 @@ impl Listener {
         Ok(())
     }
 
+    /// Passes the control request in `delivery` to the event loop, unless it is invalid or was received before.
     fn receive(&mut self, delivery: &Delivery) {
         // Only messages from the control exchange are accepted, because anyone who may send tasks could reach this
         // queue through the default exchange.

@@ -32,6 +32,7 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
+    /// Creates the metrics of the worker's process and of its attempts at the tasks of `queue`.
     pub fn new(queue: &str) -> Result<Self> {
         let process = Registry::new();
         #[cfg(target_os = "linux")]

@@ -144,6 +144,7 @@ impl Monitoring {
 }
 
 impl Endpoints {
+    /// Builds the response to an HTTP request for `path`, from the worker's latest snapshot.
     fn respond(&self, path: &str) -> HttpResponse {
         let Latest {
             snapshot,

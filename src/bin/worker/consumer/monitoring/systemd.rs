@@ -56,15 +56,7 @@ impl Notifier {
     /// Notifies the service manager of `snapshot` if a notification is due. Returns an error only for the first failure
     /// to notify it.
     pub fn update(&mut self, snapshot: &Snapshot, now: Instant) -> io::Result<()> {
-        // A new state is sent at once, other changes after a short interval, and no change only as a keepalive.
-        let interval = match &self.delivered {
-            _ if self.last_attempt_failed => MIN_INTERVAL,
-            Some(last) if last == snapshot => self.keepalive,
-            Some(last) if state_label(last) == state_label(snapshot) => {
-                MIN_INTERVAL.min(self.keepalive)
-            }
-            _ => Duration::ZERO,
-        };
+        let interval = self.interval_before(snapshot);
         let due = self.last_attempt.map_or(now, |last| last + interval);
         if due > now {
             self.next_due = Some(due);
@@ -76,14 +68,35 @@ impl Notifier {
         self.last_attempt_failed = sent.is_err();
         if sent.is_err() {
             self.next_due = Some(now + MIN_INTERVAL);
-            let was_reported = std::mem::replace(&mut self.has_reported_failure, true);
-            return if was_reported { Ok(()) } else { sent };
+            if self.has_reported_failure {
+                return Ok(());
+            }
+            self.has_reported_failure = true;
+            return sent;
         }
 
         self.next_due = Some(now + self.keepalive);
         self.has_sent_ready |= is_ready(snapshot);
         self.delivered = Some(snapshot.clone());
         Ok(())
+    }
+
+    /// Returns how long after the last attempt to notify the service manager `snapshot` is due to be sent.
+    fn interval_before(&self, snapshot: &Snapshot) -> Duration {
+        if self.last_attempt_failed {
+            return MIN_INTERVAL;
+        }
+
+        match &self.delivered {
+            // Nothing has changed.
+            Some(last) if last == snapshot => self.keepalive,
+            // Only details such as the counters have changed.
+            Some(last) if state_label(last) == state_label(snapshot) => {
+                MIN_INTERVAL.min(self.keepalive)
+            }
+            // The state is new.
+            _ => Duration::ZERO,
+        }
     }
 
     fn notification(&self, snapshot: &Snapshot) -> String {

@@ -144,9 +144,8 @@ impl Pacer {
         let mut limit_retries = 10;
         while self.stop.try_recv() == Err(TryRecvError::Empty) {
             // `serve` grants the permits, and returns `Ok` only when the worker stops.
-            let Err(fault) =
-                connector.connect_with(None, |connection| self.serve(connection), |_| {})
-            else {
+            let served = connector.connect_with(None, |connection| self.serve(connection), |_| {});
+            let Err(fault) = served else {
                 return;
             };
 
@@ -223,13 +222,13 @@ impl Pacer {
             };
             self.grant_turn(&lock, &mut ticket, contention)?;
 
+            // If the event loop requests another permit soon, the worker joins the line for the lock again before
+            // releasing it. The two round trips of joining then overlap with the rest of the interval.
             let round_trip = lock.round_trip();
-            let wants_another_turn =
-                self.wait_for_request(self.before_next_start(4 * round_trip), &ticket);
-            let has_time_to_join = Instant::now() < self.before_next_start(3 * round_trip);
-            if wants_another_turn && has_time_to_join {
-                // The worker joins the line for the lock again before releasing it, so that the two round trips of
-                // joining overlap with the rest of the interval.
+            let request_deadline = self.before_next_start(4 * round_trip);
+            let join_deadline = self.before_next_start(3 * round_trip);
+            let wants_another_turn = self.wait_for_request(request_deadline, &ticket);
+            if wants_another_turn && Instant::now() < join_deadline {
                 next_ticket = Some(lock.join()?);
             }
 
@@ -270,15 +269,21 @@ impl Pacer {
             // cause a burst of starts.
             self.next_start = (self.next_start + self.interval).max(now + self.interval / 2);
 
-            // A worker without competitors may keep the lock longer, because releasing it and joining the line again
-            // would cost two more round trips.
-            let may_extend = contention == Contention::Alone
-                && self.interval < turn_length
-                && now + turn_length < ticket.renewal_due_at();
-            if self.next_start >= turn_end && may_extend && !lock.is_contended()? {
-                turn_end = now + turn_length;
+            // When the turn is used up, a worker without competitors may extend it, because releasing the lock and
+            // joining the line again would cost two more round trips.
+            if self.next_start >= turn_end {
+                let may_extend = contention == Contention::Alone
+                    && self.interval < turn_length
+                    && now + turn_length < ticket.renewal_due_at();
+                if may_extend && !lock.is_contended()? {
+                    turn_end = now + turn_length;
+                }
+            }
+            if self.next_start >= turn_end {
+                return Ok(());
             }
 
+            // Wait for the event loop to request the next permit, and then for the time of that permit.
             let request_deadline = match contention {
                 Contention::Alone => self.next_start + 3 * latency,
                 // The event loop always gets a moment to request the next permit, even if the lock is due to be passed
@@ -287,9 +292,8 @@ impl Pacer {
                     .before_next_start(lock.round_trip())
                     .max(now + latency / 4),
             };
-            if self.next_start >= turn_end
-                || !self.wait_for_request(request_deadline.min(turn_end), ticket)
-            {
+            let is_requested = self.wait_for_request(request_deadline.min(turn_end), ticket);
+            if !is_requested {
                 return Ok(());
             }
             thread::sleep(self.next_start.saturating_duration_since(Instant::now()));

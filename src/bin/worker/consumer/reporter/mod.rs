@@ -89,6 +89,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
+    /// Prints an `event` of the worker's state machine: as a JSON line, as a note or warning, or as both.
     pub fn event(&mut self, event: Event) {
         // `last_outage_warning` is `Some` only during an outage, when a repeated warning is not printed again.
         match event {
@@ -144,6 +145,8 @@ impl<'a> Reporter<'a> {
         }
     }
 
+    /// Prints a task's `event`, tells the process that launched this worker about a failure, and starts the progress
+    /// bar of a task that has just started.
     pub fn task(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         if self.prints_only_output() {
             self.warn_about_failure(job, event);
@@ -266,6 +269,7 @@ impl<'a> Reporter<'a> {
         let is_line_open = run.output.is_line_open;
         if !run.output.is_empty() {
             self.flush();
+            // A pipe never interleaves a write of up to `PIPE_BUF` bytes, so only larger output needs `keep_together`.
             let is_atomic = run.output.size() <= PIPE_BUF;
             let write = || self.bars.suspend(|| run.output.write(stream));
             let written = if is_atomic {

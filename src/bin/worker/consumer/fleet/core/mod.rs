@@ -93,7 +93,11 @@ impl Fleet {
     /// Applies a notice and queues the actions that follow from it.
     pub fn handle(&mut self, now: Instant, notice: Notice) {
         self.now = now;
-        if self.settings.declare == Declare::No && !matches!(notice, Notice::Uncounted(_)) {
+
+        // Under `--no-declare` the worker does not listen for control requests, cancellations or pauses.
+        let is_ignored =
+            self.settings.declare == Declare::No && !matches!(notice, Notice::Uncounted(_));
+        if is_ignored {
             return;
         }
 
@@ -111,6 +115,7 @@ impl Fleet {
             Notice::Stream { generation, event } if generation == self.stream.generation => {
                 self.on_stream(event);
             }
+            // The event belongs to an earlier generation, so it is out of date.
             Notice::Stream { .. } => {}
             Notice::Failed(fault) => self.free_resources_if_limited(&fault),
             Notice::NoThread(fault) => {
