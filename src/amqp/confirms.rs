@@ -146,21 +146,20 @@ impl Connection {
         let mut is_routed = true;
         let mut blocked_reason = None;
         // Wait for the confirm. Only an ack returns from here; leaving the loop means that publishing has failed.
-        let is_channel_closed = loop {
+        let failure_kind = loop {
             match confirms.wait(&never::<()>(), &never(), deadline) {
-                ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
-                    if confirm == Confirm::Ack {
-                        return Ok(is_routed);
-                    }
-                    break false;
-                }
+                ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => match confirm {
+                    Confirm::Ack => return Ok(is_routed),
+                    Confirm::Nack => break Kind::NotAccepted,
+                },
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => is_routed = false,
                 ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
                     blocked_reason = Some(reason);
                 }
                 ConfirmsEvent::Event(PublishEvent::Unblocked) => blocked_reason = None,
-                ConfirmsEvent::Closed => break true,
-                _ => break false,
+                ConfirmsEvent::Closed => break Kind::Lost,
+                // The deadline has passed. There is no inbox, interrupt or consumer that could cause another event.
+                _ => break Kind::NotAccepted,
             }
         };
         drop(confirms);
@@ -172,11 +171,11 @@ impl Connection {
             return Err(Fault::new(Kind::NotAccepted, text));
         }
 
-        let close_reason = channel.close_reason();
-        if is_channel_closed {
-            return Err(close_reason.unwrap_or_else(|| unconfirmed(Kind::Lost, queue)));
+        // If the channel was lost, prefer the broker's reason for closing it.
+        match channel.close_reason() {
+            Some(reason) if failure_kind == Kind::Lost => Err(reason),
+            _ => Err(unconfirmed(failure_kind, queue)),
         }
-        Err(unconfirmed(Kind::NotAccepted, queue))
     }
 }
 
@@ -202,12 +201,14 @@ impl Confirms<'_> {
                 return ConfirmsEvent::ConsumerCancelled;
             }
 
+            // Nothing is pending, so block. A receiver from amiquip disconnects when the channel has closed.
             let timeout = deadline.saturating_duration_since(Instant::now());
             let is_closed = select! {
                 recv(self.receiver) -> confirm => {
+                    let is_disconnected = confirm.is_err();
                     // `try_event` reports this confirm in the next iteration, after any returned message.
                     self.held_confirm = confirm.ok();
-                    self.held_confirm.is_none()
+                    is_disconnected
                 }
                 recv(self.blocked) -> event => match event {
                     Ok(event) => return ConfirmsEvent::Event(blocking_event(event)),
@@ -241,10 +242,9 @@ impl Confirms<'_> {
 
         // Fetch the next confirm before checking for returned (unroutable) messages. amiquip queues a returned message
         // before its confirm, but on a separate receiver, so only this order ensures that the return is reported first.
-        self.held_confirm = self
-            .held_confirm
-            .take()
-            .or_else(|| self.receiver.try_recv().ok());
+        if self.held_confirm.is_none() {
+            self.held_confirm = self.receiver.try_recv().ok();
+        }
 
         if let Ok(returned) = self.returns.try_recv() {
             return Some(PublishEvent::Returned {

@@ -113,14 +113,16 @@ impl Connection {
         };
         drop(guard);
 
-        match opened.map(|channel| Channel::new(channel, Arc::clone(&self.kill_switch))) {
-            Ok(mut channel) => {
+        match opened {
+            Ok(opened) => {
+                let mut channel = Channel::new(opened, Arc::clone(&self.kill_switch));
                 channel.is_background = self.is_background;
                 channel.closes_in_background = self.sends_together();
                 Ok(channel)
             }
             Err(error) => {
                 let fault = self.diagnose(error.into());
+                // Remember the broker's limit on channels, so that later connections use fewer.
                 if fault.limit() == Some(Limit::Channels) {
                     self.route.record_channel_limit();
                 }

@@ -84,6 +84,62 @@ const MAX_LOGIN_BACKOFF: Duration = Duration::from_secs(30);
 /// How much longer than usual a cluster node may take to accept a connection and still count as responsive.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Decides how long to wait between attempts to connect, and when to give up.
+struct RetrySchedule {
+    retry_for: RetryFor,
+    started: Instant,
+    backoff: Backoff,
+    login_backoff: Backoff,
+    /// When the current series of refused logins began.
+    refused_since: Option<Instant>,
+}
+
+impl RetrySchedule {
+    fn new(retry_for: RetryFor) -> Self {
+        Self {
+            retry_for,
+            started: Instant::now(),
+            backoff: Backoff::default(),
+            login_backoff: Backoff::new(MIN_LOGIN_BACKOFF, MAX_LOGIN_BACKOFF),
+            refused_since: None,
+        }
+    }
+
+    /// Returns the wait before the next attempt, or `None` if `retry_for` has expired.
+    fn wait_after_transient_fault(&mut self) -> Option<Duration> {
+        let remaining = self.remaining();
+        self.refused_since = None;
+        jittered_within(self.backoff.step(), remaining)
+    }
+
+    /// Returns the wait before the next login, or `None` if `retry_for` or `LOGIN_RETRY_PERIOD` has expired.
+    fn wait_after_refused_login(&mut self) -> Option<Duration> {
+        let remaining = self.remaining();
+        let refused_since = self.refused_since.get_or_insert_with(Instant::now);
+        let remaining_for_login = LOGIN_RETRY_PERIOD.saturating_sub(refused_since.elapsed());
+        jittered_within(
+            self.login_backoff.step(),
+            remaining.min(remaining_for_login),
+        )
+    }
+
+    /// Returns how much of `retry_for` is left.
+    fn remaining(&self) -> Duration {
+        match self.retry_for {
+            RetryFor::Forever => Duration::MAX,
+            RetryFor::AtMost(limit) => limit.saturating_sub(self.started.elapsed()),
+        }
+    }
+}
+
+/// Adds jitter to `delay` and limits it to `remaining`. Returns `None` if no time remains.
+fn jittered_within(delay: Duration, remaining: Duration) -> Option<Duration> {
+    if remaining.is_zero() {
+        return None;
+    }
+    Some(jittered(delay).min(remaining))
+}
+
 impl Connector {
     /// Returns a connector that tries each node only once, for callers that schedule their own retries.
     pub fn without_retries(&self) -> Self {
@@ -142,50 +198,42 @@ impl Connector {
         mut operation: impl FnMut(Connection) -> Result<T, Fault>,
         mut on_retry: impl FnMut(&Fault),
     ) -> Result<T, Fault> {
-        let started = Instant::now();
-        let mut backoff = Backoff::default();
-        let mut login_backoff = Backoff::new(MIN_LOGIN_BACKOFF, MAX_LOGIN_BACKOFF);
-        let mut refused_since = None;
+        let mut schedule = RetrySchedule::new(self.retry_for);
         let mut reported_kind = None;
 
         loop {
-            let (fault, may_retry_refusal) = match self.try_each_node(avoid) {
+            let mut may_retry_login = false;
+            let fault = match self.try_each_node(avoid) {
                 Ok(connection) => {
                     let route = &self.options.route;
-                    let lacked_channels = route.lacks_channels();
+                    let knew_channel_limit = route.lacks_channels();
                     match operation(connection) {
                         Ok(value) => return Ok(value),
-                        // The operation has run into the broker's limit on channels. Retry immediately: the next
+                        // The operation has just run into the broker's limit on channels. Retry immediately: the next
                         // connection sends its requests one at a time, so it needs fewer channels.
-                        Err(_) if !lacked_channels && route.lacks_channels() => continue,
-                        Err(fault) => (fault, false),
+                        Err(_) if !knew_channel_limit && route.lacks_channels() => continue,
+                        Err(fault) => fault,
                     }
                 }
-                // A refused login is retried only if an earlier login has succeeded.
-                Err(fault) => (fault, self.has_connected.load(Ordering::Relaxed)),
+                Err(fault) => {
+                    // A refused login is retried only if an earlier login has succeeded.
+                    may_retry_login = self.has_connected.load(Ordering::Relaxed);
+                    fault
+                }
             };
 
-            let mut remaining = match self.retry_for {
-                RetryFor::Forever => Duration::MAX,
-                RetryFor::AtMost(limit) => limit.saturating_sub(started.elapsed()),
-            };
-
-            // A refused login has its own backoff, and is retried for at most `LOGIN_RETRY_PERIOD`.
-            let delay = if fault.is_transient() {
-                refused_since = None;
-                backoff.step()
-            } else if may_retry_refusal && fault.kind != Kind::Interrupted {
-                let since: &mut Instant = refused_since.get_or_insert_with(Instant::now);
-                remaining = remaining.min(LOGIN_RETRY_PERIOD.saturating_sub(since.elapsed()));
-                login_backoff.step()
+            // Give up if the fault is permanent, or if the time for retries is used up.
+            let wait = if fault.is_transient() {
+                schedule.wait_after_transient_fault()
+            } else if may_retry_login && fault.kind != Kind::Interrupted {
+                schedule.wait_after_refused_login()
             } else {
+                None
+            };
+            let Some(wait) = wait else {
                 return Err(fault);
             };
-            if remaining.is_zero() {
-                return Err(fault);
-            }
 
-            let wait = jittered(delay).min(remaining);
             if reported_kind != Some(fault.kind) {
                 on_retry(&fault);
                 reported_kind = Some(fault.kind);
@@ -250,7 +298,10 @@ impl Connector {
         });
 
         for mut endpoint in endpoints {
-            endpoint.password = password.clone().unwrap_or(endpoint.password);
+            if let Some(password) = &password {
+                endpoint.password = password.clone();
+            }
+
             match amqp::open(&endpoint, &self.options) {
                 Ok(mut connection) => {
                     connection.other_nodes = self

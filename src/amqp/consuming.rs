@@ -157,6 +157,7 @@ impl Channel {
         }
     }
 
+    /// Sets the channel's prefetch limit, and starts consuming from `queue` with the consumer `arguments`.
     fn start_consumer(
         &self,
         connection: &Connection,
@@ -182,6 +183,7 @@ impl Channel {
         if queue != DIRECT_REPLY_TO {
             let started = Instant::now();
             self.request(|channel| channel.qos(0, prefetch_count, false))?;
+            // The request also measures the round-trip time, unless pipelining has answered it locally.
             if !connection.is_pipelined() {
                 self.kill_switch.wire.round_trip.record(started.elapsed());
             }
@@ -190,6 +192,7 @@ impl Channel {
         self.ack_mode.set(ack_mode);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
 
+        // With more unacknowledged deliveries than this, the broker is deemed to ignore the prefetch limit.
         let max_unsettled = match (prefetch_count, ack_mode) {
             // RabbitMQ applies the prefetch only with manual acknowledgement.
             (0, _) | (_, AckMode::Automatic) => usize::MAX,
@@ -285,6 +288,7 @@ impl<'a> Consuming<'a> {
         while let Ok(message) = consumer.receiver().recv_deadline(deadline) {
             buffered.extend(self.channel.convert_message(Some(message)));
             if self.exceeds_prefetch() {
+                // The broker ignores the prefetch limit, so `buffered` could grow without bounds.
                 self.channel.kill_switch.abort();
                 break;
             }

@@ -204,11 +204,10 @@ fn run(
 ) {
     loop {
         let now = Instant::now();
-        let Some(next_check) = kill_switch
-            .upgrade()
-            .map(|kill_switch| kill_switch.enforce_deadlines(now))
-        else {
-            return;
+        // Hold the kill switch only for the check, so that it can be dropped while this thread sleeps.
+        let next_check = match kill_switch.upgrade() {
+            Some(kill_switch) => kill_switch.enforce_deadlines(now),
+            None => return,
         };
 
         let timeout = next_check.map_or(Duration::MAX, |at| at.saturating_duration_since(now));
@@ -220,6 +219,7 @@ fn run(
                 if let Some(kill_switch) = kill_switch.upgrade() {
                     kill_switch.state().on_interrupt(Instant::now());
                 }
+                // Handle the interrupt only once.
                 when_interrupted = never();
             }
             default(timeout) => {}

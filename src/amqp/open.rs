@@ -81,7 +81,11 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
             let server_name = endpoint.server_name.as_ref().unwrap_or(&endpoint.host);
             let peer = Peer::new(endpoint, server_name, &options.tls);
             let timeout_text = "the certificates could not be read";
-            Some(attempt.in_background(timeout_text, move |_| Ok((peer.session()?, peer)))?)
+            let session = attempt.in_background(timeout_text, move |_| {
+                let tls_connection = peer.session()?;
+                Ok((tls_connection, peer))
+            })?;
+            Some(session)
         }
     };
 
@@ -182,6 +186,7 @@ impl Attempt<'_> {
         kill_switch.wire.round_trip.record(round_trip);
         drop(guard);
 
+        // After an abort, the error in `opened` is only a consequence, so report why the connection was aborted.
         if kill_switch.is_aborted() {
             return Err(if is_interrupted(&self.options.when_interrupted) {
                 connect_errors::cancelled()

@@ -110,11 +110,10 @@ impl Endpoint {
         };
         let password = url.password().unwrap_or("guest");
 
-        let query = url
-            .query()
-            .map(Query::parse)
-            .transpose()?
-            .unwrap_or_default();
+        let query = match url.query() {
+            Some(text) => Query::parse(text)?,
+            None => Query::default(),
+        };
         if query.expects_tls && scheme != Scheme::Tls {
             return Err(invalid_url(
                 "`verify` is for TLS, but amqp:// is not encrypted; write amqps://",

@@ -36,6 +36,7 @@ pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
     }
     let child = Pid::from_child(&command.spawn()?);
 
+    // A signal from the terminal has reached the child too, so forwarding it would deliver it twice.
     for signal in signals.forever() {
         if signal == SIGCHLD {
             if let Some(status) = reap(child) {
@@ -45,6 +46,8 @@ pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
             forward(signal, child);
         }
     }
+
+    // The loop ends only if `signals` is closed, which nothing does.
     Ok(1)
 }
 

@@ -204,6 +204,7 @@ fn describe_mismatch(mismatch: &Mismatch) -> String {
     let texts = [&mismatch.queue, &mismatch.argument, &mismatch.current];
     let [queue, argument, current] = texts.map(|text| escape(text.as_bytes()));
 
+    // `current` is empty if the broker's error text does not include the current value.
     let state = match (argument.as_str(), current.as_str()) {
         ("durable", _) => "is not durable: its tasks would be lost when the broker stops".into(),
         ("x-queue-type", "") => "is of another type".into(),
@@ -242,10 +243,13 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
 
     // Count only permanent errors as refusals: a failed login (403), or a 530 that is not about a connection limit.
     // Other errors, such as that limit or a vhost that is down (541), may pass and are worth a retry.
-    let is_refused = reply.code == 403 || reply.code == 530 && reply.limit().is_none();
+    let is_refused = reply.code == 403 || (reply.code == 530 && reply.limit().is_none());
+    if !is_refused {
+        let message = format!("cannot connect to {endpoint}: {reason}");
+        return Fault::new(Kind::Unreachable, message).with_reply(reply);
+    }
 
     let message = match reply.code {
-        _ if !is_refused => format!("cannot connect to {endpoint}: {reason}"),
         // RabbitMQ rejects a remote login of `guest` with the same text as a wrong password, so name the likely cause.
         403 if endpoint.user == "guest" && !endpoint.is_loopback() => format!(
             "the broker at {address} refused the login of user `guest`, who may connect only from \
@@ -265,6 +269,7 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
                 hint.unwrap_or_default()
             )
         }
+        // The code is 530: the vhost is missing, or the user may not access it.
         _ if reply.detail().starts_with("vhost ") => format!(
             "the broker at {address} has no vhost `{vhost}`; check the path of the URL, or create it \
              with `rabbitmqctl add_vhost` ({reason})"
@@ -276,12 +281,7 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
         ),
     };
 
-    let kind = if is_refused {
-        Kind::Refused
-    } else {
-        Kind::Unreachable
-    };
-    Fault::new(kind, message).with_reply(reply)
+    Fault::new(Kind::Refused, message).with_reply(reply)
 }
 
 #[cfg(test)]

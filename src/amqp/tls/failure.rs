@@ -65,8 +65,9 @@ impl Peer {
         }
     }
 
+    /// Explains why the broker's certificate is not trusted.
     fn certificate_fault(&self, error: &CertificateError) -> Fault {
-        self.untrusted(&match error {
+        let reason = match error {
             CertificateError::UnknownIssuer => {
                 let issuer = match &self.tls.cacert {
                     Some(path) => format!("none of the CAs in {}", path.display()),
@@ -97,7 +98,9 @@ impl Peer {
                     .to_owned()
             }
             other => format!("its certificate cannot be used ({other})"),
-        })
+        };
+
+        self.untrusted(&reason)
     }
 
     fn describe_name_mismatch(&self, presented: &[String]) -> String {

@@ -164,12 +164,13 @@ impl EarlyReplies {
             let frame_bytes = &self.partial[offset..offset + frame.len];
             offset += frame.len;
 
-            let is_answered = |(channel, reply): &(u16, Vec<u8>)| {
+            let is_copy_of_frame = |(channel, reply): &(u16, Vec<u8>)| {
                 *channel == frame.channel
                     && reply.first_chunk().is_some_and(|method| frame.is(*method))
             };
+            let is_for_early_channel = self.is_channel_opened_early && frame.channel == CHANNEL;
 
-            if let Some(position) = self.answered.iter().position(is_answered) {
+            if let Some(position) = self.answered.iter().position(is_copy_of_frame) {
                 // amiquip already has a locally generated copy of this reply, so drop the frame.
                 self.answered.remove(position);
             } else if self.muted.contains(&frame.channel) {
@@ -177,11 +178,8 @@ impl EarlyReplies {
                 if frame.is(CHANNEL_CLOSE) || frame.is(CHANNEL_CLOSE_OK) {
                     self.ready.extend(frame_bytes);
                 }
-            } else if self.is_channel_opened_early
-                && frame.channel == CHANNEL
-                && self.held.len() < HELD_MAX
-            {
-                // The channel was opened early, and amiquip does not know it yet.
+            } else if is_for_early_channel && self.held.len() < HELD_MAX {
+                // The channel was opened early, and amiquip does not know it yet, so hold the frame back.
                 self.held.extend(frame_bytes);
             } else {
                 self.ready.extend(frame_bytes);

@@ -59,6 +59,15 @@ pub(super) struct FrameScanner {
     pub(super) consecutive_blocks: u64,
 }
 
+/// What the head of a frame has revealed that [`FrameScanner::scan`] must act on.
+enum Finding {
+    Nothing,
+    /// The broker's `connection.tune` proposes a heartbeat of 0.
+    NoHeartbeat,
+    /// The broker closes the connection for this reason.
+    Close(Reply),
+}
+
 impl FrameScanner {
     /// Validates the next `bytes` from the server. If they propose a heartbeat of 0 (none) in `connection.tune`,
     /// overwrites it with a nonzero interval. Returns the broker's reply code and text if the bytes contain a
@@ -90,48 +99,85 @@ impl FrameScanner {
             let Some(frame) = Frame::first(&self.head) else {
                 continue;
             };
+            let unread_len = frame.len - self.head.len();
 
-            match (frame.kind, frame.payload) {
-                // `connection.tune`
-                (METHOD, [0, 10, 0, 30, max_high, max_low, size @ .., high, low]) => {
-                    self.channel_max = u16::from_be_bytes([*max_high, *max_low]);
-                    let size = size.try_into().map_err(|_| Violation::BadFrame)?;
-                    self.frame_max = u32::from_be_bytes(size);
-                    if (*high, *low) == (0, 0) {
-                        // The head ends with the heartbeat's low byte, so that is the last byte taken.
-                        taken[count - 1] = HEARTBEAT_SECONDS;
-                    }
-                }
-                // `connection.close`
-                (METHOD, [0, 10, 0, 50, high, low, length, text @ ..]) => {
-                    let text = text.get(..usize::from(*length));
-                    let text = text.map(|text| String::from_utf8_lossy(text).into_owned());
-                    let code = u16::from_be_bytes([*high, *low]);
-                    close_reason = close_reason.or(text.map(|text| Reply { code, text }));
-                }
-                // `connection.open-ok`
-                (METHOD, [0, 10, 0, 41, ..]) => self.is_open = true,
-                // `basic.return`, `basic.ack` and `basic.nack`
-                (METHOD, [0, 60, 0, 50 | 80 | 120, ..]) => self.replies += 1,
-                // `connection.blocked` and `connection.unblocked`
-                (METHOD, [0, 10, 0, 60, ..]) => self.consecutive_blocks += 1,
-                (METHOD, [0, 10, 0, 61, ..]) => self.consecutive_blocks = 0,
-                (CONTENT_HEADER, [_, _, _, _, size @ ..]) => {
-                    let size = size.try_into().map_err(|_| Violation::BadFrame)?;
-                    if u64::from_be_bytes(size) > BODY_MAX {
-                        return Err(Violation::BodyTooLarge);
-                    }
-                }
-                (CONTENT_HEADER, _) => return Err(Violation::BadFrame),
-                _ => {}
+            // The head is complete.
+            match self.inspect_head()? {
+                // The head ends with the heartbeat's low byte, so that is the last byte taken.
+                Finding::NoHeartbeat => taken[count - 1] = HEARTBEAT_SECONDS,
+                Finding::Close(reason) => close_reason = close_reason.or(Some(reason)),
+                Finding::Nothing => {}
             }
 
-            self.remaining = frame.len - self.head.len();
+            self.remaining = unread_len;
             self.seen_first = true;
             self.head.clear();
         }
 
         Ok(close_reason)
+    }
+
+    /// Records what the complete head of the current frame says about the connection, and checks the body size in a
+    /// content header. Returns what the caller must act on.
+    fn inspect_head(&mut self) -> Result<Finding, Violation> {
+        let Some(frame) = Frame::first(&self.head) else {
+            return Ok(Finding::Nothing);
+        };
+
+        // A method's payload starts with its class ID and its method ID, of two bytes each.
+        match (frame.kind, frame.payload) {
+            // `connection.tune`
+            (
+                METHOD,
+                [
+                    0,
+                    10,
+                    0,
+                    30,
+                    max_high,
+                    max_low,
+                    size @ ..,
+                    beat_high,
+                    beat_low,
+                ],
+            ) => {
+                self.channel_max = u16::from_be_bytes([*max_high, *max_low]);
+                let size = size.try_into().map_err(|_| Violation::BadFrame)?;
+                self.frame_max = u32::from_be_bytes(size);
+
+                let heartbeat = u16::from_be_bytes([*beat_high, *beat_low]);
+                if heartbeat == 0 {
+                    return Ok(Finding::NoHeartbeat);
+                }
+            }
+            // `connection.close`
+            (METHOD, [0, 10, 0, 50, code_high, code_low, text_len, rest @ ..]) => {
+                if let Some(text) = rest.get(..usize::from(*text_len)) {
+                    return Ok(Finding::Close(Reply {
+                        code: u16::from_be_bytes([*code_high, *code_low]),
+                        text: String::from_utf8_lossy(text).into_owned(),
+                    }));
+                }
+            }
+            // `connection.open-ok`
+            (METHOD, [0, 10, 0, 41, ..]) => self.is_open = true,
+            // `basic.return`, `basic.ack` and `basic.nack`
+            (METHOD, [0, 60, 0, 50 | 80 | 120, ..]) => self.replies += 1,
+            // `connection.blocked` and `connection.unblocked`
+            (METHOD, [0, 10, 0, 60, ..]) => self.consecutive_blocks += 1,
+            (METHOD, [0, 10, 0, 61, ..]) => self.consecutive_blocks = 0,
+            // The body size follows the class ID and the weight.
+            (CONTENT_HEADER, [_, _, _, _, size @ ..]) => {
+                let size = size.try_into().map_err(|_| Violation::BadFrame)?;
+                if u64::from_be_bytes(size) > BODY_MAX {
+                    return Err(Violation::BodyTooLarge);
+                }
+            }
+            (CONTENT_HEADER, _) => return Err(Violation::BadFrame),
+            _ => {}
+        }
+
+        Ok(Finding::Nothing)
     }
 
     pub(super) fn is_between_frames(&self) -> bool {
@@ -170,16 +216,19 @@ impl FrameScanner {
             Violation::NotAmqp
         };
 
-        match (self.head.as_slice(), self.seen_first) {
-            // Check the first bytes of the frame. "AMQP" can appear there because a broker that rejects the protocol
-            // version replies with its own protocol header.
-            ([] | [METHOD | CONTENT_HEADER | BODY | HEARTBEAT, ..], _)
-            | (b"A" | b"AM" | b"AMQ", false) => {}
-            ([b'A', b'M', b'Q', b'P', ..], false) => return Err(Violation::OtherVersion),
-            ([TLS_ALERT, ..], false) => return Err(Violation::Tls),
+        // Check the frame type, which is the first byte.
+        let is_first_frame = !self.seen_first;
+        match self.head.as_slice() {
+            [] | [METHOD | CONTENT_HEADER | BODY | HEARTBEAT, ..] => {}
+            // A broker that rejects the protocol version replies with its own protocol header, which starts with
+            // "AMQP". If only a part of that has arrived, wait for the rest.
+            b"A" | b"AM" | b"AMQ" if is_first_frame => {}
+            [b'A', b'M', b'Q', b'P', ..] if is_first_frame => return Err(Violation::OtherVersion),
+            [TLS_ALERT, ..] if is_first_frame => return Err(Violation::Tls),
             _ => return Err(bad_frame),
         }
 
+        // Check the size and the channel, once the frame's header is complete.
         let Some(frame) = Frame::first(&self.head) else {
             return Ok(());
         };
@@ -190,7 +239,7 @@ impl FrameScanner {
         };
         let is_connection_method = (frame.kind, frame.channel) == (METHOD, 0);
         let is_too_long = frame.len > HEADER_LEN + max_payload as usize + 1;
-        let is_bad_first_frame = !self.seen_first && !is_connection_method;
+        let is_bad_first_frame = is_first_frame && !is_connection_method;
         if is_too_long || is_bad_first_frame {
             return Err(bad_frame);
         }

@@ -224,39 +224,44 @@ impl Read for GuardedStream {
 }
 
 impl Write for GuardedStream {
+    /// Writes the start of amiquip's `buffer`, either unchanged or as rewritten by `Outbound`. Returns how many bytes
+    /// of `buffer` are dealt with.
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
-        let replies = &mut self.outbound.early_replies;
         // Pipelining splits the incoming bytes into frames, so it can start only where the frame boundary is known.
+        let replies = &mut self.outbound.early_replies;
         let wants_pipelining = self.wire.pipelined.get().is_some();
-        replies.is_pipelined |= wants_pipelining
-            && (replies.is_channel_opened_early || self.inbound.is_between_frames());
+        let knows_boundary = replies.is_channel_opened_early || self.inbound.is_between_frames();
+        if wants_pipelining && knows_boundary {
+            replies.is_pipelined = true;
+        }
 
         // A replacement that is left from the previous call must be finished first. amiquip is then repeating that
         // write.
-        if self.replacement.is_none() {
-            match self.outbound.next(buffer, self.inbound.frame_max()) {
-                Outgoing::Pass(len) => {
-                    let wire = &self.wire;
-                    wire.gate.wait();
-                    let count = self.transport.write(&buffer[..len])?;
-                    self.outbound.advance(buffer, count);
-                    wire.written.fetch_add(count as u64, Ordering::Relaxed);
-                    return Ok(count);
-                }
-                Outgoing::Replace {
-                    bytes,
-                    original_len,
-                } => {
-                    self.outbound.advance(buffer, original_len);
-                    self.replacement = Some(Replacement {
-                        bytes: bytes.into(),
-                        original_len,
-                    });
-                }
-            }
+        if self.replacement.is_some() {
+            return self.write_replacement();
         }
 
-        self.write_replacement()
+        match self.outbound.next(buffer, self.inbound.frame_max()) {
+            Outgoing::Pass(len) => {
+                // During a burst of publishes, the gate delays the write so that several messages share it.
+                self.wire.gate.wait();
+                let count = self.transport.write(&buffer[..len])?;
+                self.outbound.advance(buffer, count);
+                self.wire.written.fetch_add(count as u64, Ordering::Relaxed);
+                Ok(count)
+            }
+            Outgoing::Replace {
+                bytes,
+                original_len,
+            } => {
+                self.outbound.advance(buffer, original_len);
+                self.replacement = Some(Replacement {
+                    bytes: bytes.into(),
+                    original_len,
+                });
+                self.write_replacement()
+            }
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -98,33 +98,8 @@ impl Outbound {
             }
 
             let end = offset + frame.len;
-            // The bytes to write instead of `bytes[..end]`, or `None` if the frame needs no special handling.
-            let replacement = match incomplete {
-                Some(IncompleteMessage { channel, missing })
-                    if frame.is(CHANNEL_CLOSE_OK) && frame.channel == channel =>
-                {
-                    // Complete the partly written message before its channel closes.
-                    let filler = padding(channel, missing, frame_max);
-                    filler.map(|filler| [&filler, &bytes[..end]].concat())
-                }
-                _ if frame.is(CHANNEL_OPEN) && self.early_replies.is_channel_opened_early => {
-                    // This frame was already sent on amiquip's behalf, so omit it.
-                    self.early_replies.release();
-                    Some(Vec::new())
-                }
-                _ if frame.is(CONNECTION_OPEN) => {
-                    // Append the frames that open the first channel, to save a round trip.
-                    let channel_opening = self.early_replies.start();
-                    Some([&bytes[..end], channel_opening].concat())
-                }
-                _ if frame.is(START_OK) => start_ok::rewrite(frame, &self.connection_name),
-                _ => early_reply.map(|reply| {
-                    // Give amiquip its reply at once. The request itself is sent unchanged.
-                    self.early_replies.answer(frame.channel, reply);
-                    bytes[..end].to_vec()
-                }),
-            };
-
+            let replacement =
+                self.rewrite(frame, &bytes[..end], incomplete, early_reply, frame_max);
             if let Some(replacement) = replacement {
                 return Outgoing::Replace {
                     bytes: replacement,
@@ -137,6 +112,50 @@ impl Outbound {
         }
 
         Outgoing::Pass(max_len)
+    }
+
+    /// Returns the bytes to write instead of `original`, which ends with `frame`, or `None` if the frame needs no
+    /// special handling. `incomplete` is the message that is partly written before `frame`. `early_reply` is the reply
+    /// to `frame` that amiquip can be given without waiting for the broker.
+    fn rewrite(
+        &mut self,
+        frame: Frame<'_>,
+        original: &[u8],
+        incomplete: Option<IncompleteMessage>,
+        early_reply: Option<Vec<u8>>,
+        frame_max: u32,
+    ) -> Option<Vec<u8>> {
+        if let Some(IncompleteMessage { channel, missing }) = incomplete {
+            if frame.is(CHANNEL_CLOSE_OK) && frame.channel == channel {
+                // Complete the partly written message before its channel closes.
+                let filler = padding(channel, missing, frame_max)?;
+                return Some([&filler, original].concat());
+            }
+        }
+
+        if frame.is(CHANNEL_OPEN) && self.early_replies.is_channel_opened_early {
+            // This frame was already sent on amiquip's behalf, so omit it.
+            self.early_replies.release();
+            return Some(Vec::new());
+        }
+
+        if frame.is(CONNECTION_OPEN) {
+            // Append the frames that open the first channel, to save a round trip.
+            let channel_opening = self.early_replies.start();
+            return Some([original, channel_opening].concat());
+        }
+
+        if frame.is(START_OK) {
+            return start_ok::rewrite(frame, &self.connection_name);
+        }
+
+        if let Some(reply) = early_reply {
+            // Give amiquip its reply at once. The request itself is sent unchanged.
+            self.early_replies.answer(frame.channel, reply);
+            return Some(original.to_vec());
+        }
+
+        None
     }
 
     /// Advances past the first `count` of `bytes`, which were written or replaced.
@@ -161,33 +180,35 @@ fn incomplete_after(
     frame: Frame<'_>,
     incomplete: Option<IncompleteMessage>,
 ) -> Option<IncompleteMessage> {
-    let lacking = |missing| IncompleteMessage {
-        channel: frame.channel,
-        missing,
-    };
-    let lacking_body = |size: u64| match size {
-        0 => None,
-        _ => Some(lacking(Missing::Body(size))),
-    };
+    if frame.is(CHANNEL_CLOSE_OK) {
+        // A closed channel needs no more frames for its message.
+        return incomplete.filter(|message| message.channel != frame.channel);
+    }
 
-    match (frame.kind, incomplete) {
-        _ if frame.is(BASIC_PUBLISH) => Some(lacking(Missing::Header)),
-        _ if frame.is(CHANNEL_CLOSE_OK) => {
-            incomplete.filter(|message| message.channel != frame.channel)
-        }
+    // A message consists of a `basic.publish`, a content header with the body's size, and the body frames.
+    let missing_before = incomplete.map(|message| message.missing);
+    let missing = match (frame.kind, missing_before) {
+        _ if frame.is(BASIC_PUBLISH) => Missing::Header,
         (CONTENT_HEADER, _) => {
             let size = frame.payload.get(BODY_SIZE)?.try_into().ok()?;
-            lacking_body(u64::from_be_bytes(size))
+            Missing::Body(u64::from_be_bytes(size))
         }
-        (
-            BODY,
-            Some(IncompleteMessage {
-                missing: Missing::Body(size),
-                ..
-            }),
-        ) => lacking_body(size.saturating_sub((frame.len - HEADER_LEN - 1) as u64)),
-        _ => incomplete,
+        (BODY, Some(Missing::Body(size))) => {
+            // The last byte of a frame is the frame-end byte.
+            let payload_len = frame.len - HEADER_LEN - 1;
+            Missing::Body(size.saturating_sub(payload_len as u64))
+        }
+        _ => return incomplete,
+    };
+
+    let is_complete = missing == Missing::Body(0);
+    if is_complete {
+        return None;
     }
+    Some(IncompleteMessage {
+        channel: frame.channel,
+        missing,
+    })
 }
 
 /// Builds filler frames for the `missing` part of a partly written message. Returns `None` if the filler would exceed

@@ -118,6 +118,7 @@ impl Query {
         Ok(query)
     }
 
+    /// Applies the query parameter `name`. Fails if the name is unknown or `value` is invalid for it.
     fn set(&mut self, name: &str, value: &str) -> Result<(), Fault> {
         match name {
             // If the parameter is repeated, the first value wins, because the values are in order of preference.
@@ -144,6 +145,7 @@ impl Query {
             "keyfile" => self.options.key = Some(value.into()),
             "server_name_indication" if value != "disable" => self.server_name = Some(value.into()),
             "verify" if value == "verify_peer" => self.expects_tls = true,
+            // The remaining values of these two parameters would turn off a part of the verification.
             "verify" | "server_name_indication" => {
                 return Err(invalid_url(&format!(
                     "the broker's certificate is always verified; remove `{name}`, and name the \
