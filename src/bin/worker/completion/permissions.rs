@@ -12,13 +12,16 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
     let requests = Auxiliary::Requests(0).name(queue);
     let index = Auxiliary::DelayIndex.name(queue);
 
-    // The probes do not wait for replies. A refusal closes the channel, so it surfaces as a failure of `inspect` below.
-    let channel = connection.channel()?;
-    for (writable, readable) in [
+    // Each probe tests the write permission on one name and the read permission on another.
+    let probes = [
         (control.as_str(), &control),
         (&requests, &requests),
         ("amq.default", &index),
-    ] {
+    ];
+
+    // The probes do not wait for replies. A refusal closes the channel, so it surfaces as a failure of `inspect` below.
+    let channel = connection.channel()?;
+    for (writable, readable) in probes {
         channel.probe_nowait(writable, readable).map_err(explain)?;
     }
 
@@ -30,10 +33,10 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
         return Ok(());
     };
 
-    if fault
+    let is_queue_missing = fault
         .reply()
-        .is_some_and(|reply| is_missing(reply, queue.as_str()))
-    {
+        .is_some_and(|reply| is_missing(reply, queue.as_str()));
+    if is_queue_missing {
         let text = format!("there is no queue `{queue}`; with --until-done, send the tasks first");
         return Err(Fault::new(Kind::Queue, text));
     }

@@ -150,7 +150,8 @@ impl Completion {
         self.expects_end |= is_busy;
     }
 
-    /// Applies the `answer` to the last `Step::Ask`. `during` is the time from asking to receiving the answer.
+    /// Applies the `answer` to the last `Step::Ask`, and queues the next steps. `during` is the time from asking to
+    /// receiving the answer, and `disruption` is what happened to the connection meanwhile.
     pub fn handle(
         &mut self,
         during: Range<Instant>,
@@ -275,6 +276,8 @@ impl Completion {
         }
     }
 
+    /// Records the queue counts in `seen`, and queues the steps that follow the current stage of the check. Fails if
+    /// the snapshot shows that the end of the job cannot be detected.
     fn on_snapshot(&mut self, during: &Range<Instant>, seen: Box<Snapshot>) -> Result<(), Fault> {
         self.outages.on_counts(during, &seen);
         self.settling.on_answer(during.end);
@@ -284,15 +287,16 @@ impl Completion {
         self.track_marker(&seen);
         self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
 
-        // Only a `Look` has the workers' replies, so only a `Look` is judged. A recount that finds no task leads to the
-        // final check at `until`.
         match self.stage {
+            // Only this stage has the workers' replies, which are needed to decide whether the job is finished.
             Stage::Look(depth) => return self.judge(during, depth, seen),
+            // The recount has found no task, so go on to the final check at `until`.
             Stage::Recount(until)
                 if self.was_queue_empty && !seen.observation().has_unknown_count =>
             {
                 self.steps.push_back(Step::Sleep { until });
             }
+            // The recount has found tasks, or could not count a queue.
             Stage::Recount(_) => {
                 self.settling.record_tasks();
                 self.ask_workers_or_end_round(during.end);
@@ -379,18 +383,11 @@ impl Completion {
                 self.count_known_queues(Stage::Recount(until));
             }
             JobState::Settling { until } => {
-                let waits_for_held_tasks =
-                    seen.hides_held_delays() && self.role.on_unknown() == OnUnknown::KeepWaiting;
-                if waits_for_held_tasks
-                    && is_due(self.latest.hold_notice, HOLD_NOTICE_INTERVAL, now)
-                {
-                    self.latest.hold_notice = Some(now);
-                    self.steps
-                        .push_back(Step::NoteHold(2 * HOLD_NOTICE_INTERVAL));
-                }
+                self.renew_hold_notice(&seen, now);
                 self.end_round(Some((now, until)));
             }
             JobState::Finished => {
+                // A worker that watches for the end of the job notifies the other workers.
                 if let Role::Watcher { id: watcher, .. } = self.role {
                     let dead = seen.dead.exact();
                     let verdict = WorkerRequest::Finished { watcher, dead };
@@ -400,6 +397,18 @@ impl Completion {
             }
         }
         Ok(())
+    }
+
+    /// Queues a notice in the delay index that this process is waiting for delayed tasks that a restarted broker may
+    /// hold back. Does nothing if the process is not waiting for such tasks, or if the last notice is recent.
+    fn renew_hold_notice(&mut self, seen: &Snapshot, now: Instant) {
+        let waits_for_held_tasks =
+            seen.hides_held_delays() && self.role.on_unknown() == OnUnknown::KeepWaiting;
+        if waits_for_held_tasks && is_due(self.latest.hold_notice, HOLD_NOTICE_INTERVAL, now) {
+            self.latest.hold_notice = Some(now);
+            let lifetime = 2 * HOLD_NOTICE_INTERVAL;
+            self.steps.push_back(Step::NoteHold(lifetime));
+        }
     }
 
     /// Handles a failed request to the broker. For `worker wait`, returns the fault, because the request has already

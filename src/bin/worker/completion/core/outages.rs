@@ -102,32 +102,33 @@ impl Outages {
         self.own.on_unreachable();
     }
 
-    /// Records the queue counts in `snapshot`. `during` is the period in which they were read.
+    /// Records what `snapshot` shows about this process's own connection, and which delay queues are empty. `during`
+    /// is the period in which the queues were counted.
     pub fn on_counts(&mut self, during: &Range<Instant>, snapshot: &Snapshot) {
         let now = during.end;
-        let is_first = self.own.connected_at().is_none();
-        if is_first {
+        let is_new_connection = self.own.connected_at().is_none();
+        if is_new_connection {
             self.own.on_connected(now, None);
             if let Some(delays) = snapshot.delays.indexed() {
                 self.own.on_index(delays.iter().copied().collect());
             }
         }
 
+        // This process is a witness of outages, like the workers.
         self.own.on_marker(snapshot.delays.markers.first().copied());
         if let Some(report) = self.own.report(now) {
             self.record(OWN, Witness::of(&report, Vec::new(), &(now..now)));
         }
 
-        let found = snapshot.delays.found.iter();
-        let empty = found.filter(|(_, counts)| counts.ready == 0);
         // Do not keep the first count on a connection. It may have begun before an outage and waited for the reconnect,
         // so its start time would be misleading.
-        let connected_at = if is_first {
-            None
-        } else {
-            self.own.connected_at()
-        };
-        if let Some((connected_at, workers)) = connected_at.zip(snapshot.roster) {
+        if is_new_connection {
+            return;
+        }
+
+        if let (Some(connected_at), Some(workers)) = (self.own.connected_at(), snapshot.roster) {
+            let delay_queues = snapshot.delays.found.iter();
+            let empty = delay_queues.filter(|(_, counts)| counts.ready == 0);
             self.latest_count = Some(Count {
                 at: during.start,
                 connected_at,
@@ -153,6 +154,7 @@ impl Outages {
     /// Returns the time until which a restarted broker may hold back tasks in the delay `queues`. Returns `None` if no
     /// known outage can have caused tasks to be held back.
     pub fn held_until(&mut self, queues: &DelayQueues, now: Instant) -> Option<Instant> {
+        // Forget the reports that are too old to matter.
         self.witnesses
             .retain(|_, witness| now < witness.seen_at + queues.hold_time());
 
@@ -255,50 +257,67 @@ impl Outages {
         let Some(count) = &self.count_before else {
             return false;
         };
-        if count.connected_at >= outage.start || !count.empty_delays.contains(&delay) {
+        let was_counted_empty =
+            count.connected_at < outage.start && count.empty_delays.contains(&delay);
+        if !was_counted_empty {
             return false;
         }
+
         // A task that entered the queue after the count cannot have expired before the outage ended.
         if count.at + delay > outage.end {
             return true;
         }
 
-        // Otherwise the workers must vouch for the queue: it holds their retries, and all that were counted have
-        // reconnected without a retry that was due after the count.
+        self.workers_rule_out_retries(delay, count, outage.end)
+    }
+
+    /// Whether the workers' reports show that the queue for `delay` stayed empty from `count` until `outage_end`. That
+    /// is so if the queue is for their retries, and all workers that were counted have reconnected without a retry
+    /// that was due after the count.
+    fn workers_rule_out_retries(
+        &self,
+        delay: Duration,
+        count: &Count,
+        outage_end: Instant,
+    ) -> bool {
         let is_near_count =
             |time: Instant| time < count.at + MAX_COUNT_AGE && count.at < time + MAX_COUNT_AGE;
-        let was_present_at_count = |worker: &Witness| {
-            count.at < worker.seen_at + MAX_COUNT_AGE && worker.seen_at < outage.end
-        };
 
         let mut reconnected = 0;
         let mut is_retry_queue = false;
-        for (id, worker) in &self.witnesses {
+        let workers = self.witnesses.iter().filter(|(id, _)| *id != OWN);
+        for (_, worker) in workers {
             let interruption_since_count = worker
                 .interruption
-                .filter(|interruption| id != OWN && interruption.ended > count.at);
-            match interruption_since_count {
-                Some(interruption)
-                    if interruption
-                        .retry_due
-                        .is_some_and(|due| due + TRANSIT_TIME > count.at) =>
-                {
+                .filter(|interruption| interruption.ended > count.at);
+            let Some(interruption) = interruption_since_count else {
+                // A worker that was present at the count, and has not replied since the outage, may have left retries
+                // in the delay queue.
+                let was_present_at_count = count.at < worker.seen_at + MAX_COUNT_AGE;
+                let is_silent_since_outage = worker.seen_at < outage_end;
+                if was_present_at_count && is_silent_since_outage {
                     return false;
                 }
-                Some(interruption) if is_near_count(interruption.began) => {
-                    // Count this reconnected worker only if it was already running when the workers were counted. A
-                    // newer worker would otherwise make up for an older one that has not reconnected.
-                    reconnected += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
-                    is_retry_queue |= worker.retry_delays.contains(&milliseconds(delay));
+                continue;
+            };
+
+            let had_retry_pending = interruption
+                .retry_due
+                .is_some_and(|due| due + TRANSIT_TIME > count.at);
+            if had_retry_pending {
+                return false;
+            }
+
+            if is_near_count(interruption.began) {
+                // Count this reconnected worker only if it was already running when the workers were counted. A newer
+                // worker would otherwise make up for an older one that has not reconnected.
+                if worker.started_at.is_some_and(|at| at <= count.at) {
+                    reconnected += 1;
                 }
-                // This worker was connected before the outage and has not replied since. It may have left retries in
-                // the delay queue, so the queue is not known to have been empty.
-                None if id != OWN && was_present_at_count(worker) => {
-                    return false;
-                }
-                _ => {}
+                is_retry_queue |= worker.retry_delays.contains(&milliseconds(delay));
             }
         }
+
         is_retry_queue && reconnected >= count.workers
     }
 }

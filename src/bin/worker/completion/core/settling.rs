@@ -109,6 +109,20 @@ struct Idle {
     had_no_consumers: bool,
 }
 
+impl Idle {
+    /// Whether the wait for the job to settle must start again, because the observation `seen`, with its `counters`,
+    /// may have missed a task.
+    fn must_settle_again(&self, seen: &Observation, counters: &Counters) -> bool {
+        // A worker that has exited may have requeued a task that is now on its way to another worker. The exception is
+        // when no worker or consumer remains: a requeued task would then show in the queue's count.
+        let has_worker_exited = counters.deliveries.len() < self.counters.deliveries.len();
+        let is_deserted = self.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
+        let may_have_task_in_transit = has_worker_exited && !is_deserted;
+
+        seen.may_lack_leader || seen.has_unsurveyed_consumers || may_have_task_in_transit
+    }
+}
+
 /// The numbers that must stay the same between observations for the job to count as finished.
 struct Counters {
     /// The number of tasks that each worker has received, by worker ID. Workers that never had a task are left out, so
@@ -201,30 +215,16 @@ impl Settling {
     ) -> JobState {
         let now = during.end;
         self.reconnected_at = self.reconnected_at.max(seen.reconnected_at);
+        let hidden_until = self.track_hidden_tasks(seen, now);
+
         let waits_for_unknown = self.on_unknown == OnUnknown::KeepWaiting;
-
-        // With the management API, there is no need to wait for delayed tasks that a restarted broker holds back,
-        // because the API counts them.
-        let held_until = if waits_for_unknown && seen.unacknowledged.is_none() {
-            seen.held_until
-        } else {
-            None
-        };
-        // Each entry is the time until which one cause may keep tasks invisible.
-        let hidden_until = [
-            self.lost_node_hides_until(seen.lost_node, now),
-            held_until,
-            self.senders_hidden_until(seen, now),
-            self.reconnected_at.map(|at| at + RECOVERY_TIME),
-        ];
-
         if (waits_for_unknown && seen.has_blind_spot()) || seen.may_have_tasks() {
             self.idle = None;
             self.misses_senders_since = None;
             return JobState::Unfinished;
         }
 
-        // No task is visible. The idle period continues unless the counters show activity. Only a search can start it.
+        // No task is visible, but the idle period also ends if the counters show activity since the last observation.
         let counters = Counters::of(seen);
         let was_active = self
             .idle
@@ -233,18 +233,11 @@ impl Settling {
         if was_active {
             self.idle = None;
         }
+
+        // Continue the idle period, or start one. Only a search can start it.
         let idle = match &mut self.idle {
             Some(idle) => {
-                // Restart the wait if a worker has exited, because it may have requeued a task that is now on its way
-                // to another worker. The exception is when no worker or consumer remains (`is_deserted`): a requeued
-                // task would then show in the queue's count.
-                let has_worker_exited = counters.deliveries.len() < idle.counters.deliveries.len();
-                let is_deserted =
-                    idle.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
-                if seen.may_lack_leader
-                    || seen.has_unsurveyed_consumers
-                    || (has_worker_exited && !is_deserted)
-                {
+                if idle.must_settle_again(seen, &counters) {
                     idle.settled_at = idle.settled_at.max(now + settle_time(seen));
                 }
                 idle.counters = counters;
@@ -261,13 +254,34 @@ impl Settling {
         };
 
         // The final search must begin after the job has settled, and after any hidden task would have reappeared.
-        let hidden_until = hidden_until.into_iter().flatten();
-        idle.until = hidden_until.fold(idle.settled_at, Instant::max);
+        idle.until = hidden_until.map_or(idle.settled_at, |until| until.max(idle.settled_at));
         if depth == Depth::Search && during.start >= idle.until {
             JobState::Finished
         } else {
             JobState::Settling { until: idle.until }
         }
+    }
+
+    /// Updates the timers of everything that can keep tasks invisible: a lost cluster node, a restarted broker, unseen
+    /// senders and a recent reconnect. Returns the time by which all such tasks would have reappeared, or `None` if
+    /// nothing hides tasks.
+    fn track_hidden_tasks(&mut self, seen: &Observation, now: Instant) -> Option<Instant> {
+        // With the management API, there is no need to wait for delayed tasks that a restarted broker holds back,
+        // because the API counts them.
+        let has_management_counts = seen.unacknowledged.is_some();
+        let held_until = if self.on_unknown == OnUnknown::KeepWaiting && !has_management_counts {
+            seen.held_until
+        } else {
+            None
+        };
+
+        let hidden_until = [
+            self.lost_node_hides_until(seen.lost_node, now),
+            held_until,
+            self.senders_hidden_until(seen, now),
+            self.reconnected_at.map(|at| at + RECOVERY_TIME),
+        ];
+        hidden_until.into_iter().flatten().max()
     }
 
     /// If the job's history stream is unreadable, so that active senders of tasks cannot be seen, returns the time

@@ -47,16 +47,14 @@ impl Warnings {
             self.printed.clear();
         }
 
-        let silent_before = replace(&mut self.previous_silent, snapshot.silent);
-        let workers_before = replace(&mut self.previous_workers, snapshot.workers.len());
-        let has_silent_consumer_left = snapshot.silent < silent_before
-            && snapshot.lost_node.is_none()
-            && snapshot.workers.len() <= workers_before;
-        if has_silent_consumer_left && snapshot.stats.is_none() {
+        let has_silent_consumer_left = self.track_silent_consumers(snapshot);
+        let has_management_counts = snapshot.stats.is_some();
+        if has_silent_consumer_left && !has_management_counts {
             let text = "a consumer that did not reply has stopped consuming; if it still runs \
                         tasks, only `worker wait --management` sees them";
             silent_consumer_warnings.push(text.to_owned());
         }
+
         warnings.extend(snapshot.lost_sender.iter().map(|name| {
             format!(
                 "new_task {name} has stopped reporting its progress before the end of its input; \
@@ -75,23 +73,24 @@ impl Warnings {
         warnings.retain(|warning| self.printed.insert(warning.clone()));
         silent_consumer_warnings.retain(|warning| self.printed.insert(warning.clone()));
 
-        let waits_for_hidden = role.on_unknown() == OnUnknown::KeepWaiting;
-        let step = |text: String| {
-            let explains_long_wait = text.starts_with(HOLD_REASON) || text.ends_with(AWAITS_NODE);
-            if explains_long_wait && waits_for_hidden {
-                Step::WarnAlways(text)
-            } else {
-                Step::Warn(text)
-            }
-        };
-        let silent_consumer_warnings = silent_consumer_warnings
+        let general_steps = warnings
+            .into_iter()
+            .map(|text| warning_step(text, role.on_unknown()));
+        let silent_consumer_steps = silent_consumer_warnings
             .into_iter()
             .map(Step::WarnOfSilentConsumer);
-        warnings
-            .into_iter()
-            .map(step)
-            .chain(silent_consumer_warnings)
-            .collect()
+        general_steps.chain(silent_consumer_steps).collect()
+    }
+
+    /// Records how many consumers replied in `snapshot` and how many did not. Returns whether a consumer that did not
+    /// reply in the previous snapshot has left, and has neither begun to reply nor been lost with its cluster node.
+    fn track_silent_consumers(&mut self, snapshot: &Snapshot) -> bool {
+        let silent_before = replace(&mut self.previous_silent, snapshot.silent);
+        let workers_before = replace(&mut self.previous_workers, snapshot.workers.len());
+
+        snapshot.silent < silent_before
+            && snapshot.lost_node.is_none()
+            && snapshot.workers.len() <= workers_before
     }
 
     /// Leaves in `warnings` the conditions that are often false alarms only if the previous snapshot had them too.
@@ -117,6 +116,16 @@ impl Warnings {
     }
 }
 
+/// Returns the step that prints the warning `text`. A warning that explains a long wait is always printed.
+fn warning_step(text: String, on_unknown: OnUnknown) -> Step {
+    let explains_long_wait = text.starts_with(HOLD_REASON) || text.ends_with(AWAITS_NODE);
+    if explains_long_wait && on_unknown == OnUnknown::KeepWaiting {
+        Step::WarnAlways(text)
+    } else {
+        Step::Warn(text)
+    }
+}
+
 /// Returns two lists of warnings: the reasons why the job is not finished, and the warnings about consumers that do not
 /// reply. `hint` is advice to append if the wait continues only because some tasks may be invisible.
 fn warnings_for(
@@ -126,6 +135,8 @@ fn warnings_for(
     hint: &str,
 ) -> (Vec<String>, Vec<String>) {
     let seen = snapshot.observation();
+
+    // Each warning about tasks that may be invisible ends with what this process does about them.
     let waiting_for_unseen =
         format!("waiting, because there may be tasks that cannot be seen{hint}");
     let waiting_for_held = format!("waiting that long{hint}");
@@ -139,11 +150,12 @@ fn warnings_for(
 
     let mut warnings = snapshot.obstacles(queue);
     if seen.has_senders {
-        let senders = snapshot.senders.describe();
-        if let Some(text) = warnings
+        // Append advice to the warning about the active senders.
+        let senders_text = snapshot.senders.describe();
+        let senders_warning = warnings
             .iter_mut()
-            .find(|warning| senders.as_ref() == Some(warning))
-        {
+            .find(|warning| senders_text.as_ref() == Some(warning));
+        if let Some(text) = senders_warning {
             text.push_str(ENDLESS_SENDER_HINT);
         }
     }
