@@ -73,6 +73,8 @@ fn reexec_masked(arguments: &[OsString]) {
     let Ok(program) = env::current_exe() else {
         return;
     };
+
+    // The original arguments travel in the environment, together with this process's ID, which `exec` keeps.
     let Ok(originals) = serde_json::to_string(&(process::id(), &originals)) else {
         return;
     };

@@ -305,10 +305,10 @@ impl Common {
     ) -> Result<(), Fault> {
         let options = self.connection_options()?;
         let schemes = endpoints.iter().map(|endpoint| endpoint.scheme);
-        if schemes
+        let uses_tls = schemes
             .chain(management_scheme)
-            .any(|scheme| scheme == Scheme::Tls)
-        {
+            .any(|scheme| scheme == Scheme::Tls);
+        if uses_tls {
             return Ok(());
         }
 

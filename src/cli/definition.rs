@@ -92,9 +92,9 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
     let command = command.about(format!("{about}\n\n{style}Examples:{style:#}\n{examples}"));
 
     // `-h` must fit on one screen, so only `--help` has headings between the options.
-    let has_headings = arguments.iter().any(|word| word == "--help");
+    let is_long_help = arguments.iter().any(|word| word == "--help");
     let strip_heading_in_short_help = |arg: Arg| {
-        if has_headings {
+        if is_long_help {
             arg
         } else {
             arg.help_heading(None)
@@ -115,15 +115,9 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
         command.get_name()
     );
     command.mut_subcommands(|subcommand| {
-        let is_own = |arg: &Arg| {
-            subcommand
-                .get_arguments()
-                .any(|own| own.get_id() == arg.get_id())
-        };
-
-        let mut missing = inherited.clone();
-        missing.retain(|arg| !is_own(arg));
-        if P::STANDALONE_SUBCOMMANDS.contains(&subcommand.get_name()) {
+        let missing = missing_from(&subcommand, &inherited);
+        let lists_only_own_options = P::STANDALONE_SUBCOMMANDS.contains(&subcommand.get_name());
+        if lists_only_own_options {
             let hidden = missing.into_iter().map(|arg| arg.hide(true));
             subcommand
                 .mut_args(strip_heading_in_short_help)
@@ -132,6 +126,17 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
             subcommand.args(missing).after_help(&hint)
         }
     })
+}
+
+/// Returns copies of the `options` that `subcommand` does not define itself.
+fn missing_from(subcommand: &Command, options: &[Arg]) -> Vec<Arg> {
+    let is_defined = |option: &Arg| {
+        subcommand
+            .get_arguments()
+            .any(|own| own.get_id() == option.get_id())
+    };
+    let missing = options.iter().filter(|option| !is_defined(option));
+    missing.cloned().collect()
 }
 
 fn with_styled_headings(help: &str, style: Style) -> String {

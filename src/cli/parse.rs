@@ -19,34 +19,46 @@ const DASHES: [char; 4] = ['-', '\u{2013}', '\u{2014}', '\u{2212}'];
 pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String>) {
     let mut command = command::<P>();
     let try_parse = |words: &[OsString]| read::<P>(&mut command, words).map(|(parsed, _)| parsed);
-    let (arguments, mistake) = match P::disambiguate(arguments, try_parse) {
+    let (arguments, ambiguity) = match P::disambiguate(arguments, try_parse) {
         Ok(words) => (words, None),
         Err(text) => (arguments.to_vec(), Some(text)),
     };
 
-    let arguments = &arguments[..];
-    let parsed = read::<P>(&mut command, arguments);
-    let usage_error = |text| Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command);
+    let clap_result = read::<P>(&mut command, &arguments);
+    let usage_error =
+        |text: String| Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command);
+
     // A mistake that `disambiguate` has found takes precedence over clap's result.
-    let parsed = mistake.map_or(parsed, |text: String| Err(usage_error(text)));
+    if let Some(text) = ambiguity {
+        exit_with_help_or_error::<P>(usage_error(text), &command, &arguments);
+    }
+    let (parsed, matches) = match clap_result {
+        Ok(accepted) => accepted,
+        Err(error) => exit_with_help_or_error::<P>(error, &command, &arguments),
+    };
 
     // Check for the mistakes that clap's declarations cannot detect.
-    let parsed = parsed.and_then(|(parsed, matches)| {
-        match misplaced_option(&matches, &command).or_else(|| parsed.mistake()) {
-            Some(text) => Err(usage_error(text)),
-            None => Ok((parsed, month_note(&matches, &command))),
-        }
-    });
+    let mistake = misplaced_option(&matches, &command).or_else(|| parsed.mistake());
+    if let Some(text) = mistake {
+        exit_with_help_or_error::<P>(usage_error(text), &command, &arguments);
+    }
 
-    parsed.unwrap_or_else(|error| {
-        if error.kind() == ErrorKind::DisplayHelp {
-            // Parse again with the command that is laid out for help. clap returns the help text as an error.
-            let help = command_for_help::<P>(arguments).try_get_matches_from(arguments);
-            help.err().unwrap_or(error).exit();
-        }
+    (parsed, month_note(&matches, &command))
+}
 
-        exit_with(&clarified::<P>(error, &command, arguments), arguments)
-    })
+/// Prints the help if `error` is a request for help, and otherwise the clarified error. Then exits.
+fn exit_with_help_or_error<P: CommandLine>(
+    error: Error,
+    command: &Command,
+    arguments: &[OsString],
+) -> ! {
+    if error.kind() == ErrorKind::DisplayHelp {
+        // Parse again with the command that is laid out for help. clap returns the help text as an error.
+        let help = command_for_help::<P>(arguments).try_get_matches_from(arguments);
+        help.err().unwrap_or(error).exit();
+    }
+
+    exit_with(&clarified::<P>(error, command, arguments), arguments)
 }
 
 /// Prints the error and exits. A usage error may quote the arguments, so passwords are redacted and control
@@ -94,6 +106,7 @@ fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
 fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[OsString]) -> Error {
     error.insert(ContextKind::Usage, ContextValue::None);
 
+    // Only an error about an unexpected word gets other advice. `word_context` is where clap stores that word.
     let runs_commands = command.get_positionals().any(Arg::is_last_set);
     let word_context = match error.kind() {
         ErrorKind::UnknownArgument if runs_commands => ContextKind::InvalidArg,
@@ -115,12 +128,13 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
     // Prefer the program's own tip. Otherwise a stray word is a mistyped subcommand, or a command that lacks its `--`.
     let own_tip = word.and_then(|word| P::tip(word, subcommand, arguments));
     let has_own_tip = own_tip.is_some();
-    let tip = own_tip.or_else(|| match word {
+    let tip = match word {
+        _ if has_own_tip => own_tip,
         Some(word) if !word.starts_with(DASHES) && subcommand.is_none() => {
             Some(stray_word_tip(command, word))
         }
         _ => None,
-    });
+    };
 
     // Hide the "similar option" that clap suggests if the program has its own tip. After `run`, also hide it unless the
     // word is a typo of it, because the word may be an option of another program.

@@ -51,7 +51,9 @@ fn fed_pipes() -> BTreeSet<Pipe> {
     let mut pipes: BTreeSet<Pipe> = outputs(&own_process).collect();
     let mut visited = BTreeSet::new();
     for ancestor in ancestors {
-        if !visited.insert(ancestor.clone()) {
+        // Process IDs can be reused during the walk, so guard against a cycle.
+        let is_new = visited.insert(ancestor.clone());
+        if !is_new {
             break;
         }
 
@@ -64,20 +66,24 @@ fn fed_pipes() -> BTreeSet<Pipe> {
         }
     }
 
-    // Follow the pipelines downstream. A filter is any other process whose stdin is a pipe.
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let processes = processes
-        .map(|entry| entry.path())
-        .filter(|process| !visited.contains(process));
-    let mut filters: Vec<_> = processes
-        .filter_map(|process| Some((pipe_at(&process.join("fd/0"))?, process)))
-        .collect();
+    // Follow the pipelines downstream: a process that reads one of the pipes passes the data on to its own outputs.
+    let mut filters = pipe_readers(&visited);
     while let Some(index) = filters.iter().position(|(stdin, _)| pipes.contains(stdin)) {
         let (_, filter) = filters.swap_remove(index);
         pipes.extend(outputs(&filter));
     }
 
     pipes
+}
+
+/// Returns the stdin and the `/proc` directory of each process whose stdin is a pipe, except the `excluded` processes.
+fn pipe_readers(excluded: &BTreeSet<PathBuf>) -> Vec<(Pipe, PathBuf)> {
+    let readable_entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    readable_entries
+        .map(|entry| entry.path())
+        .filter(|process| !excluded.contains(process))
+        .filter_map(|process| Some((pipe_at(&process.join("fd/0"))?, process)))
+        .collect()
 }
 
 fn parent(process: &Path) -> Option<PathBuf> {

@@ -217,10 +217,12 @@ impl Sink {
         let mut on_refusal = Some(on_refusal);
         let mut interval = INTERVAL;
         loop {
+            // Sleep until the next write is due or requested. `woken` disconnects when the `Writer` is dropped.
             if woken.recv_timeout(interval) == Err(RecvTimeoutError::Disconnected) {
                 return Ok(());
             }
 
+            // Read the shared state, and release its lock before any write.
             let mut shared = lock(&self.shared);
             let awaited_by = shared.awaited_by.take();
             if shared.buffer.is_finished() {
@@ -236,6 +238,7 @@ impl Sink {
             } else {
                 self.write().err()
             };
+            // Ignore a transient fault, such as an outage, because the next write sends the records again.
             let refusal = write_fault.filter(|fault| !fault.is_transient() || fault.is_limit());
 
             if is_suspended || !keeps_connection {
@@ -286,20 +289,20 @@ impl Sink {
         let name = Auxiliary::History.name(&self.queue.name);
         check_name(&name)?;
         while let Some(message) = self.messages.front() {
-            let is_new_connection = !self
-                .connection
-                .current()
-                .is_some_and(|connection| connection.is_alive());
+            // `get` connects unless the current connection is alive.
+            let current = self.connection.current();
+            let is_connected = current.is_some_and(|connection| connection.is_alive());
+            let is_new_connection = !is_connected;
             let connection = self.connection.get(&self.connector)?;
 
-            // `hide_latency` turns on pipelining if the broker is distant, and returns whether it is on.
-            let declare = if connection.hide_latency() {
-                declare_stream_nowait
-            } else {
-                declare_stream
-            };
+            // `hide_latency` turns on pipelining if the broker is distant.
+            let is_pipelined = connection.hide_latency();
             if is_new_connection && self.queue.declare == Declare::Yes {
-                declare(connection, Auxiliary::History, &self.queue.name)?;
+                if is_pipelined {
+                    declare_stream_nowait(connection, Auxiliary::History, &self.queue.name)?;
+                } else {
+                    declare_stream(connection, Auxiliary::History, &self.queue.name)?;
+                }
             }
 
             let is_routed =

@@ -49,11 +49,9 @@ impl fmt::Display for Totals {
             write!(f, ", {}", counted(self.failed, "failed attempt"))?;
         }
 
+        let dead_label = format!("dead-lettered (see `{}`)", self.hint);
         let others = [
-            (
-                self.dead_lettered,
-                &*format!("dead-lettered (see `{}`)", self.hint),
-            ),
+            (self.dead_lettered, dead_label.as_str()),
             (self.dropped, "dropped"),
             (self.cancelled, "cancelled"),
             (self.returned, "returned"),

@@ -53,7 +53,8 @@ fn ensure_delay_queue(
     })
 }
 
-/// Declares the queue with `queue_type`, or with the other type if it already has that type.
+/// Declares the dead-letter queue `name` with `queue_type`. An existing queue that has the other type, or other `x-`
+/// arguments, is used as it is.
 fn ensure_dead_letter_queue(
     name: &str,
     queue_type: QueueType,
@@ -73,7 +74,9 @@ fn ensure_dead_letter_queue(
 
         if let Some(refusal) = try_declare(request, name, mode)? {
             match mismatch(&refusal).map(|found| found.argument) {
+                // The queue exists with another type, so try the next type.
                 Some(argument) if argument == "x-queue-type" => continue,
+                // Another optional argument differs, so no type would match.
                 Some(argument) if argument.starts_with("x-") => break,
                 _ => return Err(Stop::Refused(refusal)),
             }

@@ -64,37 +64,30 @@ impl Index {
         }
     }
 
-    /// Whether the existing queue with the index's name really is the index, and not an unrelated queue.
+    /// Whether the existing queue with the index's name really is the index, and not an unrelated queue. The test is
+    /// whether the broker accepts a declaration with the index's arguments.
     pub fn is_own(self, connection: &mut Connection, work: &QueueName) -> Result<bool, Fault> {
         let queue = self.object().name(work);
 
-        // Declares the queue, and returns the broker's refusal if the queue has other arguments.
-        let mut try_declare = |arguments: &QueueArguments| match connection
-            .channel()?
-            .declare(&queue, arguments)
-        {
-            Ok(_) => Ok(None),
-            Err(fault) if fault.reply().is_some_and(|reply| reply.code == 406) => Ok(Some(fault)),
-            Err(fault) => Err(fault),
-        };
-
         let arguments = self.object().arguments(work);
-        let Some(refusal) = try_declare(&arguments)? else {
+        let Some(refusal) = declare_or_refusal(connection, &queue, &arguments)? else {
             return Ok(true);
         };
 
         // An index of results that differs only by `x-expires` is ours too, because release 0.2.0 set that argument.
         let expiry_mismatch = mismatch(&refusal)
             .filter(|found| self == Self::Results && found.argument == "x-expires");
-        match expiry_mismatch.map(|found| found.current.parse()) {
-            Some(Ok(expiry)) => {
-                let refusal = try_declare(&arguments.with_number("x-expires", expiry))?;
-                Ok(refusal.is_none())
-            }
+        let Some(expiry_mismatch) = expiry_mismatch else {
+            return Ok(false);
+        };
+        let Ok(expiry) = expiry_mismatch.current.parse() else {
             // With a long queue name, the broker's error text is cut off before the expiry's value, so assume a match.
-            Some(Err(_)) => Ok(true),
-            None => Ok(false),
-        }
+            return Ok(true);
+        };
+
+        let with_expiry = arguments.with_number("x-expires", expiry);
+        let refusal = declare_or_refusal(connection, &queue, &with_expiry)?;
+        Ok(refusal.is_none())
     }
 
     /// Returns the entries of this index, or `None` if its queue does not exist. Any sender can
@@ -163,5 +156,18 @@ impl Index {
             .into_iter()
             .filter_map(|entry| String::from_utf8(entry.body).ok());
         Ok(Some(texts.collect()))
+    }
+}
+
+/// Declares `queue`. Returns the broker's refusal if the queue exists with other arguments, and `None` on success.
+fn declare_or_refusal(
+    connection: &mut Connection,
+    queue: &str,
+    arguments: &QueueArguments,
+) -> Result<Option<Fault>, Fault> {
+    match connection.channel()?.declare(queue, arguments) {
+        Ok(_) => Ok(None),
+        Err(fault) if fault.reply().is_some_and(|reply| reply.code == 406) => Ok(Some(fault)),
+        Err(fault) => Err(fault),
     }
 }

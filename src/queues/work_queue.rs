@@ -69,6 +69,7 @@ impl WorkQueue {
             return Ok(KnownQueue::default());
         }
 
+        // For a new queue that may be classic, `Create` also waits until the queue is on disk.
         let mode = match self.queue_type {
             None | Some(QueueType::Classic) if is_new => DeclareMode::Create(self.arguments()),
             _ => DeclareMode::Declare(self.arguments()),
@@ -76,16 +77,7 @@ impl WorkQueue {
 
         let known = match try_declare(request, name, mode)? {
             None => self.detect_type(request)?,
-            // The broker refused. If the reason is another type, and the user required none, adopt that type.
-            Some(refusal) => match self.adoptable_type(&refusal).as_deref() {
-                // With a long queue name, the broker's error text is cut off before the type, so try both types.
-                Some("") => match self.adopt(QueueType::Quorum.name(), request) {
-                    Err(Stop::Refused(_)) => self.adopt(QueueType::Classic.name(), request)?,
-                    adopted => adopted?,
-                },
-                Some(actual_type) => self.adopt(actual_type, request)?,
-                None => return Err(Stop::Refused(refusal)),
-            },
+            Some(refusal) => self.adopt_after_refusal(refusal, request)?,
         };
 
         Ok(KnownQueue {
@@ -93,6 +85,27 @@ impl WorkQueue {
             is_newly_declared: is_new && known.queue_type != Some(QueueType::Classic),
             ..known
         })
+    }
+
+    /// Uses the existing queue with its actual type, if the type is the reason for the broker's `refusal` and the user
+    /// required none. Otherwise fails with `refusal`.
+    fn adopt_after_refusal(
+        &self,
+        refusal: Fault,
+        request: &mut Requester<'_>,
+    ) -> Result<KnownQueue, Stop> {
+        let Some(actual_type) = self.adoptable_type(&refusal) else {
+            return Err(Stop::Refused(refusal));
+        };
+        if !actual_type.is_empty() {
+            return self.adopt(&actual_type, request);
+        }
+
+        // With a long queue name, the broker's error text is cut off before the type, so try both types.
+        match self.adopt(QueueType::Quorum.name(), request) {
+            Err(Stop::Refused(_)) => self.adopt(QueueType::Classic.name(), request),
+            adopted => adopted,
+        }
     }
 
     /// Finds the type of a queue that was declared successfully.

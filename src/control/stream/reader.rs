@@ -80,7 +80,8 @@ pub fn pause_state(connection: &mut Connection, work: &QueueName) -> Result<Opti
 }
 
 /// Reads the stream `name` up to its current end, and passes the offset and body of each message to `on_message`.
-/// Reading begins at the offset `start`, or at the oldest message if `start` is `None`.
+/// Reading begins at the offset `start`, or at the oldest message if `start` is `None`. It stops early if `on_message`
+/// returns `Break`.
 pub fn read_from(
     connection: &mut Connection,
     name: &str,
@@ -129,13 +130,16 @@ pub fn find_latest(
     while searched_from > 0 && found.is_none() {
         let start = searched_from.saturating_sub(window);
         read_from(connection, name, Some(start), |offset, message| {
+            // A window is read forwards, so a later match replaces an earlier match.
             if offset < searched_from && is_wanted(message) {
                 found = Some(offset);
             }
-            if offset + 1 < searched_from {
-                ControlFlow::Continue(())
-            } else {
+
+            let is_end_of_window = offset + 1 >= searched_from;
+            if is_end_of_window {
                 ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
             }
         })?;
 
@@ -157,11 +161,11 @@ pub fn read_recent(
     let start = format!("{}s", period.as_secs());
     let mut consumer = channel.consume_stream(connection, name, &start)?;
 
-    // Find the stream's last offset, which takes a second, temporary consumer. The channel serves its consumers in
-    // turn, so when this call returns, the consumer that was started earlier has its first message, if there is any to
-    // read.
+    // `end_offset` starts a second, temporary consumer. The channel serves its consumers in turn, so by the time it
+    // returns, `consumer` has received its first message, if there is one.
     let end = end_offset(connection, &channel, name)?;
 
+    // So do not wait for the first message: if it has not arrived, the stream has no recent messages.
     let mut next = receive_and_ack(&mut consumer, &never::<()>(), Duration::ZERO)?;
     while let Some(delivery) = next {
         on_message(&delivery.body);
@@ -184,17 +188,20 @@ fn end_offset(
 ) -> Result<Option<u64>, Fault> {
     let mut consumer = channel.consume_stream(connection, name, "last")?;
 
+    // Wait for the first delivery, or until the broker has reported an empty stream `EMPTY_CHECKS` times.
     let started = Instant::now();
     let mut empty_checks = 0;
-    let mut end = None;
-    while end.is_none() && empty_checks < EMPTY_CHECKS {
+    let mut first_offset = None;
+    while first_offset.is_none() && empty_checks < EMPTY_CHECKS {
         if started.elapsed() > STREAM_TIMEOUT {
             return Err(timed_out());
         }
-        match receive_and_ack(&mut consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)? {
-            Some(delivery) => end = offset(&delivery),
-            None if channel.inspect(name)?.ready == 0 => empty_checks += 1,
-            None => {}
+
+        let received = receive_and_ack(&mut consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)?;
+        if let Some(delivery) = received {
+            first_offset = offset(&delivery);
+        } else if channel.inspect(name)?.ready == 0 {
+            empty_checks += 1;
         }
     }
 
@@ -202,7 +209,7 @@ fn end_offset(
     // may hold several messages. The broker delivers the whole chunk before it confirms a cancel, so cancelling the
     // consumer returns the remaining messages.
     let rest = consumer.cancel()?;
-    Ok(rest.last().and_then(offset).or(end))
+    Ok(rest.last().and_then(offset).or(first_offset))
 }
 
 /// Receives one message from a stream and acknowledges it, so that the broker sends more. Returns `None` on timeout, or

@@ -40,6 +40,8 @@ pub fn append(
     })
 }
 
+/// Declares the stream of the queue `work`, publishes `change` to it as a new record, and waits for the confirms.
+/// Returns the record's ID and the time from which the change counts as final.
 fn try_append(
     connection: &mut Connection,
     work: &QueueName,
@@ -84,6 +86,7 @@ fn try_append(
     };
     let final_at = Instant::now() + wait;
 
+    // Some broker versions can lose a new queue in a crash, unless they are made to write it to disk.
     if may_lose_new_queue(connection.version()) {
         make_durable(connection.channel()?, &name)?;
     }

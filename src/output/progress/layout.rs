@@ -52,6 +52,8 @@ pub(super) fn rows(
     rows
 }
 
+/// Renders the row of one slot in at most `columns` columns: the slot's number, a progress bar (or a spinner, if the
+/// task has no expected duration), the elapsed time and the task's body.
 fn row(slot: usize, task: Option<&StartedTask>, now: Instant, columns: usize) -> String {
     let Some(task) = task else {
         return dim(&fit(&format!("{slot:>4} idle"), columns));

@@ -119,6 +119,7 @@ impl<P: Content> Core<P> {
             QueueState::Found
         };
 
+        // Update the throttle of every route that needs this queue.
         for dependent in self.dependents(index) {
             let route = &mut self.routes[dependent];
             if route.is_undeclared() {
@@ -139,6 +140,7 @@ impl<P: Content> Core<P> {
                 .push_back(PublisherAction::QueueTypeDetected(queue_type));
         }
 
+        // A queue that was only found to exist must still be declared, which is done on the publishing channel.
         if self.connection.channel == ConnectionPhase::Open {
             self.declare_found(index);
         }
@@ -182,6 +184,8 @@ impl<P: Content> Core<P> {
         fault.reply().is_some_and(|reply| is_missing(reply, work))
     }
 
+    /// Handles the `fault` with which declaring the queue of `self.routes[index]` has failed. Arranges another attempt
+    /// if one can succeed, and otherwise settles the messages that wait for the queue.
     fn on_declare_failed(&mut self, index: usize, fault: &Fault, now: Instant) {
         let config = &self.config;
         let route = &mut self.routes[index];
@@ -200,6 +204,7 @@ impl<P: Content> Core<P> {
             // The delay queue exists with other arguments, so `lengthen_delay` has switched to a queue with a slightly
             // longer delay. The next poll declares that queue.
         } else if fault.is_transient() {
+            // Try again after a backoff, which applies to every route that needs this queue.
             for dependent in self.dependents(index) {
                 let refusal = Refusal::Undeclared(fault.to_string());
                 self.routes[dependent].throttle.on_refusal(refusal, now);

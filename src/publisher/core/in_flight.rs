@@ -54,7 +54,8 @@ impl<T> InFlight<T> {
         self.unsettled == 0
     }
 
-    /// Removes the items that a confirm covers and passes them to `on_settled` in publishing order.
+    /// Removes the item with `tag` and, if `multiple`, all earlier items. Passes them to `on_settled` in publishing
+    /// order.
     pub(super) fn settle(&mut self, tag: u64, multiple: bool, mut on_settled: impl FnMut(T)) {
         let next_tag = self.first_tag + self.items.len() as u64;
         let tag = match tag {
@@ -66,8 +67,12 @@ impl<T> InFlight<T> {
         };
 
         // Convert the tag to an index into `items`. A tag below `first_tag` is already settled.
-        let end = tag.checked_sub(self.first_tag).map(usize::try_from);
-        let Some(Ok(end)) = end else { return };
+        let Some(distance) = tag.checked_sub(self.first_tag) else {
+            return;
+        };
+        let Ok(end) = usize::try_from(distance) else {
+            return;
+        };
         let start = if multiple { 0 } else { end };
 
         for item in self.items.range_mut(start..=end) {

@@ -71,6 +71,7 @@ impl<P: Content> Core<P> {
         }
     }
 
+    /// Adds a new message to those that wait to be published, unless it is already clear that it cannot be delivered.
     fn on_message(
         &mut self,
         Message {
@@ -183,6 +184,7 @@ impl<P: Content> Core<P> {
         let first_tag_before = self.in_flight.first_tag();
         let len_before = self.in_flight.len();
 
+        // Sort the settled messages: report those that are accepted or withdrawn, and collect the others.
         let routes = &mut self.routes;
         let outbox = &mut self.outbox;
         let mut nacked = Vec::new();
@@ -195,9 +197,11 @@ impl<P: Content> Core<P> {
             let route = &mut routes[entry.route];
             route.throttle.window.remove(entry.payload.body_len());
             let is_accepted = match (confirm, entry.state) {
+                // The outcome of this message has already been reported.
                 (_, EntryState::Withdrawn) => return,
                 (Confirm::Nack, EntryState::Withdrawing) => {
-                    return outbox.push_back(withdrawn(entry.number, entry.sent));
+                    outbox.push_back(withdrawn(entry.number, entry.sent));
+                    return;
                 }
                 (_, EntryState::ResultReceived)
                 | (Confirm::Ack, EntryState::Pending | EntryState::Withdrawing) => true,
@@ -219,6 +223,7 @@ impl<P: Content> Core<P> {
             }
         });
 
+        // Any ack or nack shows that the connection works.
         if self.in_flight.len() < len_before {
             self.connection.unexplained_losses = 0;
         }
@@ -234,6 +239,7 @@ impl<P: Content> Core<P> {
             self.connection.on_confirm();
         }
 
+        // Publish the rejected messages again.
         self.routes.requeue(nacked);
         self.on_unroutable(unroutable);
     }
@@ -245,30 +251,31 @@ impl<P: Content> Core<P> {
 
         let work = &self.config.work;
         let route = &self.routes[first.route];
+        // A worker keeps trying even if it may not declare the work queue.
         let is_permanent = first.route == WORK_ROUTE
             && work.declare == Declare::No
             && self.config.declared_by != DeclaredBy::Consumer;
 
-        let fault = match route.throttle.refusal() {
+        match route.throttle.refusal() {
             Some(refusal) if is_permanent => {
                 let text = refusals::describe(refusal, &route.queue, work.declare);
-                Fault::new(Kind::NotAccepted, text)
+                let fault = Fault::new(Kind::NotAccepted, text);
+                for entry in entries {
+                    self.refuse(entry, fault.clone(), Scope::Destination);
+                }
             }
             _ => {
                 let republish = entries.into_iter().map(|entry| Entry {
                     state: EntryState::Pending,
                     ..entry
                 });
-                return self.routes.requeue(republish.collect());
+                self.routes.requeue(republish.collect());
             }
-        };
-
-        for entry in entries {
-            self.refuse(entry, fault.clone(), Scope::Destination);
         }
     }
 
-    /// Handles a message to `queue` that the broker has returned as unroutable. `id` is its message ID.
+    /// Handles a message to `queue` that the broker has returned as unroutable. `id` is its message ID. Marks the
+    /// message to be published again, after its queue has been declared again.
     pub(super) fn on_returned(
         &mut self,
         queue: &str,

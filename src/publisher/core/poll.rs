@@ -15,6 +15,7 @@ const FRAME_OVERHEAD: usize = 17 + 8;
 impl<P: Content> Core<P> {
     /// Returns the next action. Call this repeatedly until it returns [`PublisherAction::Wait`].
     pub fn poll(&mut self, now: Instant) -> PublisherAction<'_, P> {
+        // Check the timeouts only once for all calls with the same `now`.
         if self.checked_at != Some(now) {
             self.check_timeouts(now);
             self.checked_at = Some(now);
@@ -39,6 +40,7 @@ impl<P: Content> Core<P> {
             };
         }
 
+        // Declare the queues that messages are waiting for. A step of that may put an action into the outbox.
         while let Some(index) = self.next_to_declare(now) {
             self.advance_declaration(index, now);
             if let Some(action) = self.outbox.pop_front() {
@@ -133,7 +135,7 @@ impl<P: Content> Core<P> {
 
         self.highest_published = self.highest_published.max(entry.number);
         self.in_flight.push(entry);
-        // The action borrows from the entry that was just pushed.
+        // The action borrows from the entry that was just pushed, so `last` always finds an entry.
         let Some(entry) = self.in_flight.last() else {
             return PublisherAction::Wait(Some(now));
         };

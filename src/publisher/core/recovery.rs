@@ -40,20 +40,23 @@ impl<P: Content> Core<P> {
         republish
     }
 
-    /// Handles the broker closing the publishing channel while the connection stays open.
+    /// Handles the broker closing the publishing channel while the connection stays open. Requeues the unconfirmed
+    /// messages, and deals with the cause: a failed declaration, a message that is too large, or another message.
     pub(super) fn on_channel_closed(&mut self, fault: &Fault, now: Instant) {
         self.connection.on_channel_closed(now);
 
         let is_isolated = self.in_flight.len() == 1;
+        // If the fault states the broker's limit on the size of a body, remember that limit.
         let is_size_error = self.limits.record_body_limit(fault);
+
         // The cause may be a queue declaration that was sent on this channel without waiting for the reply.
         let is_unproven = |route: &Route<P>| route.state == QueueState::Found;
         let blames_declaration = !is_size_error && self.routes.list.iter().any(is_unproven);
-        // Whether the unconfirmed messages certainly did not reach their queues. That is known in two cases: they were
-        // published after a failed declaration, or there is only one message and it made the broker close the channel.
-        let is_discarded = blames_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
+        let blames_only_message = is_isolated && blame(fault) != Blame::Unrelated;
 
-        let sent = if is_discarded {
+        // The broker has certainly discarded messages that follow a failed declaration, and a message that made it
+        // close the channel. Any other unconfirmed message may have reached its queue.
+        let sent = if blames_declaration || blames_only_message {
             Sent::No
         } else {
             Sent::Perhaps
@@ -104,9 +107,10 @@ impl<P: Content> Core<P> {
         self.limits.on_connection_lost();
         self.disconnected_since = Some(now);
 
-        // A message can make the broker close the connection, but so can much else. The loss therefore counts against
-        // the only unconfirmed message in just two cases: the message was published alone to test it, or the fault
-        // blames no message, and so can delay the message but never get it refused.
+        // A message can make the broker close the connection, but so can much else. The loss is therefore attributed
+        // to the only unconfirmed message in just two cases:
+        // - The message was already a suspect, and was published alone to test it.
+        // - The fault blames no message. Such a fault can delay the message, but never gets it refused.
         let is_only_message = self.in_flight.len() == 1;
         let was_under_test = self.is_suspect_in_flight();
         let blames_no_message = blame(&fault) == Blame::Unrelated;
@@ -124,10 +128,11 @@ impl<P: Content> Core<P> {
             republished,
         });
 
-        // The outage is zero at its first loss, so even a `retry_for` of zero allows one reconnect.
+        // `outage` is zero at the first loss, so even a `retry_for` of zero allows one reconnect.
         let retry_for = self.config.retry_for;
         let is_retry_time_over =
             retry_for.is_some_and(|limit| outage > limit.max(Duration::from_millis(1)));
+
         // A message awaits its confirm if it was in flight, or if it is waiting because its queue refuses messages.
         let awaits_confirm = republished > 0 || self.is_refused();
         let is_confirm_overdue = self.confirm_deadline().is_some_and(|at| at <= now);
@@ -153,10 +158,12 @@ impl<P: Content> Core<P> {
         let is_suspicious = self.connection.is_suspicious()
             || entries.iter().any(|entry| entry.suspicion.is_some());
         if blame == Blame::Unrelated && !is_suspicious {
+            // Nothing suggests that a message caused the close.
             return self.routes.requeue(entries);
         }
 
-        if !is_isolated || entries.len() != 1 {
+        let has_single_suspect = is_isolated && entries.len() == 1;
+        if !has_single_suspect {
             // The cause is unknown, so requeue the messages as suspects, which are published one at a time.
             return self.routes.suspect(entries);
         }
@@ -172,6 +179,7 @@ impl<P: Content> Core<P> {
             blame => blame,
         };
 
+        // Count the close against the message. Refuse the message once the evidence suffices, and otherwise retry it.
         let suspicion = entry.suspicion.get_or_insert_default();
         let is_cause = suspicion.record_failure(blame, now);
         if is_cause {

@@ -41,7 +41,9 @@ pub(super) struct Timeout {
     pub(super) option: &'static str,
 }
 
-/// Builds the fault for an expired confirm timeout, with `count` tasks unconfirmed.
+/// Builds the fault for an expired confirm timeout, with `count` tasks unconfirmed. The message names the cause:
+/// `refusal` if the queue has been refusing messages, or else `blocked`, the broker's reason for blocking the
+/// connection.
 pub(super) fn confirm_timed_out(
     queue: &QueueName,
     Timeout { duration, option }: Timeout,
@@ -50,23 +52,21 @@ pub(super) fn confirm_timed_out(
     refusal: Option<String>,
 ) -> Fault {
     let limit = format_duration(duration);
-    let text = match (refusal, blocked) {
-        (Some(refusal), _) => {
-            format!("{refusal}; gave up after {limit} without a confirm ({option})")
-        }
-        (None, blocked) => {
-            let cause = match blocked {
-                Some(reason) => format!("it has stopped accepting tasks: {reason}"),
-                None => "it is overloaded or frozen".to_owned(),
-            };
-            let subject = if count == 1 { "The task" } else { "They" };
-            format!(
-                "the broker did not confirm {} for queue `{queue}` within {limit} \
-                 ({option}); {cause}. {subject} may or may not be in the queue",
-                tasks(count)
-            )
-        }
+    if let Some(refusal) = refusal {
+        let text = format!("{refusal}; gave up after {limit} without a confirm ({option})");
+        return Fault::new(Kind::NotAccepted, text);
+    }
+
+    let cause = match blocked {
+        Some(reason) => format!("it has stopped accepting tasks: {reason}"),
+        None => "it is overloaded or frozen".to_owned(),
     };
+    let subject = if count == 1 { "The task" } else { "They" };
+    let text = format!(
+        "the broker did not confirm {} for queue `{queue}` within {limit} \
+         ({option}); {cause}. {subject} may or may not be in the queue",
+        tasks(count)
+    );
     Fault::new(Kind::NotAccepted, text)
 }
 

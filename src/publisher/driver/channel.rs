@@ -15,7 +15,8 @@ use std::time::Instant;
 const MAX_EVENTS_PER_TURN: usize = 1024;
 
 impl<C: Client> Driver<'_, C> {
-    /// Publishes on `channel` until the client has finished or the channel must be replaced.
+    /// Sets up `channel` for results and confirms, publishes on it until the client has finished or the channel must be
+    /// replaced, and then winds it down. Returns why publishing has ended.
     pub(super) fn run_channel(
         &mut self,
         connection: &mut Connection,
@@ -39,11 +40,14 @@ impl<C: Client> Driver<'_, C> {
 
         // Process the confirms and results that arrived before the loop ended, because they are still valid.
         let drain_result = self.drain_events(&mut confirms);
+
+        // Acknowledge the last results, if the channel still works.
         let is_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
         if is_usable {
-            let is_failing = exit.is_err() || drain_result.is_err();
             let written_before = connection.written();
-            let has_acked = matches!(self.ack_results(channel, None), Ok(true));
+            let ack_result = self.ack_results(channel, None);
+            let has_acked = matches!(ack_result, Ok(true));
+            let is_failing = exit.is_err() || drain_result.is_err();
             if has_acked && is_failing {
                 // The connection will be dropped without a close handshake, so wait until the acknowledgements have
                 // been written.
@@ -83,24 +87,14 @@ impl<C: Client> Driver<'_, C> {
             }
 
             let now = Instant::now();
-            let held = self.client.result_sink().map_or(0, |sink| sink.held());
-            // Replace the consumer of results if the results that the client holds back fill its prefetch limit.
-            let stuck = consumer.take_if(|consumer| consumer.is_stuck(self.last_result_tag, held));
-            if let Some(stuck) = stuck {
-                match self.double_prefetch(connection, stuck)? {
-                    Some(replacement) => {
-                        let current = consumer.insert(replacement);
-                        confirms.receive_replies_from(&current.consuming);
-                    }
-                    // The broker refused to start a consumer of results with a larger prefetch. Switch to a new
-                    // channel, where the attempt is repeated and its error is handled.
-                    None => return Ok(Exit::Replaced),
-                }
+            if let Some(exit) = self.replace_stuck_consumer(connection, confirms, consumer)? {
+                return Ok(exit);
             }
-
             if self.is_interrupted() {
                 return Err(interrupted("interrupted"));
             }
+
+            // Publish until the state machine has to wait.
             self.core.handle(Input::Written(connection.written()), now);
             let until = match self.perform_actions(Some(&mut *connection), Some(channel), now)? {
                 NextStep::Again | NextStep::Connect { .. } => continue,
@@ -120,13 +114,7 @@ impl<C: Client> Driver<'_, C> {
             }
 
             // Poll the work queue's counts if that is due. Otherwise wait, at most until it is.
-            let poller = self.client.queue_poller();
-            let poll_at = poller.and_then(|poller| poller.next_poll(&mut self.core));
-            let poll_at = if self.requests.may_poll(now) {
-                poll_at
-            } else {
-                None
-            };
+            let poll_at = self.next_queue_poll(now);
             if poll_at.is_some_and(|at| at <= now) {
                 let queue = self.core.config().work.name.as_str().to_owned();
                 if let Some(reply) = self.requests.poll(connection, queue) {
@@ -139,6 +127,43 @@ impl<C: Client> Driver<'_, C> {
             if let Some(exit) = self.wait_on_channel(confirms, until, now)? {
                 return Ok(exit);
             }
+        }
+    }
+
+    /// Replaces the `consumer` of results by one with a larger prefetch, if the results that the client holds back fill
+    /// its prefetch limit. Returns why the channel's loop must end, or `None` if it continues.
+    fn replace_stuck_consumer(
+        &mut self,
+        connection: &Connection,
+        confirms: &mut Confirms<'_>,
+        consumer: &mut Option<ResultConsumer<'_>>,
+    ) -> Result<Option<Exit>, Fault> {
+        let held = self.client.result_sink().map_or(0, |sink| sink.held());
+        let stuck = consumer.take_if(|consumer| consumer.is_stuck(self.last_result_tag, held));
+        let Some(stuck) = stuck else {
+            return Ok(None);
+        };
+
+        let Some(replacement) = self.double_prefetch(connection, stuck)? else {
+            // The broker refused to start a consumer of results with a larger prefetch. Switch to a new channel, where
+            // the attempt is repeated and its error is handled.
+            return Ok(Some(Exit::Replaced));
+        };
+
+        let current = consumer.insert(replacement);
+        confirms.receive_replies_from(&current.consuming);
+        Ok(None)
+    }
+
+    /// Returns when the client wants the work queue's counts to be polled, or `None` if it wants no poll or no poll may
+    /// be sent at present.
+    fn next_queue_poll(&mut self, now: Instant) -> Option<Instant> {
+        let poller = self.client.queue_poller();
+        let poll_at = poller.and_then(|poller| poller.next_poll(&mut self.core));
+        if self.requests.may_poll(now) {
+            poll_at
+        } else {
+            None
         }
     }
 

@@ -1,6 +1,7 @@
 //! Opens connections, and the publishing channels on them.
 
 use super::{Driver, Exit, NextStep, interrupted, notify_results, report_limit};
+use crate::amqp::connector::Connector;
 use crate::amqp::{Channel, Connecting, Connection};
 use crate::base::{Fault, Kind};
 use crate::publisher::core::Input;
@@ -24,41 +25,33 @@ impl<C: Client> Driver<'_, C> {
             let now = Instant::now();
             let until = match self.perform_actions(None, None, now)? {
                 NextStep::Wait(until) => until,
-                // Do not reconnect for a client that has finished. `last_address` is set by the first connection.
-                NextStep::Connect { .. }
-                    if self.last_address.is_some() && self.client.is_done(&mut self.core) =>
-                {
-                    return Ok(None);
-                }
                 NextStep::Connect {
                     pause,
                     expected_queue,
                 } => {
-                    // Checking the work queue while connecting saves a round trip. But that check yields no counts,
-                    // and the first publish does not wait for it, which gets the connection blocked during an alarm.
-                    let mut connector = self.connector.clone();
-                    let checks_on_connect = !self.has_seen_alarm && !self.client.wants_counts();
-                    connector.options.expected_queue = if checks_on_connect {
-                        expected_queue
-                    } else {
-                        None
-                    };
+                    // Do not reconnect for a client that has finished.
+                    if self.has_connected_before() && self.client.is_done(&mut self.core) {
+                        return Ok(None);
+                    }
 
-                    let has_no_deadline = self.client.tick(&mut self.core, now)?.is_none();
-                    if self.client.inbox().is_none() && pause.is_zero() && has_no_deadline {
-                        // Connect on this thread. There is no input or deadline to attend to meanwhile, so starting a
-                        // thread is not worth its cost.
-                        let retrying = |fault: &Fault| report_retry(self.client, fault);
-                        match connector.connect_with(self.last_address.as_deref(), Ok, retrying) {
+                    let connector = self.connector_expecting(expected_queue);
+                    let client_deadline = self.client.tick(&mut self.core, now)?;
+
+                    // A thread is worth its cost only if there is input, a pause or a deadline to attend to meanwhile.
+                    let needs_thread = self.client.inbox().is_some()
+                        || !pause.is_zero()
+                        || client_deadline.is_some();
+                    if needs_thread {
+                        match connector.connect_on_thread(self.last_address.clone(), pause) {
+                            Ok(reports) => connecting = Some(reports),
+                            Err(fault) => self.on_connect_failed(fault),
+                        }
+                    } else {
+                        let on_retry = |fault: &Fault| report_retry(self.client, fault);
+                        match connector.connect_with(self.last_address.as_deref(), Ok, on_retry) {
                             Ok(connection) => return Ok(Some(self.on_connected(connection))),
                             Err(fault) => self.on_connect_failed(fault),
                         }
-                        continue;
-                    }
-
-                    match connector.connect_on_thread(self.last_address.clone(), pause) {
-                        Ok(steps) => connecting = Some(steps),
-                        Err(fault) => self.on_connect_failed(fault),
                     }
                     continue;
                 }
@@ -70,11 +63,12 @@ impl<C: Client> Driver<'_, C> {
             };
 
             // The very first attempt to connect is awaited even if the client has finished.
-            let is_first_attempt = connecting.is_some() && self.last_address.is_none();
+            let is_first_attempt = connecting.is_some() && !self.has_connected_before();
             if self.client.is_done(&mut self.core) && !is_first_attempt {
                 return Ok(None);
             }
 
+            // Wait for a report from the connecting thread, for input, or until the state machine is due.
             let attempt = connecting.as_ref().unwrap_or(&no_attempt);
             match self.wait(attempt, until, now)? {
                 Some(Connecting::Retrying(fault)) => report_retry(self.client, &fault),
@@ -88,6 +82,26 @@ impl<C: Client> Driver<'_, C> {
                 None => {}
             }
         }
+    }
+
+    fn has_connected_before(&self) -> bool {
+        self.last_address.is_some()
+    }
+
+    /// Returns the connector for the next connection. It checks that `expected_queue` exists while it connects, which
+    /// saves a round trip, unless that check is unsuitable.
+    fn connector_expecting(&self, expected_queue: Option<String>) -> Connector {
+        let mut connector = self.connector.clone();
+
+        // The check yields no counts. And the first publish does not wait for it, which gets the connection blocked
+        // during an alarm.
+        let is_check_unsuitable = self.has_seen_alarm || self.client.wants_counts();
+        connector.options.expected_queue = if is_check_unsuitable {
+            None
+        } else {
+            expected_queue
+        };
+        connector
     }
 
     fn on_connected(&mut self, connection: Connection) -> Connection {
@@ -159,22 +173,28 @@ impl<C: Client> Driver<'_, C> {
                 Exit::Broken(fault) => {
                     let fault = with_close_reason(fault, channel);
                     notify_results(self.client, ResultEvent::ChannelClosed)?;
-
-                    let needs_declaration = fault.kind == Kind::Queue;
-                    if let Some(exit) = self.report_channel_failure(connection, fault) {
+                    if let Some(exit) = self.on_channel_broken(connection, fault) {
                         return Ok(exit);
-                    }
-
-                    // A queue is missing or has other arguments. Open the channel for declaring it now, to find out
-                    // whether the broker has blocked this connection.
-                    if needs_declaration {
-                        if let Some(exit) = self.open_spare_channel(connection) {
-                            return Ok(exit);
-                        }
                     }
                 }
             }
         }
+    }
+
+    /// Handles the `fault` that has closed the publishing channel. Returns `None` if the connection remains usable, and
+    /// otherwise why it must be replaced.
+    fn on_channel_broken(&mut self, connection: &mut Connection, fault: Fault) -> Option<Exit> {
+        let needs_declaration = fault.kind == Kind::Queue;
+        if let Some(exit) = self.report_channel_failure(connection, fault) {
+            return Some(exit);
+        }
+
+        // A queue is missing or has other arguments. Open the channel for declaring it now, to find out whether the
+        // broker has blocked this connection.
+        if needs_declaration {
+            return self.open_spare_channel(connection);
+        }
+        None
     }
 
     /// Opens a spare channel on which to declare a queue that turned out to be missing or to have other arguments.

@@ -161,12 +161,14 @@ impl<'a, C: Client> Driver<'a, C> {
         channel: Option<&Channel>,
         now: Instant,
     ) -> Result<NextStep, Fault> {
+        // First handle the replies that have arrived for earlier requests.
         if let Some(connection) = &mut connection {
             while let Some(reply) = self.requests.try_reply(connection) {
                 self.handle_reply(connection, reply)?;
             }
         }
 
+        // Consecutive publishes form a burst: they share writes to the socket, and a write timeout.
         let mut burst = None;
         let mut published_count = 0;
         loop {
@@ -194,11 +196,12 @@ impl<'a, C: Client> Driver<'a, C> {
 
                     published_count += 1;
                     if published_count == MAX_BURST {
+                        // Let the calling loop handle confirms and interrupts before publishing more.
                         return Ok(NextStep::Again);
                     }
                 }
-                // Drop `burst`, the current run of publishes, before calling the client. Its write timeout would
-                // otherwise keep running, and could expire during a slow `on_outcome`.
+                // End the burst before calling the client. Its write timeout would otherwise keep running, and could
+                // expire during a slow `on_outcome`.
                 PublisherAction::PublishOutcome(outcome) => {
                     burst = None;
                     self.client.on_outcome(outcome)?;
@@ -224,9 +227,9 @@ impl<'a, C: Client> Driver<'a, C> {
                     drop(burst);
                     if let Some(connection) = connection {
                         let index = self.index();
-                        if let Some(reply) =
-                            self.requests.declare(connection, number, request, index)
-                        {
+                        let prompt_reply =
+                            self.requests.declare(connection, number, request, index);
+                        if let Some(reply) = prompt_reply {
                             self.handle_reply(connection, reply)?;
                         }
                     }
@@ -250,6 +253,8 @@ impl<'a, C: Client> Driver<'a, C> {
         }
     }
 
+    /// Passes on the broker's `reply` to a request: polled counts to the client, and the result of a queue declaration
+    /// to both the client and the state machine.
     fn handle_reply(&mut self, connection: &Connection, reply: Reply) -> Result<(), Fault> {
         let now = Instant::now();
         match reply {
@@ -276,9 +281,10 @@ impl<'a, C: Client> Driver<'a, C> {
                         .on_connection(ConnectionEvent::QueueFound(queue, *counts));
                 }
 
-                let result = result
-                    .map(drop)
-                    .map_err(|fault| self.on_declare_failed(fault));
+                let result = match result {
+                    Ok(_) => Ok(()),
+                    Err(fault) => Err(self.on_declare_failed(fault)),
+                };
                 self.core.handle(Input::Reply { number, result }, now);
             }
         }

@@ -55,8 +55,8 @@ impl ResultConsumer<'_> {
 }
 
 impl<C: Client> Driver<'_, C> {
-    /// Starts consuming results, if the client waits for any.
-    /// Returns `Break` if that fails and the channel must be left.
+    /// Starts consuming results. Returns `Continue` with the consumer, or with `None` if the client waits for no
+    /// results. Returns `Break` if starting fails and the channel must be left.
     pub(super) fn start_consumer<'c>(
         &mut self,
         connection: &Connection,
@@ -71,12 +71,10 @@ impl<C: Client> Driver<'_, C> {
                     ack_mode: AckMode::Automatic,
                     timeout: None,
                 };
-                return Ok(
-                    match channel.consume(connection, DIRECT_REPLY_TO, options) {
-                        Ok(consuming) => Continue(Some(self.consumer(consuming, None))),
-                        Err(fault) => Break(Exit::Broken(fault)),
-                    },
-                );
+                return match channel.consume(connection, DIRECT_REPLY_TO, options) {
+                    Ok(consuming) => Ok(Continue(Some(self.consumer(consuming, None)))),
+                    Err(fault) => Ok(Break(Exit::Broken(fault))),
+                };
             }
         };
 
@@ -88,7 +86,10 @@ impl<C: Client> Driver<'_, C> {
                 self.results_queue_exists = true;
                 Ok(Continue(Some(consumer)))
             }
-            Err(fault) => self.consumer_failed(&queue, fault).map(Break),
+            Err(fault) => {
+                let exit = self.consumer_failed(&queue, fault)?;
+                Ok(Break(exit))
+            }
         }
     }
 
@@ -103,6 +104,7 @@ impl<C: Client> Driver<'_, C> {
             return Ok(Exit::Replaced);
         }
 
+        // A fault that is not about the results queue is an ordinary failure of the channel.
         let reply = fault.reply();
         let Some(reply) = reply.filter(|reply| refusal::names_queue(reply, &queue.name)) else {
             return Ok(Exit::Broken(fault));

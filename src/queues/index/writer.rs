@@ -118,16 +118,19 @@ impl IndexWriter {
         let (mut result, channel) = request.send(channel, version);
 
         let fault = result.as_ref().err();
-        let new_delay = fault.and_then(|fault| self.missing_delay(request, fault));
-        if let Some(warning) = new_delay.and_then(|delay| self.record_delay(delay)) {
-            warn(warning);
+        let missing_delay = fault.and_then(|fault| self.missing_delay(request, fault));
+        if let Some(delay) = missing_delay {
+            let warning = self.record_delay(delay);
+            if let Some(warning) = warning {
+                warn(warning);
+            }
         }
 
         for optional in OptionalQueue::DELETION_ORDER {
-            if result
+            let is_at_queue_limit = result
                 .as_ref()
-                .is_err_and(|fault| fault.limit() == Some(Limit::Queues))
-            {
+                .is_err_and(|fault| fault.limit() == Some(Limit::Queues));
+            if is_at_queue_limit {
                 // Delete the non-essential queue and repeat the refused declaration at once, on the same channel. After
                 // any gap, a worker could have used the freed place under `max-queues` for another queue.
                 self.delete_with(optional, &mut warn, |channel, queue| {
@@ -171,11 +174,13 @@ impl IndexWriter {
         let work = &self.work.name;
         let queue = optional.name(work);
 
+        // An error can be ignored, because it only means that the queue is not deleted.
         let mut has_deleted = false;
         let _ = self.with_connection(|connection| {
-            if inspect_briefly(connection, &queue)?.is_none()
-                || !optional.is_own(connection, work)?
-            {
+            // Never delete an unrelated queue that merely has the same name.
+            let exists = inspect_briefly(connection, &queue)?.is_some();
+            let may_delete = exists && optional.is_own(connection, work)?;
+            if !may_delete {
                 return Ok(());
             }
 
@@ -289,6 +294,7 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     channel.delete_empty(&queue)?;
     channel.declare(&queue, &object.arguments(work))?;
 
+    // Put the entries back. Only the last entry is published with a confirm.
     let last = entries.pop_last();
     let mut burst = channel.burst(TIMEOUT);
     for entry in entries {
@@ -298,9 +304,10 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     drop(channel);
 
     // The confirm of the last entry shows that the queue has written the other entries too.
-    last.map_or(Ok(()), |last| {
-        append(connection, work, Index::Results, &last).map(drop)
-    })
+    if let Some(last) = last {
+        append(connection, work, Index::Results, &last)?;
+    }
+    Ok(())
 }
 
 fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
