@@ -74,6 +74,7 @@ impl<'a> Attempt<'a> {
         target: &'a Target<'a>,
         warnings: &mut Vec<Warning>,
     ) -> Result<Start<'a>, CannotStart> {
+        // Look at the input's files as they are before the command, and at what earlier attempts have left.
         let before = target.survey();
         let leftovers = Leftovers::inspect(target, &before, warnings).map_err(|obstacle| {
             CannotStart::Blocked(format!("after an earlier attempt, {obstacle}"))
@@ -93,9 +94,10 @@ impl<'a> Attempt<'a> {
             }
         }
 
+        // Create the attempt's directory, and take an inventory that later shows whether an input file was lost.
         let staging = Staging::create(&target.path, before.count()).map_err(CannotStart::Disk)?;
-        let inventory = match Inventory::take(&before, &staging::inventory_of(staging.directory()))
-        {
+        let inventory_path = staging::inventory_of(staging.directory());
+        let inventory = match Inventory::take(&before, &inventory_path) {
             Ok(inventory) => inventory,
             Err(error) => {
                 staging::remove(staging.directory());
@@ -153,45 +155,64 @@ impl<'a> Attempt<'a> {
         result
     }
 
-    /// Commits the output of a successful command, and removes what is no longer needed.
+    /// Ends the attempt, and returns how it has ended. Commits the output of a successful `command`, unless another
+    /// attempt has completed that output first (has superseded this attempt). Removes what is no longer needed.
     pub fn finish(self, command: CommandEnd, warnings: &mut Vec<Warning>) -> AttemptEnd {
         let after = self.target.survey();
+        let had_older_output = matches!(self.found, Found::File | Found::Directory);
 
-        // A successful commit returns at once. A failed commit sets these, and is then handled like a failed command.
-        let mut commit_failure = None;
-        let mut commit_obstacle = None;
+        // A successful commit cleans up by itself. A failed commit is handled below, like a failed command.
+        let mut commit_error = None;
         if command == CommandEnd::Succeeded && !self.is_superseded() {
             match self.commit(&after, warnings) {
-                Ok(()) if matches!(self.found, Found::File | Found::Directory) => {
-                    return AttemptEnd::Replaced;
-                }
+                Ok(()) if had_older_output => return AttemptEnd::Replaced,
                 Ok(()) => return AttemptEnd::Created,
-                Err(CommitError::Other(text)) => commit_failure = Some(text),
-                Err(CommitError::InTheWay(file)) => {
-                    commit_failure = Some(format!("cannot store its output `{}`", self.target));
-                    commit_obstacle = Some(Obstacle::InTheWay(file));
-                }
+                Err(error) => commit_error = Some(error),
             }
         }
 
         // Check again, because another attempt may have finished while this attempt tried to commit.
-        if self.is_superseded() {
+        let end = if self.is_superseded() {
             self.dispose(&after, Output::Complete, warnings);
-            self.leftovers.remove();
-            staging::remove_hidden_directory_if_unused(&self.target.path);
-            return AttemptEnd::Superseded;
-        }
+            AttemptEnd::Superseded
+        } else {
+            self.fail(commit_error, &after, warnings)
+        };
 
-        // The command or the commit has failed.
-        let mut obstacle = self.mark_stray_output().or(commit_obstacle);
-        if self.dispose(&after, Output::Missing, warnings) == Disposal::KeepAndBlock {
-            obstacle = Some(leftovers::block(self.staging.directory(), self.target));
-        }
         self.leftovers.remove();
         staging::remove_hidden_directory_if_unused(&self.target.path);
+        end
+    }
+
+    /// Disposes of the attempt's directory after the command or the commit has failed. Returns the failure, with any
+    /// obstacle that the user must remove before the input can run again.
+    fn fail(
+        &self,
+        commit_error: Option<CommitError>,
+        after: &Survey,
+        warnings: &mut Vec<Warning>,
+    ) -> AttemptEnd {
+        let mut obstacle = None;
+        let reason = match commit_error {
+            None => None,
+            Some(CommitError::Other(text)) => Some(text),
+            Some(CommitError::InTheWay(file)) => {
+                obstacle = Some(Obstacle::InTheWay(file));
+                Some(format!("cannot store its output `{}`", self.target))
+            }
+        };
+
+        // Only one obstacle is reported, so each of these replaces the earlier obstacle.
+        if let Some(stray_output) = self.mark_stray_output() {
+            obstacle = Some(stray_output);
+        }
+        let disposal = self.dispose(after, Output::Missing, warnings);
+        if disposal == Disposal::KeepAndBlock {
+            obstacle = Some(leftovers::block(self.staging.directory(), self.target));
+        }
 
         AttemptEnd::Failed {
-            reason: commit_failure,
+            reason,
             obstacle: obstacle.map(|obstacle| obstacle.to_string()),
         }
     }
@@ -223,9 +244,8 @@ impl<'a> Attempt<'a> {
         })
     }
 
-    /// Gives the command's result its final name, and cleans up. Extra files are whatever else the command has created
-    /// beside `{out}`. If they are kept, their stamps form a chain: the output's stamp names the first extra file, and
-    /// each extra file's stamp names the next.
+    /// Stamps the command's result, gives it its final name, and cleans up. A stamp records how a file was made. Extra
+    /// files are whatever else the command has created beside `{out}`. If they are kept, they are committed too.
     fn commit(&self, after: &Survey, warnings: &mut Vec<Warning>) -> Result<(), CommitError> {
         let cannot_store = |error: io::Error| {
             CommitError::Other(format!(
@@ -243,17 +263,7 @@ impl<'a> Attempt<'a> {
             return Err(CommitError::Other(describe_missing_result(&extras)));
         };
 
-        // An existing output is replaced together with its own extra files, whose chain starts in its stamp.
-        let first_replaced_extra = after
-            .output
-            .and_then(|_| Stamp::read(&self.target.path, Role::Output)?.next);
-        let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
-        let kept_extras = Extras {
-            target: self.target,
-            directory: self.staging.directory(),
-            files: if keeps_extras { &extras } else { &[] },
-            first_replaced_extra,
-        };
+        let kept_extras = self.extras_to_keep(&extras, after);
         if let Some(file) = kept_extras.file_in_the_way() {
             return Err(CommitError::InTheWay(file));
         }
@@ -264,6 +274,8 @@ impl<'a> Attempt<'a> {
         if loss == Loss::Nothing {
             kept_extras.stamp();
         }
+
+        // The stamps form a chain: the output's stamp names the first extra file, whose stamp names the next.
         let first_extra = kept_extras.name(0);
         let is_stamped = self.stamp(&result, after, loss, first_extra);
 
@@ -278,11 +290,31 @@ impl<'a> Attempt<'a> {
         tree::sync(parent(&self.target.path)).map_err(cannot_store)?;
 
         warnings.extend(self.changed_input(&result, after));
+
         // Without a stamp, the new output may already count as outdated.
         if !is_stamped && self.judge_unforced() == Decision::Make {
             warnings.push(Warning::NeverUpToDate(self.target.path.clone()));
         }
         Ok(())
+    }
+
+    /// Returns the extra files that are committed with the output: all of `extras` under `--extra-files keep`, and
+    /// otherwise none.
+    fn extras_to_keep<'b>(&'b self, extras: &'b [PathBuf], after: &Survey) -> Extras<'b> {
+        // An existing output is replaced together with its own extra files, whose chain starts in its stamp.
+        let first_replaced_extra = if after.output.is_some() {
+            Stamp::read(&self.target.path, Role::Output).and_then(|stamp| stamp.next)
+        } else {
+            None
+        };
+
+        let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
+        Extras {
+            target: self.target,
+            directory: self.staging.directory(),
+            files: if keeps_extras { extras } else { &[] },
+            first_replaced_extra,
+        }
     }
 
     /// Stamps the command's `result`, and returns whether that was possible. The stamp has the input files as they are
@@ -302,16 +334,18 @@ impl<'a> Attempt<'a> {
             after
         };
 
-        // A version from after the command replaces the earlier version, so only consumed files keep theirs.
-        let files = self.before.input_files().chain(after.input_files());
-        let by_position: BTreeMap<_, _> = files
-            .map(|input| (input.index, input.file.version))
-            .collect();
+        // Take the latest version of each input file. A consumed file has only its version from before the command.
+        let mut version_by_position = BTreeMap::new();
+        for input in self.before.input_files().chain(after.input_files()) {
+            version_by_position.insert(input.index, input.file.version);
+        }
+        let mut inputs: Vec<_> = version_by_position.into_values().collect();
 
-        let mut inputs: Vec<_> = by_position.into_values().collect();
-        // If a file is gone although all input files remain, it was taken out of an input directory.
+        // If a file is gone although all input files remain, it was taken out of an input directory. A placeholder
+        // stands for such files in the stamp.
+        let is_any_file_gone = loss == Loss::Name;
         let all_inputs_remain = inputs.len() == after.input_files().count();
-        if loss == Loss::Name && all_inputs_remain {
+        if is_any_file_gone && all_inputs_remain {
             inputs.push(TAKEN_FILES);
         }
 

@@ -87,9 +87,23 @@ impl Extras<'_> {
         tree::sync(parent(&self.target.path))
     }
 
-    /// Lists the files that the new set replaces. The output comes first, because its name proves that its set is
-    /// complete, so it must not outlast a part of that set.
+    /// Lists the existing files that must make way for the new extra files: the extra files of earlier attempts and, if
+    /// there are any, the earlier output.
     fn earlier_versions(&self) -> Vec<PathBuf> {
+        let mut earlier = Vec::from_iter(self.paths_in_stamp_chains());
+        earlier.retain(|path| {
+            FileInfo::of_entry(path).is_some_and(|file| self.is_earlier_version(path, &file))
+        });
+
+        // An existing output proves that its extra files are complete, so it must be moved away before any of them.
+        if !earlier.is_empty() && self.target.path.symlink_metadata().is_ok() {
+            earlier.insert(0, self.target.path.clone());
+        }
+        earlier
+    }
+
+    /// Returns the paths at which extra files of earlier attempts may be.
+    fn paths_in_stamp_chains(&self) -> BTreeSet<PathBuf> {
         // Start from the names of the new files, and from the first extra file of the earlier output.
         let mut pending: Vec<_> = self
             .files
@@ -106,19 +120,12 @@ impl Extras<'_> {
         let mut seen = BTreeSet::new();
         while let Some(path) = pending.pop() {
             let next = Stamp::read(&path, Role::Extra).and_then(|stamp| stamp.next);
-            if seen.insert(path) {
+            let is_first_visit = seen.insert(path);
+            if is_first_visit {
                 pending.extend(next.map(|name| self.destination(name.as_ref())));
             }
         }
-
-        let mut earlier = Vec::from_iter(seen);
-        earlier.retain(|path| {
-            FileInfo::of_entry(path).is_some_and(|file| self.is_earlier_version(path, &file))
-        });
-        if !earlier.is_empty() && self.target.path.symlink_metadata().is_ok() {
-            earlier.insert(0, self.target.path.clone());
-        }
-        earlier
+        seen
     }
 
     fn destination(&self, file: &Path) -> PathBuf {

@@ -49,6 +49,7 @@ impl FileInfo {
         self.kind == FileType::Directory
     }
 
+    /// Describes the file at `path`, past the cache of a network file system. Returns `None` if that fails.
     #[cfg(target_os = "linux")]
     fn read(path: &Path, links: Links) -> Option<Self> {
         use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};

@@ -67,22 +67,22 @@ pub(super) enum Refusal {
     HoldsInput,
 }
 
-/// Decides whether the command must run.
+/// Decides whether the command must run to make the output, or whether the input is skipped or refused.
 pub(super) fn judge(facts: Facts) -> Decision {
-    // `origin` is what the output's stamp says, so it is `None` for an output without a valid stamp.
-    let is_directory = match facts.found {
-        Found::Nothing => return Decision::Make,
-        Found::EmptyDirectory if facts.origin.is_none() && !facts.is_input => {
-            return Decision::Make;
-        }
-        Found::File => false,
-        Found::EmptyDirectory | Found::Directory => true,
-    };
+    let is_stamped = facts.origin.is_some();
+    let is_directory = matches!(facts.found, Found::EmptyDirectory | Found::Directory);
+
+    // An empty directory counts as no output, unless a command has made it or the command reads it.
+    let is_placeholder = facts.found == Found::EmptyDirectory && !is_stamped && !facts.is_input;
+    if facts.found == Found::Nothing || is_placeholder {
+        return Decision::Make;
+    }
 
     if let Some(skip) = protect_input(facts) {
         return Decision::Skip(skip);
     }
 
+    // `origin` is what the output's stamp says, so it is `None` for an output without a valid stamp.
     if facts.is_forced {
         return match facts.origin {
             None if is_directory => Decision::Refuse(Refusal::UnstampedDirectory),
@@ -92,15 +92,20 @@ pub(super) fn judge(facts: Facts) -> Decision {
         };
     }
 
+    // Without `--force`, only a stale file is made again. A directory may hold the user's later work.
     let is_stale = match facts.origin {
         Some(origin) => origin.inputs == Inputs::Changed,
         None => facts.is_older_than_input,
     };
-    match facts.origin {
-        _ if is_stale && is_directory => Decision::Skip(Skip::StaleDirectory),
-        _ if is_stale => Decision::Make,
-        Some(origin) if !origin.is_same_command => Decision::Skip(Skip::OtherCommand),
-        _ => Decision::Skip(Skip::UpToDate),
+    let is_from_other_command = facts.origin.is_some_and(|origin| !origin.is_same_command);
+    if is_stale && is_directory {
+        Decision::Skip(Skip::StaleDirectory)
+    } else if is_stale {
+        Decision::Make
+    } else if is_from_other_command {
+        Decision::Skip(Skip::OtherCommand)
+    } else {
+        Decision::Skip(Skip::UpToDate)
     }
 }
 

@@ -163,13 +163,13 @@ fn expand(pattern: &str) -> Result<Vec<String>, String> {
             return Err(invalid());
         }
 
-        let with_each_part = |name: &String| {
-            parts
-                .iter()
-                .map(|part| [name, before, part].concat())
-                .collect::<Vec<_>>()
-        };
-        names = names.iter().flat_map(with_each_part).collect();
+        let mut longer_names = Vec::new();
+        for name in &names {
+            for part in &parts {
+                longer_names.push(format!("{name}{before}{part}"));
+            }
+        }
+        names = longer_names;
         rest = after;
     }
 

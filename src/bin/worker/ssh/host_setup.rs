@@ -122,7 +122,7 @@ impl HostSetup {
     /// colour, the workers are told to use colour too.
     pub fn new(config: &LaunchConfig, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;
-        let [_, (_, cacert), (_, cert), _] = common.files();
+        let [_password_file, (_, cacert), (_, cert), _key] = common.files();
         if cert.is_some() {
             let text = "--cert and `certfile` cannot be used with -S, which copies no private key; \
                         start a worker on each host";
@@ -130,12 +130,17 @@ impl HostSetup {
         }
 
         let urls = common.url_with_password()?;
-        let nodes = split_urls(&urls).into_iter();
-        let nodes = nodes.map(|url| Ok((url.to_owned(), Endpoint::parse(url)?)));
+        let nodes: Result<Vec<_>, Fault> = split_urls(&urls)
+            .into_iter()
+            .map(|url| Ok((url.to_owned(), Endpoint::parse(url)?)))
+            .collect();
         let (connect_timeout, heartbeat) = common.timeouts()?;
 
+        // The workers get all options except those that only concern this process.
+        let is_launcher_option =
+            |option: &GivenOption| LAUNCHER_OPTIONS.split(' ').any(|name| name == option.name);
         let mut options = config.options.to_vec();
-        options.retain(|option| LAUNCHER_OPTIONS.split(' ').all(|name| name != option.name));
+        options.retain(|option| !is_launcher_option(option));
         if !report.highlight_style().is_plain() {
             options.push(GivenOption::with_value("color", "always"));
         }
@@ -144,12 +149,11 @@ impl HostSetup {
         let installer = if hosts.iter().all(Host::is_local) {
             None
         } else {
-            let cache_variable = environment
+            let cache_directory = environment
                 .iter()
-                .find(|(name, _)| name == "XDG_CACHE_HOME");
-            Some(Installer::new(
-                cache_variable.and_then(|(_, path)| path.to_str()),
-            )?)
+                .find(|(name, _)| name == "XDG_CACHE_HOME")
+                .and_then(|(_, path)| path.to_str());
+            Some(Installer::new(cache_directory)?)
         };
 
         Ok(Self {
@@ -161,7 +165,7 @@ impl HostSetup {
             connect_timeout,
             heartbeat,
             has_several_hosts: hosts.len() > 1,
-            nodes: nodes.collect::<Result<_, Fault>>()?,
+            nodes: nodes?,
             options,
             command: config.command.to_vec(),
             workdir: config.args.workdir.clone(),
@@ -318,7 +322,9 @@ impl HostSetup {
         }
     }
 
+    /// Returns the command line of the worker on `host`: the user's options, some added options, and the command.
     fn arguments(&self, host: &Host) -> Vec<OsString> {
+        // A hidden option tells the worker about its host.
         let hosted = Hosted {
             alias: (!host.is_local()).then(|| host.name.clone()),
             slots: host.slots,
@@ -327,14 +333,15 @@ impl HostSetup {
             has_peers: self.has_several_hosts,
             run: self.run.clone(),
         };
-        let hosted = GivenOption::with_value(
+        let hosted_option = GivenOption::with_value(
             "internal-hosted",
             serde_json::to_string(&hosted).unwrap_or_default(),
         );
 
-        let options = self.options.iter().chain([&hosted]);
+        let options = self.options.iter().chain([&hosted_option]);
         let mut arguments: Vec<OsString> = options.map(|option| option.word.clone()).collect();
         if self.cacert.is_some() {
+            // The host lacks the file, so the worker gets its content on stdin.
             arguments.push("--cacert=/dev/stdin".into());
         }
         if self.commands_need_long_timeout() && !self.has_option("connect-timeout") {

@@ -78,8 +78,7 @@ impl Installer {
     ) -> Result<()> {
         stdin.write_all(format!("{} {}\n", self.script, Uuid::now_v7()).as_bytes())?;
 
-        // The first `missing` takes this host's turn to upload, and the next `missing` starts the upload. The turn is
-        // held until this function returns.
+        // Hosts that share a home directory take turns to upload. A turn is held until this function returns.
         let mut upload_turn = None;
         loop {
             let line = read_line(stdout)?;
@@ -87,28 +86,30 @@ impl Installer {
                 return Ok(());
             }
 
+            // The script prints `PREFIX KEYWORD DETAILS`. Any other line yields an empty keyword.
             let (_, message) = line.split_once(PREFIX).unwrap_or_default();
-            match message.split_once(' ').unwrap_or((message, "")) {
-                ("hello", _) => on_login(),
-                ("missing", rest) => {
-                    let (name, format) = rest.split_once(' ').unwrap_or((rest, ""));
+            let (keyword, details) = split_first_word(message);
+            match keyword {
+                "hello" => on_login(),
+                "missing" if upload_turn.is_none() => {
                     // Wait for the turn to upload, and then let the script check again: another host that shares this
                     // home directory may have received the executable meanwhile.
-                    if upload_turn.is_none() {
-                        upload_turn = Some(self.gate(name).enter(|| listener(Notice::Waiting)));
-                        stdin.write_all(b"check\n")?;
-                    } else {
-                        self.upload(format == "gzip", stdin, listener)?;
-                    }
+                    let (home, _) = split_first_word(details);
+                    upload_turn = Some(self.gate(home).enter(|| listener(Notice::Waiting)));
+                    stdin.write_all(b"check\n")?;
                 }
-                ("unwritable", cause) => {
+                // The executable is still missing, and it is this host's turn.
+                "missing" => {
+                    let (_, format) = split_first_word(details);
+                    let has_gzip = format == "gzip";
+                    self.upload(has_gzip, stdin, listener)?;
+                }
+                "unwritable" => {
                     let text =
-                        format!("cannot store a copy of this worker ({cause}); {CACHE_REMEDY}");
+                        format!("cannot store a copy of this worker ({details}); {CACHE_REMEDY}");
                     return Err(Failure::permanent(text).into());
                 }
-                ("unusable", cause) => {
-                    return Err(Failure::permanent(explain_unusable(cause)).into());
-                }
+                "unusable" => return Err(Failure::permanent(explain_unusable(details)).into()),
                 _ => {}
             }
         }
@@ -145,6 +146,11 @@ impl Installer {
         }
         Ok(())
     }
+}
+
+/// Returns the first word of `text`, and the rest, which may be empty.
+fn split_first_word(text: &str) -> (&str, &str) {
+    text.split_once(' ').unwrap_or((text, ""))
 }
 
 fn explain_unusable(cause: &str) -> String {

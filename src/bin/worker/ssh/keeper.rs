@@ -103,7 +103,9 @@ pub fn keep_connections() {
     // While the parent lives, each message either shares a socket or says how long to hold the sockets of a session.
     while let Some((session, hold_time, socket)) = receive() {
         held.retain(|connection| is_open(&connection.socket));
+
         if let Some(socket) = socket {
+            // The time that comes with a socket limits how long this process outlives its parent.
             max_hold_time = hold_time;
             held.push(Held {
                 socket,
@@ -111,11 +113,10 @@ pub fn keep_connections() {
                 until: None,
             });
         } else {
-            for connection in held
-                .iter_mut()
-                .filter(|connection| connection.session == session)
-            {
-                connection.until = Some(Instant::now() + hold_time);
+            for connection in &mut held {
+                if connection.session == session {
+                    connection.until = Some(Instant::now() + hold_time);
+                }
             }
         }
     }

@@ -193,6 +193,17 @@ fn launch(
     launcher.supervise(&inbox)
 }
 
+/// Returns what the final report says about a host after `change`, if it has said `fate` so far.
+fn fate_after(change: Change, fate: HostFate) -> HostFate {
+    match (change, fate) {
+        (Change::Lost, _) | (Change::Refused, HostFate::Returned) => HostFate::Lost,
+        // The host's worker has started but did not find the program to run, so it has run no task. Report the host as
+        // unused.
+        (Change::Refused, HostFate::Worked) => HostFate::LeftOut,
+        _ => fate,
+    }
+}
+
 /// Sends `input` to the main loop from a new thread, so that the caller never blocks. A signal handler that blocked
 /// here could not handle the last of repeated stop signals, which must terminate this process.
 fn send_soon(outbox: &Sender<Input>, input: Input) {
@@ -237,31 +248,37 @@ impl Launcher<'_> {
                 return Ok(self.finish(exit)?);
             }
 
+            // Wait for input until the next tick, or until the hosts are due an announcement of finished inputs.
             let announcement_at = self.outcomes.as_ref().and_then(Outcomes::wakes_at);
             let deadline = announcement_at.map_or(next_tick, |at| at.min(next_tick));
             match inbox.recv_deadline(deadline) {
                 Ok(Input::Signal(request)) => self.on_signal(&request),
                 Ok(Input::Session(index, serial, notice)) => self.on_notice(index, serial, notice),
                 Ok(Input::FreeWorkers(count)) => self.supervisor.on_free_workers(count),
-                Ok(Input::Wake) => {}
-                // Only the announcement of finished inputs is due, which the next iteration sends.
-                Err(_) if Instant::now() < next_tick => {}
-                Err(_) => {
+                Err(_) if Instant::now() >= next_tick => {
                     self.supervisor.on_tick();
                     self.abandoned.release_expired();
                     self.show_traffic();
                     next_tick = Instant::now() + TICK;
                 }
+                // Only a notice or the announcement is due, which the next iteration sends.
+                Ok(Input::Wake) | Err(_) => {}
             }
 
-            // Stop if stdout has failed, or workers would acknowledge tasks whose output is lost. A plain `worker -S`
-            // that is already stopping after a signal, as with Ctrl+C on `| tee log`, lets its running tasks finish
-            // instead. `worker run` stops even then, because it must leave those tasks for `--resume`.
-            if let Some(fault) = self.output.failure() {
-                if !self.supervisor.was_signalled() || self.outcomes.is_some() {
-                    return Err(fault.clone().into());
-                }
-            }
+            self.fail_if_output_is_lost()?;
+        }
+    }
+
+    /// Fails if stdout has failed, because workers would acknowledge tasks whose output is lost.
+    fn fail_if_output_is_lost(&self) -> Result<(), Fault> {
+        // A plain `worker -S` that is already stopping after a signal, as with Ctrl+C on `| tee log`, lets its running
+        // tasks finish instead. `worker run` stops even then, because it must leave those tasks for `--resume`.
+        let is_plain_worker = self.outcomes.is_none();
+        let lets_tasks_finish = is_plain_worker && self.supervisor.was_signalled();
+
+        match self.output.failure() {
+            Some(fault) if !lets_tasks_finish => Err(fault.clone()),
+            _ => Ok(()),
         }
     }
 
@@ -360,8 +377,12 @@ impl Launcher<'_> {
     /// Forwards the pending messages of `worker run`, such as a halt or newly finished inputs, to all hosts. Returns
     /// `Break` if `worker run` can record no more task outcomes.
     fn pass_on_notices(&mut self) -> ControlFlow<()> {
-        let notices = self.outcomes.as_mut().map(Outcomes::take_notices);
-        for notice in notices.into_iter().flatten() {
+        let notices = match &mut self.outcomes {
+            Some(outcomes) => outcomes.take_notices(),
+            None => Vec::new(),
+        };
+
+        for notice in notices {
             match notice {
                 sink::Notice::Closed => return ControlFlow::Break(()),
                 sink::Notice::Halt(_) => self.supervisor.on_halt(),
@@ -375,8 +396,13 @@ impl Launcher<'_> {
             }
         }
 
-        // Tell each worker how many of its task outcomes are recorded. That confirmation lets the worker start its next
-        // task, so it must be sent after the messages above, which may include a halt.
+        // A receipt lets a worker start its next task, so it must follow the messages above, which may include a halt.
+        self.send_receipts();
+        ControlFlow::Continue(())
+    }
+
+    /// If the job uses receipts, tells each worker how many of its task outcomes are recorded, unless it knows already.
+    fn send_receipts(&mut self) {
         for connection in self.connections.iter_mut().flatten() {
             if connection.receipted < connection.recorded && self.job.sends_receipts() {
                 connection.receipted = connection.recorded;
@@ -384,10 +410,9 @@ impl Launcher<'_> {
                 connection.session.send(AgentRequest::Notice(receipt));
             }
         }
-
-        ControlFlow::Continue(())
     }
 
+    /// Carries out all actions that the supervisor has queued. Each action concerns one host.
     fn perform_actions(&mut self) {
         while let Some((index, action)) = self.supervisor.next_action() {
             let host = self.hosts[index].label();
@@ -412,13 +437,7 @@ impl Launcher<'_> {
                         .count_free(move |count| drop(outbox.send(Input::FreeWorkers(count))));
                 }
                 SupervisorAction::Announce(change, text) => {
-                    self.fates[index] = match (change, self.fates[index]) {
-                        (Change::Lost, _) | (Change::Refused, HostFate::Returned) => HostFate::Lost,
-                        // The host's worker has started but did not find the program to run, so it has run no task.
-                        // Report the host as unused.
-                        (Change::Refused, HostFate::Worked) => HostFate::LeftOut,
-                        (_, fate) => fate,
-                    };
+                    self.fates[index] = fate_after(change, self.fates[index]);
                     self.output.announce(host, change, &text);
                 }
                 SupervisorAction::Warn(text) => {
@@ -473,8 +492,10 @@ impl Launcher<'_> {
             host.shares = 0;
         }
 
-        match Session::start(&self.job, &host, self.workers[index].clone(), listener) {
+        let previous_worker = self.workers[index].clone();
+        match Session::start(&self.job, &host, previous_worker, listener) {
             Ok(session) => {
+                // Under `worker run`, the worker must first learn which inputs are already finished.
                 for request in self.outcomes.iter().flat_map(Outcomes::greeting) {
                     session.send(request);
                 }

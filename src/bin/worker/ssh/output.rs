@@ -35,28 +35,33 @@ impl Pending {
     /// Appends `chunk`, and removes and returns the complete lines that may be printed now.
     fn push(&mut self, chunk: &[u8]) -> Self {
         self.bytes.extend_from_slice(chunk);
+
+        // The output of one task is held back to be printed in one piece, as long as it fits into memory.
         let is_large = self.bytes.len() >= MEMORY_LIMIT;
         if self.is_held && !is_large {
             return Self::default();
         }
 
-        let printable_len = match memrchr(b'\n', &self.bytes) {
-            Some(newline) => newline + 1,
-            None if is_large => {
-                self.start.push(&mem::take(&mut self.bytes));
-                // If the temporary file cannot be written, return the incomplete line for printing: splitting it is
-                // better than losing it.
-                let is_stored = self.start.make_room().is_ok();
-                if is_stored {
-                    return Self::default();
-                }
-                // The whole line is in `self.start` now, and `self.bytes` is empty.
-                0
-            }
-            None => return Self::default(),
-        };
+        match memrchr(b'\n', &self.bytes) {
+            Some(last_newline) => self.take_front(last_newline + 1),
+            None if is_large => self.spill(),
+            None => Self::default(),
+        }
+    }
 
-        let rest = self.bytes.split_off(printable_len);
+    /// Moves the incomplete line from memory to the temporary file, and returns nothing to print. If the file cannot be
+    /// written, returns the incomplete line for printing: splitting it is better than losing it.
+    fn spill(&mut self) -> Self {
+        self.start.push(&mem::take(&mut self.bytes));
+        match self.start.make_room() {
+            Ok(()) => Self::default(),
+            Err(_) => self.take_front(0),
+        }
+    }
+
+    /// Removes and returns all of `start`, and the first `length` of the `bytes` that follow it.
+    fn take_front(&mut self, length: usize) -> Self {
+        let rest = self.bytes.split_off(length);
         Self {
             start: mem::take(&mut self.start),
             bytes: mem::replace(&mut self.bytes, rest),
@@ -79,14 +84,21 @@ pub(super) enum Stream {
 
 const STREAMS: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
 
+/// The output of a task that is currently arriving on a worker's stdout.
+struct ArrivingTask {
+    /// The outcome or progress report that the output belongs to.
+    message: Message,
+    output: sink::Output,
+    /// Whether the next bytes belong to the task's stdout or stderr.
+    stream: Stream,
+}
+
 /// The state of parsing one remote worker's output, and what its status messages have said so far. Each array has one
 /// element for stdout and one for stderr.
 pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
-    /// The task output that is currently arriving from the worker, if any: the outcome or progress report that it
-    /// belongs to, the bytes so far, and whether the next bytes belong to the task's stdout or stderr.
-    task: Option<(Message, sink::Output, Stream)>,
+    task: Option<ArrivingTask>,
     /// The task outcomes and progress reports that have arrived completely, each with its output, until they are passed
     /// to `worker run`.
     pub messages: Vec<(Message, sink::Output)>,
@@ -252,12 +264,10 @@ impl<'a> Output<'a> {
         for piece in transcript.splitters[stream as usize].push(chunk) {
             match piece {
                 Piece::Output(bytes) => match (stream, &mut transcript.task) {
-                    (Stream::Stdout, Some((_, output, Stream::Stdout))) => {
-                        output.stdout.push(&bytes);
-                    }
-                    (Stream::Stdout, Some((_, output, Stream::Stderr))) => {
-                        output.stderr.push(&bytes);
-                    }
+                    (Stream::Stdout, Some(task)) => match task.stream {
+                        Stream::Stdout => task.output.stdout.push(&bytes),
+                        Stream::Stderr => task.output.stderr.push(&bytes),
+                    },
                     _ => self.print(stream, transcript.pending[stream as usize].push(&bytes)),
                 },
                 Piece::Message(tag, text) => self.on_message(host, transcript, stream, tag, text),
@@ -275,6 +285,7 @@ impl<'a> Output<'a> {
         text: String,
     ) {
         match tag {
+            // After a stop signal, this process prints its own note instead of one note per worker.
             Tag::Note if self.stops > 0 => {}
             Tag::Note => self.report().note(&format!("{host}: {text}")),
             Tag::Warning => self.report().warn_always(&format!("{host}: {text}")),
@@ -292,33 +303,49 @@ impl<'a> Output<'a> {
             Tag::Begin => transcript.pending[stream as usize].is_held = true,
             Tag::Task => {
                 let message = serde_json::from_str(&text).ok();
-                transcript.task =
-                    message.map(|message| (message, sink::Output::default(), Stream::Stdout));
+                transcript.task = message.map(|message| ArrivingTask {
+                    message,
+                    output: sink::Output::default(),
+                    stream: Stream::Stdout,
+                });
             }
             Tag::Stderr => {
-                if let Some((_, _, task_stream)) = &mut transcript.task {
-                    *task_stream = Stream::Stderr;
+                if let Some(task) = &mut transcript.task {
+                    task.stream = Stream::Stderr;
                 }
             }
-            // `End` closes either a task's output (`Task`, only on stdout) or a block of held lines (`Begin`).
-            Tag::End => match transcript
-                .task
-                .take_if(|_| matches!(stream, Stream::Stdout))
-            {
-                Some((message, output, _)) => transcript.messages.push((message, output)),
-                None => self.print(stream, transcript.pending[stream as usize].release()),
-            },
+            Tag::End => self.end_block(transcript, stream),
             Tag::Waiting => {
                 transcript.has_waited = true;
-                // Print "waiting for tasks" only for the first host that says so.
-                let is_first = !mem::replace(&mut self.has_printed_waiting, true);
-                if is_first {
-                    // The host's text is not used, because only this process knows whether Ctrl+C reaches it.
-                    let line = format!("{}\n", waiting_line());
-                    self.print(Stream::Stdout, Pending::default().push(line.as_bytes()));
-                }
+                self.print_waiting_once();
             }
         }
+    }
+
+    /// Ends the block that is open on `stream`: either a task's output (`Tag::Task`, only on stdout), which is kept for
+    /// `worker run`, or a block of held lines (`Tag::Begin`), which is printed.
+    fn end_block(&mut self, transcript: &mut Transcript, stream: Stream) {
+        let task = match stream {
+            Stream::Stdout => transcript.task.take(),
+            Stream::Stderr => None,
+        };
+
+        match task {
+            Some(task) => transcript.messages.push((task.message, task.output)),
+            None => self.print(stream, transcript.pending[stream as usize].release()),
+        }
+    }
+
+    /// Prints "waiting for tasks", but only for the first host that says so.
+    fn print_waiting_once(&mut self) {
+        if self.has_printed_waiting {
+            return;
+        }
+        self.has_printed_waiting = true;
+
+        // The host's text is not used, because only this process knows whether Ctrl+C reaches it.
+        let line = format!("{}\n", waiting_line());
+        self.print(Stream::Stdout, Pending::default().push(line.as_bytes()));
     }
 
     /// Prints the remaining output of a worker that has exited, and returns its error message.

@@ -12,12 +12,12 @@ use super::supervisor::{Failure, LOGIN_HINT};
 use super::tunnel::Emit;
 use crate::helper::Role;
 use crate::transfer::{FilePacket, HostFiles};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use crossbeam_channel::{Receiver, Sender, bounded, never, select, tick, unbounded};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::io::{self, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use work_queue::base::{lock, spawn};
@@ -69,6 +69,7 @@ impl Session {
         let process = Arc::new(Mutex::new(Process::NotStarted));
         let renewals = Arc::new(Mutex::new(Renewals::new()));
 
+        // Without `--transfer`, there are no files, and their queue never yields a packet.
         let (files, file_packets) = connect_files(job, &renewals).unzip();
         let outgoing = Outgoing {
             requests: request_receiver,
@@ -89,8 +90,7 @@ impl Session {
         };
         spawn("ssh stdout", move || {
             if let Err(error) = link.run(outgoing) {
-                let advice = link.host.advice().filter(|_| !link.has_logged_in);
-                (link.listener)(Notice::Failed(link.explain(error).with_advice(advice)));
+                link.report_failure(error);
             }
         })?;
 
@@ -194,6 +194,18 @@ fn write_requests(
     }
 }
 
+/// Starts a thread that reads `stderr`, and returns a receiver for its lines.
+fn read_lines_in_background(stderr: ChildStderr) -> Result<Receiver<String>> {
+    let (sender, lines) = unbounded();
+    spawn("ssh stderr", move || {
+        let mut stderr = BufReader::new(stderr);
+        while let Ok(line) = read_line(&mut stderr) {
+            let _ = sender.send(line);
+        }
+    })?;
+    Ok(lines)
+}
+
 /// The state of the thread that starts the `ssh` process for a host, and reads its stdout.
 struct Link {
     job: Arc<HostSetup>,
@@ -224,10 +236,11 @@ impl Link {
             }
         }
 
-        let mut assignment =
-            serde_json::to_vec(&self.job.assignment(&self.host, self.predecessor.take()))?;
-        assignment.push(b'\n');
-        stdin.write_all(&assignment)?;
+        // Tell the host which worker to start, in one line of JSON.
+        let assignment = self.job.assignment(&self.host, self.predecessor.take());
+        let mut line = serde_json::to_vec(&assignment)?;
+        line.push(b'\n');
+        stdin.write_all(&line)?;
 
         // Write to the host on a separate thread. This thread blocks while our own stdout is full, and the host would
         // suspend its commands if its permission to run them were not renewed meanwhile.
@@ -236,8 +249,13 @@ impl Link {
             let _ = write_requests(&mut stdin, &outgoing, &renewals);
         })?;
 
+        self.relay_frames(&mut stdout)
+    }
+
+    /// Passes on each message (frame) that the host writes to `stdout`, until the message that the worker has ended.
+    fn relay_frames(&self, stdout: &mut BufReader<ChildStdout>) -> Result<()> {
         loop {
-            let frame = Frame::read(&mut stdout)?;
+            let frame = Frame::read(stdout)?;
             let is_last = frame.is_last();
             if matches!(frame, Frame::Ping | Frame::Heartbeat { .. }) {
                 // The host is still alive, so discard the stderr lines so far: they cannot explain a later end of the
@@ -245,6 +263,7 @@ impl Link {
                 self.stderr_lines.try_iter().for_each(drop);
             }
 
+            // The delivery may block. Tell `renewals` when it starts and ends, so that the host does not seem silent.
             lock(&self.renewals).on_frame(&frame);
             match (frame, &self.files) {
                 // Files bypass the main loop, which has no use for them.
@@ -252,6 +271,7 @@ impl Link {
                 (frame, _) => (self.listener)(Notice::Frame(frame)),
             }
             lock(&self.renewals).on_delivered();
+
             if is_last {
                 return Ok(());
             }
@@ -284,6 +304,8 @@ impl Link {
         Ok((stdin, stdout))
     }
 
+    /// Starts `command` as the session's process, and returns its stdin and stdout. Its stderr is collected in
+    /// `stderr_lines`. Fails if the session has been closed meanwhile.
     fn spawn(&mut self, mut command: Command) -> Result<(ChildStdin, BufReader<ChildStdout>)> {
         // Give the process its own group. In the terminal's process group, Ctrl+C would terminate it and close the
         // connection.
@@ -295,6 +317,7 @@ impl Link {
             .stderr(Stdio::piped());
         let program = command.get_program().to_string_lossy().into_owned();
 
+        // Hold the lock while starting the process, so that closing the session cannot miss it.
         let mut process = lock(&self.process);
         ensure!(
             matches!(*process, Process::NotStarted),
@@ -303,29 +326,33 @@ impl Link {
         let mut child = command
             .spawn()
             .with_context(|| format!("cannot run `{program}`"))?;
-        let pipes = child
-            .stdin
-            .take()
-            .zip(child.stdout.take())
-            .zip(child.stderr.take());
+        let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         *process = Process::Running(child);
-        let ((stdin, stdout), stderr) = pipes.context("a pipe is missing")?;
 
-        let (line_sender, lines) = unbounded();
-        self.stderr_lines = lines;
-        spawn("ssh stderr", move || {
-            let mut stderr = BufReader::new(stderr);
-            while let Ok(line) = read_line(&mut stderr) {
-                let _ = line_sender.send(line);
-            }
-        })?;
+        let (Some(stdin), Some(stdout), Some(stderr)) = pipes else {
+            bail!("a pipe is missing");
+        };
+        self.stderr_lines = read_lines_in_background(stderr)?;
         Ok((stdin, BufReader::new(stdout)))
+    }
+
+    /// Tells the listener that `error` has ended the session.
+    fn report_failure(&self, error: anyhow::Error) {
+        // The advice is about a mistyped host name, which a successful login rules out.
+        let advice = if self.has_logged_in {
+            None
+        } else {
+            self.host.advice()
+        };
+
+        let failure = self.explain(error).with_advice(advice);
+        (self.listener)(Notice::Failed(failure));
     }
 
     /// Converts an `error` of the ssh session into a `Failure` for the user. If the error only says that the connection
     /// was closed, the reason is taken from what ssh has printed on stderr, normally its last line.
     fn explain(&self, error: anyhow::Error) -> Failure {
-        let error = match error.downcast() {
+        let error = match error.downcast::<Failure>() {
             Ok(failure) => return failure,
             Err(error) => error,
         };

@@ -86,7 +86,8 @@ impl Tunnel {
     }
 }
 
-/// Writes `chunks` to the socket, while another thread reads from it.
+/// Relays the connection `id` in both directions, until `chunks` ends or a write fails. This thread writes `chunks` to
+/// `socket`, while another thread reads from `socket` and sends the bytes to the tunnel's other end with `emit`.
 fn carry(
     id: u32,
     mut socket: TcpStream,
@@ -100,7 +101,8 @@ fn carry(
     let reading = spawn("tunnel in", move || {
         let mut buffer = vec![0; MAX_CHUNK];
         while let Ok(count @ 1..) = reader.read(&mut buffer) {
-            if emit(Packet::Data(id, buffer[..count].to_vec())).is_err() {
+            let sent = emit(Packet::Data(id, buffer[..count].to_vec()));
+            if sent.is_err() {
                 // The ssh session has ended, but keep reading: closing a socket with unread bytes could discard what
                 // was written to it.
                 let _ = io::copy(&mut reader, &mut io::sink());

@@ -41,20 +41,21 @@ pub(super) fn attach(
         format!("cannot create a scratch directory in {parent} (--workdir names another place)")
     })?;
 
-    let (worker_reader, writer) = rustix::pipe::pipe()?;
-    let (reader, worker_writer) = rustix::pipe::pipe()?;
-    fcntl_setfd(&writer, FdFlags::CLOEXEC)?;
-    fcntl_setfd(&reader, FdFlags::CLOEXEC)?;
+    // Create a pipe for each direction. The worker inherits only its own ends, because the others close on `exec`.
+    let (worker_reader, agent_writer) = rustix::pipe::pipe()?;
+    let (agent_reader, worker_writer) = rustix::pipe::pipe()?;
+    fcntl_setfd(&agent_writer, FdFlags::CLOEXEC)?;
+    fcntl_setfd(&agent_reader, FdFlags::CLOEXEC)?;
 
     let [read_fd, write_fd] = [&worker_reader, &worker_writer].map(OwnedFd::as_raw_fd);
-    let mut value = OsString::from(format!("{read_fd},{write_fd},"));
-    value.push(scratch.path());
-    command.env(FILES_VARIABLE, value);
+    let mut descriptors_and_path = OsString::from(format!("{read_fd},{write_fd},"));
+    descriptors_and_path.push(scratch.path());
+    command.env(FILES_VARIABLE, descriptors_and_path);
 
     let files = Files {
         scratch,
-        to_worker: write_in_background(writer.into())?,
-        from_worker: reader.into(),
+        to_worker: write_in_background(agent_writer.into())?,
+        from_worker: agent_reader.into(),
     };
     Ok(Some((files, [worker_reader, worker_writer])))
 }

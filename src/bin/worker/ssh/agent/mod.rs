@@ -60,12 +60,15 @@ struct Agent {
 /// starts the worker, and relays its output and broker connections until it exits.
 pub fn serve_launcher() -> Result<()> {
     disable_process_inspection();
+
+    // The launcher is the `worker -S` process, at the other end of stdin and stdout.
     let mut launcher = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     writeln!(launcher, "{READY}")?;
     let assignment = read_assignment()?;
 
     // An earlier ssh session of the same job may have left a worker on this machine, which must be gone first.
     predecessor::end(&assignment, &mut launcher);
+
     let start::Started {
         mut worker,
         listeners,
@@ -73,7 +76,11 @@ pub fn serve_launcher() -> Result<()> {
         files,
     } = match start::start(&assignment) {
         Ok(started) => started,
-        Err(error) => return Ok(Frame::Refused(format!("{error:#}")).write(&mut launcher)?),
+        Err(error) => {
+            // The launcher reports the error to the user.
+            Frame::Refused(format!("{error:#}")).write(&mut launcher)?;
+            return Ok(());
+        }
     };
 
     // `worker -S` starts its own clock when it receives `Started`. Start this host's clock before sending that message,
@@ -87,24 +94,26 @@ pub fn serve_launcher() -> Result<()> {
     .write(&mut launcher)?;
 
     let upstream = Arc::new(Upstream::new(launcher, &mut worker)?);
-    let (scratch, file_packets) = files
-        .map(|files| files.relay(&upstream))
-        .transpose()?
-        .unzip();
+    let (scratch, file_packets) = match files {
+        Some(files) => {
+            let (scratch, file_packets) = files.relay(&upstream)?;
+            (Some(scratch), Some(file_packets))
+        }
+        None => (None, None),
+    };
 
-    let sender = Arc::clone(&upstream);
-    let emit = move |packet| sender.send(Some(&Frame::Tunnel(packet)));
     let agent = Arc::new(Agent {
         worker: Pid::from_child(&worker),
         clock: Mutex::new(clock),
         lease: Mutex::new(Lease::new(assignment.lease)),
-        tunnel: Mutex::new(Tunnel::new(Arc::new(emit))),
+        tunnel: Mutex::new(tunnel_over(Arc::clone(&upstream))),
         upstream,
         scratch,
         last_connection: AtomicU32::new(0),
         is_abandoned: AtomicBool::new(false),
     });
 
+    // Other threads accept the worker's broker connections, and serve the launcher's requests.
     for (node, listener) in listeners {
         let agent = Arc::clone(&agent);
         spawn("listener", move || agent.accept(node, &listener))?;
@@ -114,9 +123,17 @@ pub fn serve_launcher() -> Result<()> {
     spawn("requests", move || shared.serve_requests(&requests))?;
 
     let status = agent.relay_output(&mut worker)?;
-    // The launcher ends the session as soon as it has the last message.
+
+    // Clean up before reporting the exit, because the launcher ends the session as soon as it has that report.
     agent.remove_scratch();
-    Ok(agent.upstream.send(Some(&agent.last_frame(status)))?)
+    agent.upstream.send(Some(&agent.last_frame(status)))?;
+    Ok(())
+}
+
+/// Creates this host's end of the tunnel to the broker, which sends its packets to the launcher through `upstream`.
+fn tunnel_over(upstream: Arc<Upstream>) -> Tunnel {
+    let emit = move |packet| upstream.send(Some(&Frame::Tunnel(packet)));
+    Tunnel::new(Arc::new(emit))
 }
 
 fn read_assignment() -> Result<Assignment> {
@@ -175,7 +192,7 @@ impl Agent {
         spawn("stdin", move || {
             let mut stdin = io::stdin().lock();
             while let Ok(request) = AgentRequest::read(&mut stdin) {
-                let _ = sender.send(match request {
+                let for_receiver = match request {
                     AgentRequest::Tunnel(packet) => {
                         lock(&agent.tunnel).receive(packet);
                         AgentRequest::Ping
@@ -193,7 +210,8 @@ impl Agent {
                         AgentRequest::Ping
                     }
                     other => other,
-                });
+                };
+                let _ = sender.send(for_receiver);
             }
         })?;
         Ok(requests)
@@ -204,19 +222,21 @@ impl Agent {
     fn serve_requests(&self, requests: &Receiver<AgentRequest>) {
         let mut terms_sent = 0;
         loop {
-            let remaining = lock(&self.lease).remaining(self.now());
-            // `None` means that no request has arrived in time.
-            let request = match requests.recv_timeout(remaining.min(STALL_TIME)) {
+            // Wake up in time to notice that the permission to run commands (the lease) has expired.
+            let lease_left = lock(&self.lease).remaining(self.now());
+            let request = match requests.recv_timeout(lease_left.min(STALL_TIME)) {
+                Ok(request) => Some(request),
+                Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => break,
-                request => request.ok(),
             };
 
             // SIGURG restarts the worker's `--idle-timeout`, so that a stalled session does not count as idle time.
-            if matches!(request, None | Some(AgentRequest::Stalled)) {
+            let is_stalled = matches!(request, None | Some(AgentRequest::Stalled));
+            if is_stalled {
                 let _ = kill_process(self.worker, Signal::URG);
             }
 
-            // Update the permission to run commands (the lease), and suspend or continue the worker accordingly.
+            // Update the lease, and suspend or continue the worker accordingly.
             match request {
                 Some(AgentRequest::Renew(time)) => {
                     lock(&self.clock).observe(time);
@@ -305,11 +325,14 @@ impl Agent {
     /// [`Self::serve_requests`] handles the loss of the connection.
     fn relay_output(&self, worker: &mut Child) -> Result<ExitStatus> {
         let mut next_ping = Instant::now() + PING_INTERVAL;
-        // `wait` returns at new output or at the timeout. It returns false once the worker has closed its output pipes.
-        while self
-            .upstream
-            .wait(next_ping.saturating_duration_since(Instant::now()))?
-        {
+        loop {
+            // Wait for new output, or until the next heartbeat is due.
+            let timeout = next_ping.saturating_duration_since(Instant::now());
+            let is_output_open = self.upstream.wait(timeout)?;
+            if !is_output_open {
+                return Ok(worker.wait()?);
+            }
+
             let mut heartbeat = None;
             if Instant::now() >= next_ping {
                 // Check for the worker's exit explicitly, because a command's background process may keep the output
@@ -331,6 +354,5 @@ impl Agent {
             // This sends the worker's pending output, even if no heartbeat is due.
             let _ = self.upstream.send(heartbeat.as_ref());
         }
-        Ok(worker.wait()?)
     }
 }

@@ -28,23 +28,13 @@ pub(super) struct Started {
 /// Starts the worker that `assignment` describes, and listens on a local port for each tunnelled broker node. This also
 /// changes the working directory of this process.
 pub(super) fn start(assignment: &Assignment) -> Result<Started> {
-    let mut urls = Vec::new();
-    let mut listeners = Vec::new();
-    for (node, (url, is_tunnelled)) in assignment.nodes.iter().enumerate() {
-        if *is_tunnelled {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-                .context("cannot listen on 127.0.0.1")?;
-            urls.push(through_tunnel(url, listener.local_addr()?.port()).context("invalid URL")?);
-            listeners.push((node, listener));
-        } else {
-            urls.push(url.clone());
-        }
-    }
+    let BrokerRoutes { urls, listeners } = route_to_broker(assignment)?;
 
     let executable = env::current_exe()?;
     let mut command = Role::Dependent.command()?;
     command.arg(&executable).args(&assignment.arguments);
 
+    // The `TASK_` variables of `worker -S` replace those of this host.
     for (name, _) in env::vars_os().filter(|(name, _)| is_setting(name)) {
         command.env_remove(name);
     }
@@ -67,7 +57,8 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     }
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
 
-    // The reading end of the pipe must stay open until the worker has started and inherited it.
+    // Add the pipes for the notices of `worker run` and for `--transfer`. The worker's ends must stay open until the
+    // worker has started and inherited them.
     let (_notice_reader, notices) = if assignment.gets_notices {
         let (reader, sender) = notices::attach(&mut command)?;
         (Some(reader), Some(sender))
@@ -82,6 +73,31 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
         notices,
         files,
     })
+}
+
+/// How the worker reaches the broker's nodes.
+struct BrokerRoutes {
+    urls: Vec<String>,
+    /// The index and the local listening socket of each tunnelled node.
+    listeners: Vec<(usize, TcpListener)>,
+}
+
+/// Listens on a local port for each tunnelled broker node, and points that node's URL to the port.
+fn route_to_broker(assignment: &Assignment) -> Result<BrokerRoutes> {
+    let mut urls = Vec::new();
+    let mut listeners = Vec::new();
+    for (node, (url, is_tunnelled)) in assignment.nodes.iter().enumerate() {
+        if *is_tunnelled {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+                .context("cannot listen on 127.0.0.1")?;
+            let port = listener.local_addr()?.port();
+            urls.push(through_tunnel(url, port).context("invalid URL")?);
+            listeners.push((node, listener));
+        } else {
+            urls.push(url.clone());
+        }
+    }
+    Ok(BrokerRoutes { urls, listeners })
 }
 
 /// Returns the worker's `PATH` with the directory of `executable` appended, so that commands can call `new_task`. That

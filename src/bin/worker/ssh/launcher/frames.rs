@@ -1,11 +1,14 @@
 //! Turns the messages (frames) that arrive from a host into output and into events for the supervisor.
 
-use super::Launcher;
+use super::{Connection, Launcher};
 use crate::sink::HostFate;
+use crate::ssh::host_setup::HostSetup;
+use crate::ssh::keeper::Keeper;
 use crate::ssh::output::{Stream, Transcript};
 use crate::ssh::protocol::{Frame, Packet, Predecessor};
 use crate::ssh::supervisor::{Event, Exit, Failure, Reason};
 use signal_hook::consts::SIGTERM;
+use std::sync::Arc;
 use work_queue::base::ExitCode;
 
 impl Launcher<'_> {
@@ -26,17 +29,7 @@ impl Launcher<'_> {
                 Event::PredecessorGone
             }
             Frame::Tunnel(Packet::Open(id, node)) => {
-                let dial = self.job.dialer(node);
-                // The keeper process gets a copy of the socket, so that the broker does not requeue the host's tasks
-                // early if this process dies.
-                let keeper_and_pid = self.keeper.clone().zip(connection.session.pid());
-                connection.tunnel.open(id, move || {
-                    let socket = dial()?;
-                    if let Some((keeper, ssh_pid)) = keeper_and_pid {
-                        keeper.share(&socket, ssh_pid);
-                    }
-                    Ok(socket)
-                });
+                open_broker_connection(connection, &self.job, self.keeper.clone(), id, node);
                 Event::Ping
             }
             Frame::Tunnel(packet) => {
@@ -44,14 +37,7 @@ impl Launcher<'_> {
                 Event::Ping
             }
             Frame::Started { pid, machine } => {
-                self.output
-                    .detail(host, &format!("its worker runs as process {pid}"));
-                self.warn_if_same_machine(index, machine.clone());
-                self.fates[index] = match self.fates[index] {
-                    HostFate::LeftOut | HostFate::Worked => HostFate::Worked,
-                    HostFate::Lost | HostFate::Returned => HostFate::Returned,
-                };
-                self.workers[index] = Some(Predecessor { pid, machine });
+                self.on_worker_started(index, pid, machine);
                 return Some(Event::Started);
             }
             Frame::Stdout(chunk) => {
@@ -73,29 +59,45 @@ impl Launcher<'_> {
                 let text = "it stopped its worker, as it heard nothing from this machine";
                 Event::Terminated(Failure::transient(text.to_owned()))
             }
-            Frame::Killed(signal) => {
-                let text = transcript
-                    .error
-                    .take()
-                    .unwrap_or_else(|| format!("signal {signal} ended its worker"));
-                // A worker installs its TERM handler before it connects, so if TERM has killed it, it had not taken a
-                // task yet.
-                match signal.into() {
-                    SIGTERM => Event::NotStarted(Failure::transient(text)),
-                    _ => Event::Terminated(Failure::transient(text)),
-                }
-            }
+            Frame::Killed(signal) => killed_event(signal, transcript.error.take()),
             Frame::Refused(reason) => Event::Failed(Failure::permanent(reason)),
         };
 
-        // Apply what the worker has reported in its output, and what its exit says about the host.
-        if let Some(slots) = transcript.slots.take() {
-            self.changed_slots[index] = Some(slots);
-        }
-        if matches!(&event, Event::Exited(exit, reason) if !exit.is_normal(*reason)) {
+        let has_exited_abnormally =
+            matches!(&event, Event::Exited(exit, reason) if !exit.is_normal(*reason));
+        if has_exited_abnormally {
             self.fates[index] = HostFate::Lost;
         }
 
+        self.apply_worker_reports(index);
+        Some(event)
+    }
+
+    /// Records that the worker on host `index` runs as process `pid` on the machine that calls itself `machine`.
+    fn on_worker_started(&mut self, index: usize, pid: u32, machine: String) {
+        let host = self.hosts[index].label();
+        self.output
+            .detail(host, &format!("its worker runs as process {pid}"));
+        self.warn_if_same_machine(index, machine.clone());
+
+        self.fates[index] = match self.fates[index] {
+            HostFate::LeftOut | HostFate::Worked => HostFate::Worked,
+            HostFate::Lost | HostFate::Returned => HostFate::Returned,
+        };
+        self.workers[index] = Some(Predecessor { pid, machine });
+    }
+
+    /// Applies what the worker on host `index` has reported in its output: a new number of slots, failed tasks, and
+    /// consumers that do not reply.
+    fn apply_worker_reports(&mut self, index: usize) {
+        let Some(connection) = &mut self.connections[index] else {
+            return;
+        };
+        let transcript = &mut connection.transcript;
+
+        if let Some(slots) = transcript.slots.take() {
+            self.changed_slots[index] = Some(slots);
+        }
         if transcript.has_given_up {
             self.supervisor.on_given_up();
         }
@@ -105,7 +107,6 @@ impl Launcher<'_> {
         for text in std::mem::take(&mut transcript.silent_consumers) {
             self.supervisor.on_silent_consumer(index, text);
         }
-        Some(event)
     }
 
     /// Warns if two host names in `-S` lead to the same machine, whose tasks would then share slot numbers.
@@ -117,6 +118,39 @@ impl Launcher<'_> {
                 "{first} and {second} seem to be one machine, so their tasks share slot numbers; use one name for both"
             ));
         }
+    }
+}
+
+/// Connects to the broker's `node` in the background, and relays the socket as `id` in the tunnel of `connection`.
+fn open_broker_connection(
+    connection: &mut Connection,
+    job: &HostSetup,
+    keeper: Option<Arc<Keeper>>,
+    id: u32,
+    node: usize,
+) {
+    let dial = job.dialer(node);
+    let ssh_pid = connection.session.pid();
+
+    connection.tunnel.open(id, move || {
+        let socket = dial()?;
+        // The keeper process gets a copy of the socket, so that the broker does not requeue the host's tasks early if
+        // this process dies.
+        if let (Some(keeper), Some(ssh_pid)) = (keeper, ssh_pid) {
+            keeper.share(&socket, ssh_pid);
+        }
+        Ok(socket)
+    });
+}
+
+/// Returns the `Event` for a remote worker that `signal` has killed. `error` is the worker's own error message, if any.
+fn killed_event(signal: u8, error: Option<String>) -> Event {
+    let text = error.unwrap_or_else(|| format!("signal {signal} ended its worker"));
+
+    // A worker installs its TERM handler before it connects, so if TERM has killed it, it had not taken a task yet.
+    match signal.into() {
+        SIGTERM => Event::NotStarted(Failure::transient(text)),
+        _ => Event::Terminated(Failure::transient(text)),
     }
 }
 

@@ -16,39 +16,60 @@ impl Supervisor {
         self.disconnect(index);
 
         if !exit.is_normal(reason) {
-            let unexplained = || format!("the worker exited with {}", exit.code.0);
-            self.act(
-                index,
-                SupervisorAction::Warn(exit.error.clone().unwrap_or_else(unexplained)),
-            );
-            self.hosts[index].trouble = Some(Trouble {
-                code: Some(exit.code),
-                requeued_at: self.now,
-                awaits_restart: false,
-            });
-            return;
+            return self.on_abnormal_exit(index, exit);
         }
 
         // The queue may be empty only because the tasks of a lost worker are not requeued yet.
-        if let (Reason::NoTasks, Some(until)) = (reason, self.held_until(index)) {
-            return self.restart_at(index, until);
-        }
-
-        self.was_asked_to_stop |= reason == Reason::Requested;
-        self.hosts[index].trouble = None;
-        self.hosts[index].has_left_idle = reason == Reason::NoTasks;
-        // A worker that has left for any other reason is not restarted, and so counts as retired.
-        if reason != Reason::NoTasks {
-            self.retired_at = self.now;
-        }
-        // Forget the failures whose tasks are requeued by now, unless this worker has merely reached `--max-tasks`.
-        if reason != Reason::MaxTasks {
-            for host in &mut self.hosts {
-                host.trouble
-                    .take_if(|trouble| trouble.requeued_at <= self.now);
+        if reason == Reason::NoTasks {
+            if let Some(requeued_at) = self.held_until(index) {
+                return self.restart_at(index, requeued_at);
             }
         }
 
+        // Only a worker that has run out of tasks may be restarted later. Any other worker has retired.
+        self.hosts[index].has_left_idle = reason == Reason::NoTasks;
+        if reason != Reason::NoTasks {
+            self.retired_at = self.now;
+        }
+        if reason == Reason::Requested {
+            self.was_asked_to_stop = true;
+        }
+
+        // The exit resolves this host's earlier failure. It also resolves the failures of other hosts, whose requeued
+        // tasks this worker could have taken, unless it has merely reached `--max-tasks`.
+        self.hosts[index].trouble = None;
+        if reason != Reason::MaxTasks {
+            self.forget_requeued_troubles();
+        }
+
+        self.update_result(exit);
+    }
+
+    /// Warns that the worker on host `index` has exited with an error, and records that error as unresolved.
+    fn on_abnormal_exit(&mut self, index: usize, exit: Exit) {
+        let unexplained = || format!("the worker exited with {}", exit.code.0);
+        let text = exit.error.unwrap_or_else(unexplained);
+        self.act(index, SupervisorAction::Warn(text));
+
+        self.hosts[index].trouble = Some(Trouble {
+            code: Some(exit.code),
+            requeued_at: self.now,
+            awaits_restart: false,
+        });
+    }
+
+    /// Forgets each loss or error of a worker whose tasks are back in the queue by now.
+    fn forget_requeued_troubles(&mut self) {
+        let is_requeued = |trouble: Trouble| trouble.requeued_at <= self.now;
+        for host in &mut self.hosts {
+            if host.trouble.is_some_and(is_requeued) {
+                host.trouble = None;
+            }
+        }
+    }
+
+    /// Takes the normal `exit` of a worker into the job's result. With `--until-done`, this may finish the job.
+    fn update_result(&mut self, exit: Exit) {
         // With `--until-done`, success or failure is a verdict on the whole job, which replaces earlier results.
         let is_verdict = self.settings.until_done && exit.code.0 <= ExitCode::FAILURE.0;
         if is_verdict && self.finished_at.is_none() {
@@ -153,7 +174,9 @@ impl Supervisor {
         let host = &mut self.hosts[index];
         host.was_lost |= was_running;
         host.is_silent = false;
-        // The job waits for one attempt to restart a lost worker. A failure without a worker uses up that attempt.
+
+        // After a worker is lost, the job waits for one attempt to restart it. If no worker was running, this failure
+        // was that attempt, so the job waits no longer.
         if was_running {
             host.trouble = Some(Trouble {
                 code: None,
@@ -164,7 +187,8 @@ impl Supervisor {
             trouble.awaits_restart = false;
         }
 
-        if !is_ending && (host.was_lost || failure.may_be_temporary) {
+        let may_succeed_later = host.was_lost || failure.may_be_temporary;
+        if may_succeed_later && !is_ending {
             // Wait until the lost worker's tasks are requeued. A worker that started sooner might find the queue empty,
             // and exit.
             let min_delay = if was_running {
@@ -176,18 +200,20 @@ impl Supervisor {
             host.phase = Phase::Waiting { until };
         }
 
-        let was_announced = mem::replace(&mut host.is_failure_announced, true);
-        if !was_announced {
-            let (change, text) = match (was_running, is_ending) {
-                (true, false) => (
-                    Change::Lost,
-                    format!("lost: {failure}; its {TASK}s are requeued; trying again"),
-                ),
-                (true, true) => (Change::Lost, format!("lost: {failure}")),
-                (false, _) => (Change::Refused, format!("not started: {failure}")),
-            };
-            self.act(index, SupervisorAction::Announce(change, text));
+        if host.is_failure_announced {
+            return;
         }
+        host.is_failure_announced = true;
+
+        let (change, text) = if !was_running {
+            (Change::Refused, format!("not started: {failure}"))
+        } else if is_ending {
+            (Change::Lost, format!("lost: {failure}"))
+        } else {
+            let text = format!("lost: {failure}; its {TASK}s are requeued; trying again");
+            (Change::Lost, text)
+        };
+        self.act(index, SupervisorAction::Announce(change, text));
     }
 
     /// Stops the worker on host `index` if it is still running well after the job has finished. Such a worker either

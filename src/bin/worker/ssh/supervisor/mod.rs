@@ -135,8 +135,9 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
+    /// Creates a supervisor for this number of `hosts`. Its first actions connect to each of them.
     pub fn new(hosts: usize, settings: SupervisorSettings, link: Link) -> Self {
-        let host = |_| HostState {
+        let connecting_host = |_| HostState {
             phase: Phase::Connecting,
             started_at: Duration::ZERO,
             heard_at: Duration::ZERO,
@@ -155,7 +156,7 @@ impl Supervisor {
             settings,
             link,
             takeover: Takeover::default(),
-            hosts: (0..hosts).map(host).collect(),
+            hosts: (0..hosts).map(connecting_host).collect(),
             now: Duration::ZERO,
             active_at: Duration::ZERO,
             finished_at: None,
@@ -184,7 +185,9 @@ impl Supervisor {
         self.finished_at.is_some()
     }
 
+    /// Updates the state of host `index` after an `event` in its ssh session, and queues any actions that follow.
     pub fn on_event(&mut self, index: usize, event: Event) {
+        // Every event but the end of the session shows that the host is alive.
         if !matches!(event, Event::Failed(_)) {
             self.on_heard(index);
         }
@@ -192,9 +195,11 @@ impl Supervisor {
         let host = &mut self.hosts[index];
         match event {
             Event::Ping => {}
+            // Moving `heard_at` into the future lets the host be silent for that much longer.
             Event::Connecting(allowance) => host.heard_at += allowance,
             Event::Suspended(outage) => self.postpone_takeovers(outage),
             Event::PredecessorGone => {
+                // The host's lost worker has ended, so nothing is suspended, and its tasks are requeued by now.
                 host.absence.end();
                 host.absence.on_lost(self.now);
                 if let Some(trouble) = &mut host.trouble {
@@ -260,18 +265,21 @@ impl Supervisor {
         self.skip_idle_hosts();
     }
 
+    /// Advances the clock by one `TICK`, and applies each host's timeouts: gives up hosts that have been silent for too
+    /// long, and reconnects to hosts whose backoff is over.
     pub fn on_tick(&mut self) {
         self.now += TICK;
         self.check_consumer_reports();
 
         // Once the job is ending, a host may be silent only for a short time.
-        let ending_timeout = match self.finished_at {
-            Some(_) => Some(EXIT_TIMEOUT),
-            None if self.was_signalled() => Some(DRAIN_TIMEOUT),
-            None => None,
+        let is_ending = self.is_finished() || self.was_signalled();
+        let timeout = if self.is_finished() {
+            EXIT_TIMEOUT
+        } else if self.was_signalled() {
+            DRAIN_TIMEOUT
+        } else {
+            self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT)
         };
-        let is_ending = ending_timeout.is_some();
-        let timeout = ending_timeout.unwrap_or(self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT));
 
         for index in 0..self.hosts.len() {
             let host = &mut self.hosts[index];

@@ -37,42 +37,60 @@ impl Supervisor {
     /// host with a running worker, while the job is not ending.
     pub(super) fn check_silence(&mut self, index: usize) {
         let silence = self.silence(index);
-        if silence > NOTICE_TIME && !self.hosts[index].is_silent {
+        let was_announced = self.hosts[index].is_silent;
+        if silence > NOTICE_TIME && !was_announced {
             self.hosts[index].is_silent = true;
             let text = format!("silent for {}; {}", rounded(NOTICE_TIME), self.outlook());
             self.act(index, SupervisorAction::Announce(Change::Silent, text));
         }
 
-        // A host suspends its commands when its permission to run them (the lease) expires.
+        // A host suspends its commands when its permission to run them (the lease) expires. If the lease is very short,
+        // record the suspension only once the silence is worth a notice.
         let notice_time = NOTICE_TIME.min(self.link.silence_timeout);
         let is_suspended = silence > self.link.lease.max(notice_time);
         if is_suspended {
             self.on_suspension(index);
         }
 
-        // Detect that the other workers have exited while this host was silent. Waiting longer for the host is then
-        // pointless: no worker will become free to take over, and the arrival of their exit messages shows that the
-        // fault is not in this machine's network.
-        let have_others_exited =
-            self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
-        let give_up_after = match self.settings.retry_for {
-            _ if have_others_exited => self.link.silence_timeout,
-            RetryFor::AtMost(limit) if !self.hears_any_host() => {
-                limit.max(self.link.silence_timeout)
-            }
-            _ => MAX_SUSPENSION,
-        };
-
-        if silence > give_up_after.min(MAX_SUSPENSION) {
+        if silence > self.max_silence(index) {
             self.give_up(index);
-        } else if self.is_overdue(index) && !self.takeover.is_counting {
-            // Let an idle host take over the tasks. If there is none, check whether any other worker is free.
-            if let Some(idle) = self.hosts.iter().position(|host| host.has_left_idle) {
-                self.hand_over(index, idle);
-            } else {
-                self.takeover.is_counting = true;
-                self.act(index, SupervisorAction::CountFree);
-            }
+        } else if self.is_overdue(index) {
+            self.seek_takeover(index);
+        }
+    }
+
+    /// Returns how long host `index` may be silent before it is given up even if no worker is free to take over.
+    fn max_silence(&self, index: usize) -> Duration {
+        if self.hears_any_host() {
+            return MAX_SUSPENSION;
+        }
+
+        // If the other workers have exited while this host was silent, waiting longer for the host is pointless: no
+        // worker will become free to take over, and the arrival of their exit messages shows that the fault is not in
+        // this machine's network.
+        let have_others_exited = self.retired_at > self.hosts[index].heard_at;
+        if have_others_exited {
+            return self.link.silence_timeout.min(MAX_SUSPENSION);
+        }
+
+        match self.settings.retry_for {
+            RetryFor::AtMost(limit) => limit.max(self.link.silence_timeout).min(MAX_SUSPENSION),
+            RetryFor::Forever => MAX_SUSPENSION,
+        }
+    }
+
+    /// Lets an idle host take over the tasks of the silent host `index`. If there is none, asks how many other workers
+    /// are free. Does nothing while such a count is under way.
+    fn seek_takeover(&mut self, index: usize) {
+        if self.takeover.is_counting {
+            return;
+        }
+
+        if let Some(idle) = self.hosts.iter().position(|host| host.has_left_idle) {
+            self.hand_over(index, idle);
+        } else {
+            self.takeover.is_counting = true;
+            self.act(index, SupervisorAction::CountFree);
         }
     }
 

@@ -27,7 +27,7 @@ use std::io::{self, BufReader, Write as _};
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
 use std::time::Duration;
 use std::{env, thread};
 use work_queue::base::{Fault, Kind, spawn};
@@ -132,26 +132,20 @@ impl Client {
         Ok(stream)
     }
 
-    /// Returns the base files. Fetches them if no attempt has done so, or if a command has changed them.
+    /// Returns the base files, which all inputs share, or `None` if the job has none. Fetches them if no attempt has
+    /// done so, or if a command has changed them.
     fn base(&self, must_stop: MustStop<'_>) -> Result<Option<Arc<Base>>, TransferError> {
         if self.settings.base().next().is_none() {
             return Ok(None);
         }
 
-        // Another slot may hold the lock for its whole fetch, so poll for the lock in order to notice a stop meanwhile.
-        let mut current = loop {
-            match self.base.try_lock() {
-                Ok(current) => break current,
-                Err(TryLockError::Poisoned(error)) => break error.into_inner(),
-                Err(TryLockError::WouldBlock) if must_stop() => {
-                    return Err(TransferError::Interrupted);
-                }
-                Err(TryLockError::WouldBlock) => thread::sleep(BASE_POLL_INTERVAL),
-            }
-        };
+        let mut cached = self.lock_base(must_stop)?;
+        let is_changed = cached.as_deref().and_then(Base::changed_file).is_some();
+        if is_changed {
+            *cached = None;
+        }
 
-        current.take_if(|base| base.changed_file().is_some());
-        if current.is_none() {
+        if cached.is_none() {
             let mut stream = self.send_request(&Request::Base, &[], must_stop)?;
             let base = Base::receive(&mut stream, &self.scratch).map_err(|error| match error {
                 TransferError::Failed(reason) | TransferError::Disk(reason) => {
@@ -159,9 +153,27 @@ impl Client {
                 }
                 other => other,
             })?;
-            *current = Some(Arc::new(base));
+            *cached = Some(Arc::new(base));
         }
-        Ok(current.clone())
+        Ok(cached.clone())
+    }
+
+    /// Locks the cached base files. Another slot may hold the lock for its whole fetch, so this polls for the lock in
+    /// order to notice a stop meanwhile.
+    fn lock_base(
+        &self,
+        must_stop: MustStop<'_>,
+    ) -> Result<MutexGuard<'_, Option<Arc<Base>>>, TransferError> {
+        loop {
+            match self.base.try_lock() {
+                Ok(guard) => return Ok(guard),
+                Err(TryLockError::Poisoned(error)) => return Ok(error.into_inner()),
+                Err(TryLockError::WouldBlock) if must_stop() => {
+                    return Err(TransferError::Interrupted);
+                }
+                Err(TryLockError::WouldBlock) => thread::sleep(BASE_POLL_INTERVAL),
+            }
+        }
     }
 }
 

@@ -117,16 +117,21 @@ fn lock_of(directory: &Path) -> PathBuf {
 
 /// Removes the scratch directories in `parent` that dead sessions have left. Each is found by its lock file.
 fn remove_abandoned(parent: &Path, prefix: &str) {
-    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let Some(name) = name
+    let Ok(entries) = fs::read_dir(parent) else {
+        return;
+    };
+
+    for entry in entries.flatten() {
+        // A lock file is named after its directory: `prefix`, a UUID, and then the suffix.
+        let file_name = entry.file_name();
+        let Some(directory_name) = file_name
             .to_str()
             .and_then(|name| name.strip_suffix(LOCK_SUFFIX))
         else {
             continue;
         };
 
-        let has_our_name = name
+        let has_our_name = directory_name
             .strip_prefix(prefix)
             .is_some_and(|id| Uuid::try_parse(id).is_ok());
         let is_our_file = entry
@@ -141,7 +146,7 @@ fn remove_abandoned(parent: &Path, prefix: &str) {
         };
         // A live session holds its lock, so getting the lock proves that the session is dead.
         if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok() {
-            remove(&parent.join(name));
+            remove(&parent.join(directory_name));
         }
     }
 }

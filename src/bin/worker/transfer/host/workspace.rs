@@ -40,7 +40,8 @@ pub struct Returned {
 }
 
 impl<'a> Workspace<'a> {
-    /// Completes a `directory` that has the input's files. `output` is the output's name on the user's machine.
+    /// Prepares a `directory` that has the input's files for the command: adds the `base` files, makes a place for the
+    /// output, and records the contents. `output` is the output's name on the user's machine.
     pub(super) fn new(
         settings: &'a TransferSettings,
         stream: Stream<'a>,
@@ -55,15 +56,16 @@ impl<'a> Workspace<'a> {
         let output = output
             .map(|name| prepare_output_path(&directory, name))
             .transpose()?;
-        let created = directory.path().metadata();
-        let created =
-            created.map_err(|error| TransferError::cannot_read(directory.path(), &error))?;
+
+        // The directory was just modified, so its time serves as the start time by the file system's own clock.
+        let metadata = fs::metadata(directory.path())
+            .map_err(|error| TransferError::cannot_read(directory.path(), &error))?;
 
         Ok(Self {
             settings,
             stream,
             before: Contents::of(directory.path()),
-            started: (created.mtime(), created.mtime_nsec()),
+            started: (metadata.mtime(), metadata.mtime_nsec()),
             directory,
             base,
             output,
@@ -147,58 +149,49 @@ impl<'a> Workspace<'a> {
     }
 
     /// Sends `output` and the extra files that are kept to the user's machine. Other new files stay behind, with a
-    /// warning.
+    /// warning. `after` is the directory's contents after the command. Fails if the output is missing, or if the
+    /// command's real work would stay behind.
     fn return_output(
         &mut self,
         output: &Path,
         after: &Contents,
     ) -> Result<Returned, TransferError> {
-        let mut written = after.created_since(&self.before);
-        written.retain(|path| path != output);
+        let mut created = after.created_since(&self.before);
+        created.retain(|path| path != output);
         let Some(result) = after.0.get(output) else {
-            return Err(TransferError::Failed(describe_missing(output, &written)));
+            return Err(TransferError::Failed(describe_missing(output, &created)));
         };
 
         let keeps_extras = self.settings.extra_files == Some(ExtraFiles::Keep);
         let discards_changes = self.settings.extra_files == Some(ExtraFiles::Delete);
-        let mut changed = after.changed_since(&self.before);
+        let changed_or_removed = after.changed_since(&self.before);
 
         // An empty output only marks that the command has run, so the real work is whatever else it has done.
         let is_marker = result.is_file() && result.len() == 0;
         if is_marker && !discards_changes {
-            let new_files: &[PathBuf] = if keeps_extras { &[] } else { &written };
-            fail_if_work_vanishes(&[new_files, &changed].concat())?;
+            let vanishing_new_files: &[PathBuf] = if keeps_extras { &[] } else { &created };
+            fail_if_work_vanishes(&[vanishing_new_files, &changed_or_removed].concat())?;
         }
 
-        changed.retain(|path| after.0.contains_key(path));
-        written.extend(changed);
-        let (mut returned, left_behind): (Vec<_>, Vec<_>) = written.into_iter().partition(|path| {
-            let has_stem = path
-                .file_name()
-                .is_some_and(|name| is_extra_of(name, output));
-            keeps_extras && has_stem && path.parent() == output.parent()
-        });
+        // The extra files are all that the command has written, apart from the output.
+        let still_exists = |path: &PathBuf| after.0.contains_key(path);
+        let mut extras = created;
+        extras.extend(changed_or_removed.into_iter().filter(still_exists));
 
-        // If `keep` would keep nothing, the user expects files that cannot come back, such as the segments of a playlist.
-        let is_beside_output = |path: &PathBuf| path.parent() == output.parent();
-        if keeps_extras && returned.is_empty() && left_behind.iter().any(is_beside_output) {
-            return Err(TransferError::Impossible(format!(
-                "the command has written {}, but `--extra-files keep` brings back only names that begin with the output's \
-                 stem; rename the files, or make the output a directory",
-                listed(&left_behind)
-            )));
-        }
-        returned.push(output.to_owned());
+        let (mut to_send, left_behind) = if keeps_extras {
+            select_kept_extras(extras, output)?
+        } else {
+            (Vec::new(), extras)
+        };
+        to_send.push(output.to_owned());
+        let end = Some(self.send(output, &to_send)?);
 
-        let is_silent = left_behind.is_empty() || discards_changes;
-        Ok(Returned {
-            end: Some(self.send(output, &returned)?),
-            warning: if is_silent {
-                None
-            } else {
-                Some(describe_left(&left_behind))
-            },
-        })
+        let warning = if left_behind.is_empty() || discards_changes {
+            None
+        } else {
+            Some(describe_left(&left_behind))
+        };
+        Ok(Returned { end, warning })
     }
 
     /// Sends the `files` that stand beside `output`, and waits until the user's machine has committed or refused them.
@@ -220,6 +213,32 @@ impl<'a> Workspace<'a> {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Splits `extras` into the files that `--extra-files keep` brings back, and those that stay behind. A file comes back
+/// if it is beside `output`, and its name begins with the output's stem.
+fn select_kept_extras(
+    extras: Vec<PathBuf>,
+    output: &Path,
+) -> Result<(Vec<PathBuf>, Vec<PathBuf>), TransferError> {
+    let is_beside_output = |path: &PathBuf| path.parent() == output.parent();
+    let has_stem = |path: &PathBuf| {
+        path.file_name()
+            .is_some_and(|name| is_extra_of(name, output))
+    };
+    let (kept, left_behind): (Vec<_>, Vec<_>) = extras
+        .into_iter()
+        .partition(|path| has_stem(path) && is_beside_output(path));
+
+    // If `keep` would keep nothing, the user expects files that cannot come back, such as the segments of a playlist.
+    if kept.is_empty() && left_behind.iter().any(is_beside_output) {
+        return Err(TransferError::Impossible(format!(
+            "the command has written {}, but `--extra-files keep` brings back only names that begin with the output's \
+             stem; rename the files, or make the output a directory",
+            listed(&left_behind)
+        )));
+    }
+    Ok((kept, left_behind))
 }
 
 /// Fails if a command with an empty output has `touched` files that do not come back.

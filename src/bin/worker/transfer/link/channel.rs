@@ -154,13 +154,16 @@ impl Port {
         state.waiting.push_back(self.id);
 
         let wait_result = loop {
-            if !state.inboxes.contains_key(&self.id) {
+            let is_stream_open = state.inboxes.contains_key(&self.id);
+            if !is_stream_open {
                 break Err(TransferError::Closed);
             }
             if must_stop() {
                 break Err(TransferError::Interrupted);
             }
-            if state.waiting.front() == Some(&self.id) && state.window.has_room(Instant::now()) {
+
+            let is_first_in_line = state.waiting.front() == Some(&self.id);
+            if is_first_in_line && state.window.has_room(Instant::now()) {
                 break Ok(());
             }
 

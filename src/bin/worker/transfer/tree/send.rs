@@ -60,8 +60,10 @@ struct TreeSender<'a, 'b> {
 }
 
 impl TreeSender<'_, '_> {
-    /// Sends whatever is at the relative `path`, under this `name`. `depth` counts the directories between the
-    /// entry and the innermost directory that was named or reached through a link. It is `None` for a named entry.
+    /// Sends the file, directory or symbolic link at the relative `path`, under this `name`.
+    ///
+    /// `depth` is `None` for an entry that the caller of [`send_files`] has named. For an entry inside a directory, it
+    /// is how many levels a link may climb with `..` and still stay inside the tree that is sent.
     fn send_entry(
         &mut self,
         path: &Path,
@@ -75,10 +77,13 @@ impl TreeSender<'_, '_> {
         }
 
         // A directory of the user's may have sockets and dead links, which nobody can read there either.
-        let may_be_left_out = self.destination == Destination::Host && depth.is_some();
+        let is_inside_directory = depth.is_some();
+        let may_be_left_out = self.destination == Destination::Host && is_inside_directory;
+
         match source.metadata() {
             Ok(file) if file.is_file() => self.send_file(path, self.header(name, &file)),
             Ok(directory) if directory.is_dir() => {
+                // A directory that was named, or reached through a link, is the root of a new tree.
                 let inner_depth = match depth {
                     Some(depth) if !source.is_symlink() => depth + 1,
                     _ => 0,
@@ -127,6 +132,8 @@ impl TreeSender<'_, '_> {
         result
     }
 
+    /// Sends the directory at `path`: a header, each of its entries at `inner_depth`, and an end mark. Fails if a link
+    /// makes the directory contain itself.
     fn send_directory(
         &mut self,
         path: &Path,

@@ -100,8 +100,10 @@ impl Exchange<'_> {
             Ok(target) => target,
             Err(reason) => return self.refuse(reason),
         };
-        // The output belongs to another input, so this input may be skipped, but must never write that output.
-        if listing == Listing::WithoutClaim && !target.is_skipped() {
+
+        // If the output belongs to another input, this input may be skipped, but must never write that output.
+        let is_foreign_output = listing == Listing::WithoutClaim;
+        if is_foreign_output && !target.is_skipped() {
             return self.refuse(WITHOUT_CLAIM.to_owned());
         }
 
@@ -155,12 +157,15 @@ impl Exchange<'_> {
                 return self.refuse(reason);
             }
         };
-        // The host reports a failed command or a broken transfer itself, so no reply is due.
-        if self.run_on_host(&names) != Ok(CommandEnd::Succeeded) {
+
+        let command_end = self.run_on_host(&names);
+        if command_end != Ok(CommandEnd::Succeeded) {
+            // The host reports a failed command or a broken transfer itself, so no reply is due.
             attempt.discard();
             return Ok(());
         }
 
+        // Receive and commit the output, and tell the host how that has ended.
         let end = match self.receive_output(attempt.path()) {
             Ok(()) => attempt.finish(CommandEnd::Succeeded, warnings),
             Err(error) => {

@@ -58,7 +58,8 @@ pub struct HostFiles {
 }
 
 impl Server {
-    /// Fails if the program or a base file is missing.
+    /// Creates the server of a job's files, and raises this process's limit on open files. Fails if the program cannot
+    /// be executed or a base file cannot be read.
     pub fn new(
         settings: TransferSettings,
         directory: PathBuf,
