@@ -86,6 +86,7 @@ fn send_list(
     parts.pending.fail_on_read_error()?;
     let triggered_halt = parts.pending.is_halted().then_some(config.results.halt);
     report.result()?;
+
     Ok(exit_code(*counts, results, triggered_halt))
 }
 
@@ -105,7 +106,8 @@ fn final_counts(parts: &Components<'_>) -> SendCounts {
     counts
 }
 
-/// Opens the input and output files of a bulk send, and starts reading the list of tasks in the background.
+/// Opens the input and output files of a bulk send, and starts reading the list of tasks in the background. Also
+/// returns a guard: once it is dropped, `--group` stops waiting for more lines.
 fn open<'a>(
     config: &'a Config,
     files: &BulkConfig,
@@ -180,7 +182,7 @@ fn save_unsent(
     parts: &mut Components<'_>,
     signals: &Receiver<()>,
 ) -> Result<(), Fault> {
-    let Some(file) = parts.recorder.unsent().map(Unsent::file) else {
+    let Some(file_name) = parts.recorder.unsent().map(Unsent::file) else {
         return outcome;
     };
 
@@ -190,9 +192,9 @@ fn save_unsent(
             // input to the `--unsent` file.
             let _ = signals.try_recv();
         }
-        copy_remaining(parts, &file, &fault.to_string(), signals);
+        copy_remaining(parts, &file_name, &fault.to_string(), signals);
     } else if parts.pending.is_halted() {
-        copy_remaining(parts, &file, "halted (--halt)", signals);
+        copy_remaining(parts, &file_name, "halted (--halt)", signals);
     }
 
     let Some(write_error) = parts.recorder.unsent().and_then(Unsent::fault) else {
@@ -204,18 +206,22 @@ fn save_unsent(
     })
 }
 
-/// Copies the remaining input to the `--unsent` file, until the input ends or a signal arrives.
+/// Copies the remaining input to the `--unsent` file, until the input ends or a signal arrives. The name `file`, and
+/// the `reason` why sending has stopped, appear in the warnings.
 fn copy_remaining(parts: &mut Components<'_>, file: &str, reason: &str, signals: &Receiver<()>) {
     let mut has_warned = false;
     loop {
+        // The recorder writes each record that is not sent to the file.
         while let Some(record) = parts.pending.next_record() {
             parts.recorder.not_sent(&record);
         }
 
         let Some(chunks) = parts.pending.chunks() else {
+            // The input has ended.
             return;
         };
-        if chunks.is_empty() && !has_warned {
+        let must_wait = chunks.is_empty();
+        if must_wait && !has_warned {
             // A file is copied quickly, but stdin may stay open for a long time, so the user is told about the wait.
             parts.reporter.warn(&format!(
                 "{reason}; copying the rest of the input to {file}. Press Ctrl+C to skip this"

@@ -33,6 +33,8 @@ impl List {
     /// Opens the list of tasks that `args` names. Blocks until a named pipe has a writer, and while
     /// a CSV file is validated.
     pub fn open(args: &NewTaskArgs, report: &Report) -> Result<Self, Fault> {
+        // Adapt the settings of `new_task` to `worker run`: leave out the hints that are meant for `new_task`, mark the
+        // tasks as those of a job, and always mention skipped empty lines.
         let mut config = args.config();
         config.reporter.suggests_cancelling = false;
         config.send.notes_leftovers = false;
@@ -128,6 +130,7 @@ impl List {
         let group_guard = self.input.group_guard();
         // Put back the entries that were read ahead, so that they are sent first.
         let input = self.input.unread(self.read_ahead).filtered(filter);
+
         let chunks = input.read_in_background(Selection::default());
         let printer = Printer::open(&config.printer, report);
         let (chunks, printer) = match (chunks, printer) {
@@ -143,21 +146,26 @@ impl List {
             reporter: Reporter::new(&config.reporter, report),
         };
 
-        let outcome = send::open_history(&config.send, connector, &mut parts)
+        let send_outcome = send::open_history(&config.send, connector, &mut parts)
             .and_then(|()| send::publish(&config.send, &config.results, connector, &mut parts));
         // Make `--group` stop waiting for more lines.
         drop(group_guard);
         parts.warn_about_input();
 
+        // The list is complete only if sending and reading have succeeded, and no task was refused.
         let counts = parts.recorder.counts();
-        let none_refused = check_refused(counts.failed + parts.pending.too_large());
-
-        let send_fault = outcome.clone().err();
-        let outcome = outcome
+        let refused = counts.failed + parts.pending.too_large();
+        let list_outcome = send_outcome
+            .clone()
             .and(parts.pending.fail_on_read_error())
-            .and(none_refused);
-        let call_on_complete = || outcome.and_then(|()| on_complete());
-        let close_history = || send::close_history(&mut parts, send_fault.as_ref());
+            .and(check_refused(refused));
+
+        // Closing the history waits for the broker, so `on_complete` runs at the same time.
+        let call_on_complete = || {
+            list_outcome?;
+            on_complete()
+        };
+        let close_history = || send::close_history(&mut parts, send_outcome.as_ref().err());
         let (outcome, ()) = concurrently(call_on_complete, close_history);
 
         // The count includes unconfirmed tasks, because a task may run before its confirm arrives.

@@ -105,6 +105,7 @@ impl Halt {
         };
 
         let number = count.strip_suffix('%').unwrap_or(count);
+        // Rust's `parse` would accept a leading plus sign.
         if number.starts_with('+') {
             return None;
         }
@@ -113,7 +114,7 @@ impl Halt {
             mode,
             trigger,
             count: number.parse().ok()?,
-            is_percentage: number != count,
+            is_percentage: count.ends_with('%'),
         })
     }
 }

@@ -32,6 +32,7 @@ pub struct BatchHistory {
 }
 
 impl BatchHistory {
+    /// Starts the writer of this sender's history records, and tells it about the batch of tasks in `input`.
     pub fn start(
         input: &Pending,
         host: &str,
@@ -57,13 +58,15 @@ impl BatchHistory {
         };
         writer.set_batch(batch.clone());
 
+        // Ctrl+C also ends the program that writes to a pipe, which must not be mistaken for the end of the list.
+        let reads_pipe = input.pipe().is_some();
         Ok(Self {
             writer,
             batch,
             index: IndexWriter::new(connector, queue),
             name: format!("{host}:{}", process::id()),
             is_finished: false,
-            was_signalled: input.pipe().map(|_| signal_flag()),
+            was_signalled: reads_pipe.then(signal_flag),
         })
     }
 
@@ -112,14 +115,17 @@ impl BatchHistory {
         fault: Option<&Fault>,
     ) -> Result<(), Fault> {
         if counts.confirmed == 0 {
-            if !self.writer.is_suspended() {
+            // No task was queued, so a final record is needed only if this sender has already announced itself.
+            let has_started_writing = !self.writer.is_suspended();
+            if has_started_writing {
                 // The error is ignored, because without the final history record `worker wait` only takes longer.
                 let _ = self.writer.close(CLOSE_TIMEOUT);
             }
             return Ok(());
         }
 
-        if !self.is_finished && (fault.is_some() || self.is_broken(input)) {
+        let is_cut_short = !self.is_finished && (fault.is_some() || self.is_broken(input));
+        if is_cut_short {
             // Sending stopped before the end of the list, so store a notice about that for `worker wait`. Do so before
             // writing the final history record, because `worker wait` may return as soon as it sees that record.
             let notice = CutShort::new(now_ms(), counts.confirmed, self.name.clone());

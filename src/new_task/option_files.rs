@@ -33,7 +33,8 @@ pub fn check_distinct(read: &[FileOption<'_>], written: &[FileOption<'_>]) -> Re
     Ok(())
 }
 
-/// Returns the identity of the file at `path`, or `None` for a pipe or device, which has no content to overwrite.
+/// Returns the identity of the file at `path`, or `None` for a pipe or device, which has no content to overwrite. A
+/// file that does not exist yet is identified by its directory and its name.
 fn id(path: &Path) -> Option<FileId> {
     let is_stdin = path == Path::new("-");
     let path = if is_stdin {

@@ -64,17 +64,21 @@ impl SentLog {
     ) -> Result<(Self, SentBodies), Fault> {
         let file = open_regular(path).map_err(|error| unusable(path, &error))?;
 
-        if flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
+        // Try the lock without blocking first, in order to tell the user about a wait.
+        let lock_attempt = flock(&file, FlockOperation::NonBlockingLockExclusive);
+        if lock_attempt == Err(Errno::WOULDBLOCK) {
             let path = path.display();
             report.note(&format!(
                 "another new_task is using {path}; waiting (--skip-sent)"
             ));
         }
 
-        let (loaded, file) =
-            interruptible(when_interrupted, move || Ok((lock_and_load(&file), file)))?;
-        let (bodies, unterminated) = loaded.map_err(|error| unusable(path, &error))?;
-        if let Some(line) = unterminated {
+        // Wait for the lock in a way that Ctrl+C can interrupt. The closure must own the file, and so hands it back.
+        let load = move || Ok((lock_and_load(&file), file));
+        let (loaded, file) = interruptible(when_interrupted, load)?;
+        let (bodies, unterminated_line) = loaded.map_err(|error| unusable(path, &error))?;
+
+        if let Some(line) = unterminated_line {
             report.warn_always(&format!(
                 "the last line of {} has no newline, as after a crash, so `{line}` does not count \
                  as sent (--skip-sent)",
@@ -151,10 +155,12 @@ fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
             strip_bom(entry).map_err(io::Error::other)?;
         }
 
+        // Reserve first, so that running out of memory is an error instead of an abort.
         bodies.fingerprints.try_reserve(1)?;
         bodies.insert(without_boms(entry));
     }
 
+    // `line` now holds whatever follows the file's last newline.
     let unterminated = without_boms(&line);
     if unterminated.is_empty() {
         return Ok((bodies, None));

@@ -55,6 +55,7 @@ pub fn run(
         return Err(Fault::new(fault.kind, text));
     }
 
+    // The task is in the queue, but its result can no longer arrive.
     if counts.unanswered > 0 {
         return Ok(ExitCode::NOT_ACCEPTED);
     }

@@ -68,16 +68,20 @@ impl NewTaskArgs {
             .connector(name, self.retry_for, when_interrupted, None)
     }
 
+    /// Returns the settings of all components, as the command line gives them.
     pub(in crate::new_task) fn config(&self) -> Config {
         let mode = self.mode();
-        let delay = self.delay.filter(|delay| !delay.is_zero());
+        let is_list = matches!(mode, Mode::Bulk(_));
+        let destination = match self.delay {
+            Some(delay) if !delay.is_zero() => Destination::Delay(delay),
+            _ => Destination::Work,
+        };
+
         let send = SendConfig {
             queue: self.common.work_queue(),
-            destination: delay.map_or(Destination::Work, Destination::Delay),
-            is_list: matches!(mode, Mode::Bulk(_)),
-            notes_leftovers: matches!(mode, Mode::Bulk(_))
-                && self.skip_sent.is_none()
-                && !self.common.quiet,
+            destination,
+            is_list,
+            notes_leftovers: is_list && self.skip_sent.is_none() && !self.common.quiet,
             has_priority: self.priority.is_some(),
             window: self.window,
             confirm_timeout: self.confirm_timeout,
@@ -104,6 +108,7 @@ impl NewTaskArgs {
         }
     }
 
+    /// Returns what this call does: collect results or print their status, send a list, or send a single task.
     fn mode(&self) -> Mode {
         if let Some(name) = self.collect.clone() {
             return if self.status {
@@ -144,6 +149,7 @@ impl NewTaskArgs {
         }
     }
 
+    /// Returns where the list of tasks comes from, or `None` if the command line names no list.
     fn list_source(&self) -> Option<ListSource> {
         let separator = if self.null { b'\0' } else { b'\n' };
         if !self.combined.is_empty() {

@@ -135,6 +135,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         Err(fault)
     }
 
+    /// Receives and prints results over `connection` until all are collected, and then deletes their queues. Printed
+    /// results are recorded in the journal, which all collectors share, and then acknowledged.
     fn collect(&mut self, connection: &mut Connection, connector: &Connector) -> Result<(), Fault> {
         let channel = connection.channel()?;
         // Discard the acknowledgements that are still pending from the previous connection, because they are not valid
@@ -145,8 +147,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         let mut consuming = self.consume(connection, &channel, prefetch)?;
         let mut delivered_to_consumer = 0;
         let mut journal_read_at = Instant::now();
-        // Whether all results had been collected when the journal (the broker's record of collected results) was last
-        // read. If so, the loop exits after one more check for deliveries that were still in transit.
+        // Set once the journal shows that all results are collected. The loop then makes one more pass, in case a
+        // delivery was still in transit.
         let mut is_last_pass = false;
 
         loop {
@@ -161,7 +163,8 @@ impl<'a, 'r> Collector<'a, 'r> {
                     self.accept_result(delivery)?;
                     // Keep receiving until `PREFETCH` results await acknowledgement, so that many results can be
                     // recorded as collected with one message to the broker.
-                    if self.printer.pending_acks() < usize::from(PREFETCH.get()) {
+                    let is_batch_full = self.printer.pending_acks() >= usize::from(PREFETCH.get());
+                    if !is_batch_full {
                         continue;
                     }
                 }
@@ -193,21 +196,27 @@ impl<'a, 'r> Collector<'a, 'r> {
                 self.reporter.draw_collecting(self.state.progress());
             }
 
-            if is_complete || journal_read_at + JOURNAL_POLL_INTERVAL <= now {
+            // Other processes may have sent tasks or collected results, so reread the journal regularly, and before
+            // concluding that the work is complete.
+            let is_poll_due = now >= journal_read_at + JOURNAL_POLL_INTERVAL;
+            if is_complete || is_poll_due {
                 let is_drained = self.catch_up_with_journal(connection, &mut journal_read_at)?;
                 is_last_pass =
                     is_drained && self.state.is_complete() && self.is_all_recorded_and_acked();
                 self.check_for_stall(connection, connector, now);
             }
 
-            let capacity = usize::from(prefetch.get());
-            if delivered_to_consumer >= capacity && self.printer.held() >= capacity {
-                // No further result can arrive, because the unacknowledged results that `--keep-order` holds back fill
-                // the prefetch limit. Replace the consumer, since a new consumer's limit does not count them.
+            // No further result can arrive once the unacknowledged results that `--keep-order` holds back fill the
+            // prefetch limit. Then replace the consumer, since a new consumer's limit does not count them.
+            let limit = usize::from(prefetch.get());
+            let is_prefetch_full = delivered_to_consumer >= limit && self.printer.held() >= limit;
+            if is_prefetch_full {
                 for delivery in consuming.cancel()? {
                     self.accept_result(delivery)?;
                 }
                 drop(consuming);
+
+                // Double the limit, so that such replacements become rarer.
                 prefetch = prefetch.saturating_add(prefetch.get());
                 consuming = self.consume(connection, &channel, prefetch)?;
                 delivered_to_consumer = 0;
@@ -305,7 +314,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         channel.ack_all(self.printer.take_acks())
     }
 
-    /// Passes a result to the printer, unless it is a duplicate.
+    /// Counts the result in `delivery` and passes it to the printer, unless it is a duplicate or no result at all.
     fn accept_result(&mut self, delivery: Delivery) -> Result<(), Fault> {
         self.last_delivery = Instant::now();
         let token = delivery.token;
@@ -322,21 +331,25 @@ impl<'a, 'r> Collector<'a, 'r> {
         result.number = self.state.number(key);
         result.body.get_or_insert_default();
 
-        let is_done = result.is_success();
-        let is_already_collected = self.state.is_collected(key, is_done);
-        if is_already_collected {
+        let is_success = result.is_success();
+        if self.state.is_collected(key, is_success) {
             self.printer.discard(token);
             return Ok(());
         }
-        if is_done && self.failed.remove(&key) {
+
+        if is_success && self.failed.contains(&key) {
             // This task failed earlier and has now succeeded, so its failure is dropped if not yet printed.
+            self.failed.remove(&key);
             self.printer.discard_held(key);
-        } else if self.printer.merge_duplicate(key, token) {
-            // The same result is already held back for `--keep-order`.
-            return Ok(());
+        } else {
+            // If `--keep-order` already holds back the same result, that result only takes over the new token.
+            let was_merged = self.printer.merge_duplicate(key, token);
+            if was_merged {
+                return Ok(());
+            }
         }
 
-        if is_done {
+        if is_success {
             self.done += 1;
         } else {
             self.failed.insert(key);

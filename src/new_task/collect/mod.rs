@@ -24,13 +24,18 @@ pub fn run(
     let queue = config.results.queue(&config.send.queue, name)?;
     let index = IndexWriter::new(&connector, &config.send.queue);
 
-    let (_, state) = read_journal(&connector, &queue, report).inspect_err(|fault| {
-        // If the results queue is missing, perhaps because it has expired, also clean up the index (the queue that
-        // lists the names of stored results). The index is deleted if no other results remain.
-        if fault.kind == Kind::Queue {
-            index.prune_results();
+    // The journal records which tasks were sent, and which results are already collected.
+    let state = match read_journal(&connector, &queue, report) {
+        Ok((_, state)) => state,
+        Err(fault) => {
+            // If the results queue is missing, perhaps because it has expired, also clean up the index (the queue that
+            // lists the names of stored results). The index is deleted if no other results remain.
+            if fault.kind == Kind::Queue {
+                index.prune_results();
+            }
+            return Err(fault);
         }
-    })?;
+    };
 
     let printer = Printer::open(&config.printer, report)?;
     let mut reporter = Reporter::new(&config.reporter, report);
@@ -57,6 +62,7 @@ pub fn run(
     }
 
     index.prune_results();
+    // Fail if stdout could not be written.
     report.result()?;
     Ok(match counts.failed {
         0 => ExitCode::DONE,

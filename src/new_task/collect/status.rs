@@ -15,18 +15,18 @@ pub fn print(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let counts = state.progress();
-    // `ready` can be too high, because it includes results that a killed collector printed but did not acknowledge.
-    let ready = u64::from(ready).min(counts.waiting);
-    // The outstanding tasks whose result is not in the results queue yet.
-    let waiting = counts.waiting - ready;
+    let is_still_sending = counts.open > 0;
+
+    // An uncollected result is either `ready` in the results queue, or still `waiting` for its task. The queue's count
+    // can be too high, because it includes results that a killed collector printed but did not acknowledge.
+    let uncollected = counts.waiting;
+    let ready = u64::from(ready).min(uncollected);
+    let waiting = uncollected - ready;
 
     report.event(
         "results",
         || {
-            let sending_note = match counts.open {
-                0 => "",
-                _ => " (still sending)",
-            };
+            let sending_note = if is_still_sending { " (still sending)" } else { "" };
             Some(format!(
                 "results {name}: sent {}{sending_note}, done {}, failed {}, ready {ready}, waiting {waiting}",
                 counts.sent, counts.done, counts.failed
@@ -36,7 +36,7 @@ pub fn print(
             json!({
                 "results": name.as_str(),
                 "sent": counts.sent,
-                "is_complete": counts.open == 0,
+                "is_complete": !is_still_sending,
                 "done": counts.done,
                 "failed": counts.failed,
                 "ready": ready,

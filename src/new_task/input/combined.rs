@@ -43,10 +43,11 @@ pub(super) fn open(
     for (index, list) in lists.iter().enumerate() {
         // A list that is paired with another keeps its empty lines. Skipping one would give all
         // later lines the wrong partner.
-        let pairs_with_previous = |list: &CombinedList| list.link != Link::Product;
-        let is_paired =
-            pairs_with_previous(list) || lists.get(index + 1).is_some_and(pairs_with_previous);
-        let empty = if is_paired { EmptyRecords::Keep } else { empty };
+        let empty = if is_paired(lists, index) {
+            EmptyRecords::Keep
+        } else {
+            empty
+        };
 
         let values = match &list.source {
             ValueSource::Words(words) => {
@@ -75,6 +76,12 @@ pub(super) fn open(
 
     let chunks = iter::once(remarks).chain(chunks(combinations));
     Ok((Box::new(chunks.map(Ok)), total))
+}
+
+/// Whether the values of the list at `index` are paired with those of the list before or after it.
+fn is_paired(lists: &[CombinedList], index: usize) -> bool {
+    let pairs_with_previous = |list: &CombinedList| list.link != Link::Product;
+    pairs_with_previous(&lists[index]) || lists.get(index + 1).is_some_and(pairs_with_previous)
 }
 
 /// Reads all values of the list in the file at `path`. Adds its warnings, corrections and count of empty lines to

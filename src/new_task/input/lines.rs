@@ -57,7 +57,10 @@ impl<R: Read> LineReader<R> {
     /// Reads the next record, and any further records that are already buffered. Returns `None` at the end.
     pub fn next_chunk(&mut self) -> io::Result<Option<Chunk>> {
         let mut chunk = Chunk::default();
-        if std::mem::take(&mut self.is_skipping) {
+
+        // Skip the rest of the oversized record at which the previous call has stopped.
+        if self.is_skipping {
+            self.is_skipping = false;
             chunk.bytes += self.skip_record()?;
         }
 
@@ -122,16 +125,20 @@ impl<R: Read> LineReader<R> {
         chunk: &mut Chunk,
         mut body: Vec<u8>,
     ) -> io::Result<(Vec<u8>, &'static [u8])> {
+        // NUL-terminated records are taken as they are.
         if self.separator != b'\n' {
             return Ok((body, b"\0"));
         }
 
-        if std::mem::take(&mut self.at_start) {
+        if self.at_start {
+            self.at_start = false;
             // Fail if the input is UTF-16, which only a byte order mark on its first line can show.
             strip_bom(&body).map_err(io::Error::other)?;
         }
+
         let text = without_boms(&body);
-        if text.len() < body.len() {
+        let has_bom = text.len() < body.len();
+        if has_bom {
             body = text.to_vec();
             if !self.has_removed_bom {
                 self.has_removed_bom = true;
@@ -145,9 +152,10 @@ impl<R: Read> LineReader<R> {
             terminator = b"\r\n";
         }
 
-        chunk
-            .warnings
-            .extend(self.doubts.new_warning(self.count + 1, &body));
+        let task_number = self.count + 1;
+        if let Some(warning) = self.doubts.new_warning(task_number, &body) {
+            chunk.warnings.push(warning);
+        }
         Ok((body, terminator))
     }
 

@@ -12,7 +12,7 @@ use crate::output::Report;
 use crate::task::{self, TaskBody};
 use format::{HEADER, Line, format_line, format_row, parse_line};
 use std::collections::HashMap;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufRead, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -179,35 +179,32 @@ impl JobLog {
     ///
     /// Fails with [`Kind::Config`] if the file is not a job log.
     fn open_file(path: &Path, resend: Option<Resend>) -> Result<Self, Fault> {
+        let cannot_write = |error| write_error(path, &error);
         let file = OpenOptions::new().append(true).create(true).open(path);
-        let opened = file.and_then(|file| Ok((file.metadata()?, file)));
-        let (metadata, file) = opened.map_err(|error| write_error(path, &error))?;
+        let file = file.map_err(cannot_write)?;
+        let metadata = file.metadata().map_err(cannot_write)?;
 
-        let read_log = |resend| {
-            if !metadata.is_file() {
-                return Err(invalid_log("it is not a regular file"));
-            }
-            read(BufReader::new(File::open(path)?), resend)
-        };
-        let content = resend
-            .map(read_log)
-            .transpose()
-            .map_err(|error| read_error(path, &error))?;
+        // Keep either the complete lines of the existing log, or nothing.
+        let mut logged = None;
+        let mut kept_len = 0;
+        if let Some(resend) = resend {
+            let (tasks, complete_len) =
+                read_file(path, &metadata, resend).map_err(|error| read_error(path, &error))?;
+            logged = Some(tasks);
+            kept_len = complete_len;
+        }
 
-        let kept_len = content
-            .as_ref()
-            .map_or(0, |(_, complete_len)| *complete_len);
+        let must_truncate = kept_len < metadata.len();
+        if must_truncate {
+            file.set_len(kept_len).map_err(cannot_write)?;
+        }
+
         let mut log = Self {
             path: path.to_owned(),
             file,
-            was_truncated: resend.is_some() && kept_len < metadata.len(),
-            logged: content.map(|(logged, _)| logged),
+            was_truncated: resend.is_some() && must_truncate,
+            logged,
         };
-
-        if kept_len < metadata.len() {
-            let cut = log.file.set_len(kept_len);
-            cut.map_err(|error| write_error(path, &error))?;
-        }
         if kept_len == 0 {
             log.append(HEADER)?;
         }
@@ -231,39 +228,29 @@ impl JobLog {
     }
 }
 
+/// Reads the job log at `path` as [`read`] does. Fails if its `metadata` is not that of a regular file.
+fn read_file(path: &Path, metadata: &Metadata, resend: Resend) -> io::Result<(LoggedTasks, u64)> {
+    if !metadata.is_file() {
+        return Err(invalid_log("it is not a regular file"));
+    }
+    read(BufReader::new(File::open(path)?), resend)
+}
+
 /// Reads a job log. Returns its tasks and the offset after its last complete line.
 ///
 /// Fails with [`io::ErrorKind::InvalidData`] if the input is not a job log.
 fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64)> {
     let mut logged = LoggedTasks::default();
-    let mut complete_len = 0;
+    let Some(header_len) = read_header(&mut input)? else {
+        return Ok((logged, 0));
+    };
+
+    let mut complete_len = header_len;
     let mut line = Vec::new();
-
-    // Limit the first line to the length of a job log's header, because another kind of file may
-    // have lines of any length.
-    let max_header_len = (BOM.len() + HEADER.len() + 1) as u64;
-    input
-        .by_ref()
-        .take(max_header_len)
-        .read_until(b'\n', &mut line)?;
-    let text = strip_bom(&line).map_err(invalid_log)?;
-    let has_header =
-        text.trim_ascii_end() == HEADER.trim_ascii_end().as_bytes() && line.ends_with(b"\n");
-    if !has_header {
-        let is_empty = text.trim_ascii().is_empty() && input.fill_buf()?.is_empty();
-        let is_partial_header = HEADER.as_bytes().starts_with(&line);
-        // A log that ends before its header is complete, as after a crash, counts as new.
-        if is_empty || is_partial_header {
-            return Ok((logged, complete_len));
-        }
-        return Err(invalid_log("its first line is not a job log header"));
-    }
-
     for number in 2_u64.. {
-        // Count the previous line, which was complete.
-        complete_len += line.len() as u64;
         line.clear();
-        if bounded_line::read(&mut input, b'\n', MAX_LINE, &mut line)? == LineEnd::TooLong {
+        let end = bounded_line::read(&mut input, b'\n', MAX_LINE, &mut line)?;
+        if end == LineEnd::TooLong {
             return Err(invalid_log(format!(
                 "line {number} is longer than {} MiB",
                 MAX_LINE >> 20
@@ -274,6 +261,7 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
             // The log has ended, perhaps with an incomplete line.
             break;
         };
+        complete_len += line.len() as u64;
         if text.trim_ascii().is_empty() {
             continue;
         }
@@ -286,12 +274,39 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
             )));
         };
 
+        // With `Undecided`, the lines are only checked for their format.
         if resend != Resend::Undecided {
             logged.insert(&task, number, resend)?;
         }
     }
 
     Ok((logged, complete_len))
+}
+
+/// Reads the header line of a job log, and returns its length in bytes. Returns `None` if the log counts as new,
+/// because it is empty or ends within its header, as after a crash. Fails if the first line is anything else.
+fn read_header(input: &mut impl BufRead) -> io::Result<Option<u64>> {
+    // Limit the line to the length of a job log's header, because another kind of file may have lines of any length.
+    let max_header_len = (BOM.len() + HEADER.len() + 1) as u64;
+    let mut line = Vec::new();
+    input
+        .by_ref()
+        .take(max_header_len)
+        .read_until(b'\n', &mut line)?;
+    let text = strip_bom(&line).map_err(invalid_log)?;
+
+    let is_header =
+        text.trim_ascii_end() == HEADER.trim_ascii_end().as_bytes() && line.ends_with(b"\n");
+    if is_header {
+        return Ok(Some(line.len() as u64));
+    }
+
+    let is_empty = text.trim_ascii().is_empty() && input.fill_buf()?.is_empty();
+    let is_partial_header = HEADER.as_bytes().starts_with(&line);
+    if is_empty || is_partial_header {
+        return Ok(None);
+    }
+    Err(invalid_log("its first line is not a job log header"))
 }
 
 fn invalid_log(why: impl Into<String>) -> io::Error {

@@ -61,13 +61,16 @@ pub fn read(
     let (state, tokens) = consume_and_merge(&channel, connection, &journal_name)?;
 
     let needs_compaction = tokens.len() > COMPACTION_THRESHOLD;
-    if needs_compaction && append(connection, queue, &state).is_ok() {
-        // Remove the old journal messages, because their merged content has just been appended as one message. A lost
-        // ack is harmless, since merging the old messages again changes nothing.
-        let _ = channel.ack_all(tokens);
+    if needs_compaction {
+        // Replace the journal's messages with one merged message. A lost ack is harmless, since merging the old
+        // messages again changes nothing.
+        let appended = append(connection, queue, &state);
+        if appended.is_ok() {
+            let _ = channel.ack_all(tokens);
+        }
     }
 
-    // Closing the channel requeues the messages before the lock is released.
+    // Close the channel, which requeues the unacknowledged messages. Only then release the lock, by deleting its queue.
     drop(channel);
     connection.channel()?.delete_nowait(&lock_name)?;
     Ok((counts.ready, state))
@@ -124,30 +127,33 @@ pub fn append(
 }
 
 /// Declares the results queue, its journal queue and the `work` queue if they are missing. Then
-/// waits, once for all of them, until the new queues are on disk.
+/// waits, once for all of them, until the new queues are on disk. Returns which queues already existed.
 fn declare_queues(
     connection: &mut Connection,
     queue: &ResultsQueue,
     work: Option<&WorkQueue>,
     index: Option<&IndexWriter>,
 ) -> Result<Found, Fault> {
-    let mut found = Found::Results;
+    let may_declare = work.is_none_or(|work| work.declare != Declare::No);
     let mut has_new_quorum_queue = false;
-    let must_exist = work.is_some_and(|work| work.declare == Declare::No);
+
+    let mut is_work_queue_new = false;
     if let Some(work) = work {
-        if !must_exist && inspect(connection, work.name.as_str())?.is_none() {
-            // Any existing results belong to an earlier job. If there are none, the loop below corrects `found`.
-            found = Found::Leftovers;
+        is_work_queue_new = may_declare && inspect(connection, work.name.as_str())?.is_none();
+        if is_work_queue_new {
             let (_, work_queue) = work.open(connection)?;
             has_new_quorum_queue = work_queue.queue_type != Some(QueueType::Classic);
         }
     }
 
-    for queue in [queue.clone(), queue.state()] {
-        if inspect(connection, &queue.name)?.is_some() {
+    let journal = queue.state();
+    let mut had_results = true;
+    for queue in [queue.clone(), journal] {
+        let exists = inspect(connection, &queue.name)?.is_some();
+        if exists {
             continue;
         }
-        if must_exist {
+        if !may_declare {
             let text = format!(
                 "there is no queue `{}`; with --no-declare it must already exist",
                 escape(queue.name.as_bytes())
@@ -155,7 +161,7 @@ fn declare_queues(
             return Err(Fault::new(Kind::Queue, text));
         }
 
-        found = Found::Nothing;
+        had_results = false;
         has_new_quorum_queue |= queue.queue_type == QueueType::Quorum;
         declare_queue(connection, queue, index)?;
     }
@@ -163,7 +169,15 @@ fn declare_queues(
     if has_new_quorum_queue {
         thread::sleep(NEW_QUEUE_SYNC_TIME);
     }
-    Ok(found)
+
+    if !had_results {
+        Ok(Found::Nothing)
+    } else if is_work_queue_new {
+        // Results that are older than their work queue belong to an earlier job.
+        Ok(Found::Leftovers)
+    } else {
+        Ok(Found::Results)
+    }
 }
 
 /// Declares a results queue or its journal, through `index` if there is one.

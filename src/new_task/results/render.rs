@@ -59,6 +59,8 @@ impl ResultFormat {
         }
     }
 
+    /// Returns the fields of the JSON event for `result`. Fields without a value are left out, and so is the task's
+    /// output if it goes to `--output-dir`.
     fn fields(&self, result: &TaskResult) -> Fields {
         let mut fields = json!({ "id": result.id, "outcome": result.outcome });
         if self.events_have_bodies {

@@ -26,6 +26,9 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of round trips needed to check whether the queue is paused. Their time is added to `PAUSE_TIMEOUT`.
 const PAUSE_ROUND_TRIPS: u32 = 12;
 
+/// The AMQP reply code for a queue that does not exist.
+const NOT_FOUND: u16 = 404;
+
 /// Returns when `--wait-timeout` (`limit`) expires, counted from `last`, the time of the latest
 /// progress. Fails if it has already expired.
 pub fn wait_deadline(
@@ -121,7 +124,8 @@ impl StallWatch {
             Err(fault) => {
                 // Stop polling the queue's counts if the broker refused this poll, since they only serve a hint for the
                 // user. If the refusal is due to a limit on channels, each further poll would close the connection.
-                self.is_disabled = fault.reply().is_some_and(|reply| reply.code != 404);
+                let is_refused = fault.reply().is_some_and(|reply| reply.code != NOT_FOUND);
+                self.is_disabled = is_refused;
                 return None;
             }
         };

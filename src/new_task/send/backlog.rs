@@ -73,6 +73,7 @@ impl Backlog {
             return Ok(None);
         }
 
+        // The queue is full. Keep polling until the backlog timeout expires, counted from when it became full.
         let has_just_filled = self.full_since.is_none();
         let full_since = *self.full_since.get_or_insert(now);
         let waited = now - full_since;

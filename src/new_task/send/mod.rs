@@ -62,7 +62,8 @@ pub fn close_history(parts: &mut Components<'_>, fault: Option<&Fault>) {
     }
 }
 
-/// Does the work of [`run`], except for opening and closing the history.
+/// Sends all pending tasks and, with `--wait`, prints their results. If that fails, reports each unconfirmed task as
+/// failed. Unlike [`run`], this neither opens nor closes the history.
 pub fn publish(
     config: &SendConfig,
     results: &ResultsConfig,
@@ -73,36 +74,26 @@ pub fn publish(
     let mut core = Core::new(core_config(config, results, connector), Instant::now());
     core.prepare(&config.destination);
 
+    // The driver runs the publisher until the work is done or has failed. `sender` supplies the tasks.
     let mut sender = Sender::new(config, results, connector, awaited, parts);
     let (mut core, mut outcome) = Driver::new(connector.clone(), core, &mut sender).run();
 
     let unfinished = core.take_unfinished();
+
     // If a task's result arrived before its confirm, the publisher has not reported the task as
     // confirmed yet. Handle those outcomes here.
     while let Some(action) = core.next_output() {
         if let PublisherAction::PublishOutcome(late) = action {
-            outcome = outcome.and(sender.on_outcome(late));
+            let handled = sender.on_outcome(late);
+            outcome = outcome.and(handled);
         }
     }
 
     // Wrap up the records and the results, even if sending has failed.
     let awaited = sender.into_awaited();
     let flushed = parts.recorder.flush();
-    let is_reachable = !outcome.as_ref().is_err_and(Fault::is_transient);
-    let connector = journal::for_cleanup(connector);
-    let results_closed = match awaited.queue() {
-        // Without a results queue, the results that `--keep-order` holds back exist nowhere else, so print them now.
-        None => parts
-            .printer
-            .print_until(ResultKey::LAST, &mut parts.reporter),
-        Some(queue) if results.waits() => {
-            let connector = if is_reachable { Some(&connector) } else { None };
-            leave_for_collect(config, &awaited, queue, connector, parts);
-            Ok(())
-        }
-        // The results are stored (`--results`), so record that this sender adds no further tasks.
-        Some(queue) => journal::close_run(&connector, queue, &awaited.closing_update()),
-    };
+    let send_fault = outcome.as_ref().err();
+    let results_closed = close_results(config, results, connector, &awaited, send_fault, parts);
 
     let Err(fault) = outcome.and(flushed).and(results_closed) else {
         return Ok(());
@@ -159,6 +150,37 @@ fn prepare_results(
     }
 }
 
+/// Deals with the results that are not printed yet when sending ends: prints them, or leaves them for `--collect`.
+/// `send_fault` is the error that has ended the sending, if any.
+fn close_results(
+    config: &SendConfig,
+    results: &ResultsConfig,
+    connector: &Connector,
+    awaited: &AwaitedResults,
+    send_fault: Option<&Fault>,
+    parts: &mut Components<'_>,
+) -> Result<(), Fault> {
+    let connector = journal::for_cleanup(connector);
+    match awaited.queue() {
+        // Without a results queue, the results that `--keep-order` holds back exist nowhere else, so print them now.
+        None => parts
+            .printer
+            .print_until(ResultKey::LAST, &mut parts.reporter),
+        Some(queue) if results.waits() => {
+            let is_unreachable = send_fault.is_some_and(Fault::is_transient);
+            let connector = if is_unreachable {
+                None
+            } else {
+                Some(&connector)
+            };
+            leave_for_collect(config, awaited, queue, connector, parts);
+            Ok(())
+        }
+        // The results are stored (`--results`), so record that this sender adds no further tasks.
+        Some(queue) => journal::close_run(&connector, queue, &awaited.closing_update()),
+    }
+}
+
 /// Lets a later `--collect` fetch the results that `--wait` has not printed: records on the broker which results are
 /// outstanding, and prints the command that collects them. `connector` is `None` if the broker is unreachable.
 fn leave_for_collect(
@@ -168,6 +190,7 @@ fn leave_for_collect(
     connector: Option<&Connector>,
     parts: &mut Components<'_>,
 ) {
+    // The tasks that were sent, less the results that were printed, are what remains to be collected.
     let mut state = awaited.closing_update();
     state.merge(parts.printer.printed());
     let remaining = state.progress().waiting;
@@ -223,15 +246,18 @@ fn explain_unfinished(
     Fault::new(fault.kind, text)
 }
 
+/// Returns the settings of the publisher's state machine.
 fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connector) -> Config {
-    // How long to keep a channel on which the broker nacks messages. Replacing the channel loses the results that come
-    // by direct reply-to, which matters only with `--wait`.
-    let keep_channel = match (results.waits(), connector.endpoints.len()) {
-        (false, _) => Duration::ZERO,
-        // With a single broker, never replace the publishing channel because of nacks. A new channel helps only after a
-        // queue's leader has died, which can happen only in a cluster.
-        (true, 0..=1) => Duration::MAX,
-        (true, _) => STALL_TIMEOUT,
+    // How long to keep a channel on which the broker nacks messages, before a new channel replaces it.
+    let is_cluster = connector.endpoints.len() > 1;
+    let keep_channel = if !results.waits() {
+        Duration::ZERO
+    } else if is_cluster {
+        // With `--wait`, replacing the channel loses the results that come by direct reply-to, so do not hurry.
+        STALL_TIMEOUT
+    } else {
+        // A new channel helps only after a queue's leader has died, which can happen only in a cluster.
+        Duration::MAX
     };
 
     // Only tasks with a priority need the thorough declaration, which spends one or two round trips

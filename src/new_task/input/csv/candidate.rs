@@ -66,13 +66,13 @@ impl Candidate {
         };
         let line = header.line;
 
-        // The rows above the chosen header are its title. A rival is either the first of those rows, or a later row.
-        let doubtful_title = if self.has_evident_title() {
-            None
-        } else {
-            self.title.first()
+        // A rival is another row that could be the header. That is the first row above the chosen header, unless the
+        // rows there are evidently a title, or else a later row.
+        let rival = match self.title.first() {
+            Some(first_row) if !self.has_evident_title() => Some(first_row),
+            _ => later_header(header, below),
         };
-        if let Some(rival) = doubtful_title.or_else(|| later_header(header, below)) {
+        if let Some(rival) = rival {
             let cause = format!(
                 "the header could be this line or line {}; choose with --csv-header N, which \
                  ignores the lines above N, or use --csv-columns NAMES if there is no header",
@@ -95,11 +95,8 @@ impl Candidate {
     /// continues a warning that begins with `using line N as the header`.
     pub fn header_doubt(&self) -> Option<String> {
         let (header, below) = self.table.split_first()?;
-        let after_comments = below.iter().find(|row| !row.is_comment);
-        let starts_with_label = |row: &SampleRow| {
-            !matches!(row.cells[..], [Cell::Empty | Cell::Number | Cell::Year, ..])
-        };
 
+        // The rows above the header are skipped as its title, but the first of them may be the real header.
         if let Some(first) = self.title.first() {
             let doubt = if is_sparse(below) {
                 "although it may be a row of data with a remark beside it, \
@@ -107,28 +104,41 @@ impl Candidate {
             } else {
                 "skipping the title above it"
             };
-            Some(format!(
+            return Some(format!(
                 "{doubt}; if line {0} is the header, use --csv-header {0}, or else confirm with \
                  --csv-header {1}",
                 first.line, header.line
-            ))
-        } else if let Some(row) = after_comments.filter(|_| header.is_comment) {
-            Some(format!(
-                "although it looks like a comment; if it is one, use --csv-header {}",
-                row.line
-            ))
-        } else if looks_like_data(header, below) {
-            Some("although it looks like data; to send it too, use --csv-columns NAMES".to_owned())
-        } else if header.cells.first() == Some(&Cell::Empty) && below.iter().any(starts_with_label)
-        {
-            Some(format!(
+            ));
+        }
+
+        if header.is_comment {
+            if let Some(after_comments) = below.iter().find(|row| !row.is_comment) {
+                return Some(format!(
+                    "although it looks like a comment; if it is one, use --csv-header {}",
+                    after_comments.line
+                ));
+            }
+        }
+
+        if looks_like_data(header, below) {
+            let doubt = "although it looks like data; to send it too, use --csv-columns NAMES";
+            return Some(doubt.to_owned());
+        }
+
+        // An unnamed first column is normal above row numbers, as pandas writes them, but not above labels.
+        let is_first_column_unnamed = header.cells.first() == Some(&Cell::Empty);
+        let starts_with_label = |row: &SampleRow| {
+            !matches!(row.cells[..], [Cell::Empty | Cell::Number | Cell::Year, ..])
+        };
+        if is_first_column_unnamed && below.iter().any(starts_with_label) {
+            return Some(format!(
                 "although its first column has no name; if it is data, use --csv-columns NAMES, or \
                  else confirm with --csv-header {}",
                 header.line
-            ))
-        } else {
-            None
+            ));
         }
+
+        None
     }
 
     /// Returns the line number of the first data row, if that row may be the real header: it has

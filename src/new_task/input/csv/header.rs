@@ -21,14 +21,13 @@ impl Header {
     /// Reads the column names from the file's header, or takes them from `--csv-columns`. Fails if
     /// the header has a name twice.
     pub fn read(rows: &mut Rows<impl Read>, options: &CsvOptions) -> io::Result<Self> {
-        let mut row = Row::default();
         // With both `--csv-columns` and `--csv-header`, the header is read only to skip it.
         let has_header = options.columns.is_none() || options.header_line.is_some();
-        while has_header && row.is_blank() {
-            if !rows.read(&mut row)? {
-                return Err(malformed(row.line, "the input ends before its header"));
-            }
-        }
+        let mut row = if has_header {
+            read_first_filled_row(rows)?
+        } else {
+            Row::default()
+        };
 
         if let Some(columns) = &options.columns {
             return Ok(Self {
@@ -41,7 +40,8 @@ impl Header {
         row.fields.trim();
         let mut seen = HashSet::new();
         for name in row.values() {
-            if !seen.insert(name) {
+            let is_new = seen.insert(name);
+            if !is_new {
                 return Err(duplicate_name(name, row.line));
             }
         }
@@ -49,13 +49,13 @@ impl Header {
         // Chooses the JSON key of a column. An unnamed first column gets a generated key, because pandas and R write
         // such headers. Other unnamed columns suggest that the wrong line was taken as the header, so they get a key
         // only if the user chose the line with `--csv-header`.
-        let key = |(index, name): (usize, &str)| match name {
+        let key_of_column = |(index, name): (usize, &str)| match name {
             "" if index > 0 && options.header_line.is_none() => None,
             "" => Some(generated_key(index, &seen)),
             _ => Some(name.to_owned()),
         };
         Ok(Self {
-            keys: row.fields.iter().enumerate().map(key).collect(),
+            keys: row.fields.iter().enumerate().map(key_of_column).collect(),
             line: Some(row.line),
             names: row.fields,
         })
@@ -86,12 +86,14 @@ impl Header {
     /// Fails if `row` has a value in a column without a name, repeats the header, or starts another file.
     pub fn check(&self, row: &Row) -> io::Result<()> {
         let width = self.names.len();
+        let has_surplus_value = row.fields.iter().skip(width).any(|value| !value.is_empty());
         let mut columns = self.keys.iter().zip(&row.fields);
         let unnamed_column = columns.position(|(key, value)| key.is_none() && !value.is_empty());
 
-        let cause = if row.fields.iter().skip(width).any(|value| !value.is_empty()) {
+        // `self.line` is the line of the header, or `None` if the file has no header.
+        let cause = if has_surplus_value {
             self.describe_surplus(row)
-        } else if let Some((index, line)) = unnamed_column.zip(self.line) {
+        } else if let (Some(index), Some(line)) = (unnamed_column, self.line) {
             format!(
                 "column {} has a value, but no name in the header on line {line}; name it, or \
                  confirm the header with --csv-header {line}",
@@ -197,6 +199,18 @@ impl Header {
         serde_json::Serializer::new(&mut body).collect_map(entries)?;
         Ok(body)
     }
+}
+
+/// Skips blank rows, and returns the first row with content, which is the header. Fails if there is none.
+fn read_first_filled_row(rows: &mut Rows<impl Read>) -> io::Result<Row> {
+    let mut row = Row::default();
+    while row.is_blank() {
+        let has_row = rows.read(&mut row)?;
+        if !has_row {
+            return Err(malformed(row.line, "the input ends before its header"));
+        }
+    }
+    Ok(row)
 }
 
 /// Returns the error for a header on `line` that has two columns called `name`.

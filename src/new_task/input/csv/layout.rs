@@ -106,7 +106,8 @@ pub fn detect(
         number_columns: Vec::new(),
         warnings: Vec::new(),
     };
-    if options.separator.is_some() && !options.seeks_header() {
+    let is_all_specified = options.separator.is_some() && !options.seeks_header();
+    if is_all_specified {
         return Ok(layout);
     }
 
@@ -120,6 +121,7 @@ pub fn detect(
         layout.first_line = 2;
     }
 
+    // Parse the sample with the known separator, or else with each possible separator to find the best.
     let first_line = layout.first_line;
     let parse = |separator| {
         let rows = sample_rows(sample, separator, options.quotes, first_line);
@@ -166,7 +168,8 @@ fn declared_separator(sample: &[u8]) -> Option<u8> {
     (prefix.eq_ignore_ascii_case(b"sep=") && is_valid && is_alone).then_some(separator)
 }
 
-/// Chooses the separator that yields the most consistent table. A table with a single column gets the comma.
+/// Chooses the separator that yields the most consistent table. A table with a single column gets the comma. Fails or
+/// warns if another separator is plausible too.
 fn best_candidate(
     parse: impl Fn(u8) -> Candidate,
     warnings: &mut Vec<String>,
@@ -188,15 +191,16 @@ fn best_candidate(
         malformed(header_line, cause)
     };
 
-    let splits_header =
+    let splits_header_or_above =
         |other: &Candidate| other.score() > 0 && other.header_line() <= Some(header_line);
-    // Whether the separator `other` is as plausible as the best separator, which is so if their scores are equal. If
-    // the best is the comma, which also occurs in text and numbers, it is enough that `other` splits the header or a
-    // row above it.
+
+    // Another separator is a rival if it has the same score. The comma also occurs in text and numbers, so against the
+    // comma it is enough to split the header or a row above it.
     let is_rival = |other: &&Candidate| {
-        other.score() == best.score() || (best.separator == b',' && splits_header(other))
+        other.score() == best.score() || (best.separator == b',' && splits_header_or_above(other))
     };
-    if best.score() > 0 {
+    let has_several_columns = best.score() > 0;
+    if has_several_columns {
         if let Some(rival) = others.iter().find(is_rival) {
             return Err(ambiguity_error(rival));
         }
@@ -205,9 +209,11 @@ fn best_candidate(
     // Check whether `|` could be the separator. It is never chosen automatically, because it is common within values.
     // If it fits, warn, or fail if the chosen separator does not split the header properly.
     let pipe = parse(b'|');
-    if splits_header(&pipe) && pipe.score() >= best.score() {
-        let is_only_split = best.score() == 0 || pipe.header_line() < Some(header_line);
-        let is_clearly_better = is_only_split && pipe.score() > best.score();
+    let pipe_fits = splits_header_or_above(&pipe) && pipe.score() >= best.score();
+    if pipe_fits {
+        let only_pipe_splits_header =
+            !has_several_columns || pipe.header_line() < Some(header_line);
+        let is_clearly_better = only_pipe_splits_header && pipe.score() > best.score();
         if is_clearly_better || best.splits_parentheses() {
             return Err(ambiguity_error(&pipe));
         }

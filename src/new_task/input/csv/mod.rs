@@ -64,13 +64,14 @@ impl CsvReader {
         let mut consumed = Vec::new();
         let layout = layout::detect(&mut input, options, &mut consumed)?;
 
+        // Start again from the beginning, by putting back the bytes that the detection has consumed.
         let input: Box<dyn Read + Send> = Box::new(Cursor::new(consumed).chain(input));
         let mut rows = Rows::new(input, layout.separator, options.quotes, layout.first_line);
         let header = Header::read(&mut rows, options)?;
 
         let mut warnings = Vec::new();
-        if let Some((header, doubt)) = header.describe().zip(layout.header_doubt) {
-            warnings.push(format!("{header}, {doubt}"));
+        if let (Some(description), Some(doubt)) = (header.describe(), layout.header_doubt) {
+            warnings.push(format!("{description}, {doubt}"));
         }
         warnings.extend(layout.warnings);
         warnings.extend(header.replacement_warning(options));
@@ -129,6 +130,7 @@ impl CsvReader {
             }
         }
 
+        // The input has ended. If it had only a header, that line may have been meant as data.
         self.is_finished = true;
         if self.count == 0 {
             if let Some(header) = self.header.describe() {
@@ -192,20 +194,20 @@ impl CsvReader {
     /// Warns if the current row is well-formed but may not be data, such as a row of totals. Each
     /// kind of warning is given only once.
     fn warn_if_suspicious(&mut self) {
+        // A row's surplus is its number of empty fields beyond the header's last column. Later rows are compared with
+        // the first row.
+        let surplus = self.header.surplus(&self.row);
         let is_first_row = self.first_surplus.is_none();
         if is_first_row {
+            self.first_surplus = Some(surplus);
             self.warn_about_first_row();
         }
-
-        // A row's surplus is its number of empty fields beyond the header's last column.
-        let surplus = self.header.surplus(&self.row);
-        let first_surplus = *self.first_surplus.get_or_insert(surplus);
 
         let mut advice = String::new();
         let doubt = if self.may_have_merged_rows() {
             advice = format!("; {QUOTES_ADVICE}");
             "starts a quoted value that seems to contain further rows, which are sent as one task"
-        } else if surplus != first_surplus {
+        } else if self.first_surplus != Some(surplus) {
             "and the first row differ in their number of fields; does a value contain the separator?"
         } else if surplus > 0 && self.row.is_spaced {
             "has more fields than the header; quote a value that contains the separator, or add \

@@ -144,7 +144,8 @@ impl<R: Read> Filter<R> {
             self.input.consume(1);
             self.consumed += 1;
 
-            let follows_cr = std::mem::replace(&mut self.follows_cr, byte == b'\r');
+            let follows_cr = self.follows_cr;
+            self.follows_cr = byte == b'\r';
             match byte {
                 // Skip the LF of a CRLF, whose CR was already returned as a line end.
                 b'\n' if follows_cr => {}
@@ -172,7 +173,12 @@ impl<R: Read> Filter<R> {
     /// Reads and checks the next row into `self.row`, which stays empty at the end of the input.
     fn scan_row(&mut self) -> io::Result<()> {
         // Skip the lines above the table.
-        while self.line < self.first_line && self.next_byte()?.is_some() {}
+        while self.line < self.first_line {
+            let skipped = self.next_byte()?;
+            if skipped.is_none() {
+                break;
+            }
+        }
 
         self.row.clear();
         self.delivered = 0;
@@ -271,9 +277,16 @@ impl RowScanner {
     /// or after a closing quote. Fails if text follows a closing quote.
     fn push(&mut self, byte: u8) -> Result<(), &'static str> {
         self.state = match (self.state, byte) {
-            (State::BeforeField, b'"') if self.quotes == Quotes::Literal => State::Unquoted,
+            (State::BeforeField, b'"') => match self.quotes {
+                Quotes::Enclose => State::Quoted,
+                Quotes::Literal => State::Unquoted,
+            },
+
+            // Inside quotes, only a quote is special. It closes the field, unless a second quote follows it.
             (State::Quoted, b'"') => State::AfterQuote,
-            (State::Quoted, _) | (State::BeforeField | State::AfterQuote, b'"') => State::Quoted,
+            (State::Quoted, _) | (State::AfterQuote, b'"') => State::Quoted,
+
+            // Outside quotes, a line end completes the row, and a separator ends the field.
             (_, b'\n') => {
                 self.end_field();
                 if self.text.is_empty() {
@@ -286,6 +299,8 @@ impl RowScanner {
                 self.end_field();
                 State::BeforeField
             }
+
+            // Whitespace around a field returns early, so that it is not copied.
             (State::BeforeField, b' ' | b'\t') => {
                 self.is_spaced |= self.fields > 0;
                 return Ok(());
@@ -294,6 +309,8 @@ impl RowScanner {
                 self.state = State::AfterField;
                 return Ok(());
             }
+
+            // Any other byte is text.
             (State::BeforeField | State::Unquoted, _) => State::Unquoted,
             (State::AfterQuote | State::AfterField | State::Complete, _) => {
                 return Err("text follows a closing quote; inside quotes, write a quote as \"\"");

@@ -24,14 +24,14 @@ pub fn read_lines<'a>(
         buffer.extend_from_slice(block);
 
         for offset in memchr2_iter(b'\n', b'\r', block) {
-            let end = start + offset;
+            let line_end = start + offset;
             // A CRLF was already counted at its CR.
-            let is_counted = buffer[..=end].ends_with(b"\r\n");
-            if !is_counted {
+            let is_lf_of_crlf = buffer[..=line_end].ends_with(b"\r\n");
+            if !is_lf_of_crlf {
                 lines += 1;
             }
             if lines == count {
-                return Ok(&buffer[..=end]);
+                return Ok(&buffer[..=line_end]);
             }
         }
     }

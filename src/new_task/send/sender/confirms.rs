@@ -9,22 +9,28 @@ use crate::publisher::{ConfirmHandler, ConnectionEvent};
 use crate::queues::{Destination, priority_note, version_warning};
 
 impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
+    /// Records and reports that the broker has confirmed or refused a task. An error stops the sending.
     fn on_outcome(&mut self, outcome: PublishOutcome<PendingTask>) -> Result<(), Fault> {
         match outcome {
             PublishOutcome::Confirmed {
                 number, payload, ..
             } => {
+                // From now on, tasks in the queue may be this sender's own, and not left over from an earlier job.
                 self.looks_for_leftovers = false;
-                let record_result = self.parts.recorder.confirmed(&payload);
+
+                // An error in recording is returned only after the task has been reported.
+                let recorded = self.parts.recorder.confirmed(&payload);
 
                 if !self.config.is_list {
                     self.parts.reporter.sent(&payload.task);
                 }
+
                 // The task's result cannot arrive if the channel or queue for it was lost before this confirm.
-                if let Some(id) = self.awaited.confirmed(number) {
+                let unanswered_id = self.awaited.confirmed(number);
+                if let Some(id) = unanswered_id {
                     self.report_unanswered(&[id])?;
                 }
-                record_result
+                recorded
             }
             PublishOutcome::Refused {
                 number,
@@ -41,6 +47,8 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                     return Err(fault);
                 }
                 self.parts.reporter.warn(&format!("task {number}: {fault}"));
+
+                // With `--keep-order`, later results need no longer wait for this task.
                 self.print_due()
             }
             PublishOutcome::Withdrawn { .. } => Ok(()),
@@ -51,11 +59,13 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
         self.parts.reporter.notice(notice);
     }
 
+    /// Tells the user about an `event` of the connection, if it deserves a note or a warning.
     fn on_connection(&mut self, event: ConnectionEvent<'_>) {
         let reporter = &self.parts.reporter;
         match event {
             ConnectionEvent::Connected { address, version } => {
-                if !self.outage.has_connected() {
+                let is_first_connection = !self.outage.has_connected();
+                if is_first_connection {
                     self.warn_about_version(version);
                 }
                 self.outage.connected();
@@ -69,7 +79,9 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
             ConnectionEvent::LimitReached(_) => {}
             ConnectionEvent::Unindexed(text) => reporter.warn(text),
             ConnectionEvent::QueueFound(queue, counts) => {
-                if self.looks_for_leftovers && queue == self.config.queue.name.as_str() {
+                // Check once whether an earlier job has left tasks in the work queue that no worker takes.
+                let is_work_queue = queue == self.config.queue.name.as_str();
+                if self.looks_for_leftovers && is_work_queue {
                     self.looks_for_leftovers = false;
                     if counts.ready > 0 && counts.consumers == 0 {
                         reporter.leftovers(counts.ready);

@@ -33,6 +33,7 @@ impl ResultSink for Sender<'_, '_> {
         }
     }
 
+    /// Handles an `event` that affects whether and how results can arrive. An error stops the sending.
     fn on_event(&mut self, event: ResultEvent) -> Result<(), Fault> {
         match event {
             ResultEvent::Publishing(number) => self.awaited.published(number),
