@@ -42,7 +42,8 @@ struct Cancellation {
 }
 
 impl Cancellation {
-    /// Reads the IDs on stdin if `target` asks for them, and warns of IDs that look mistaken.
+    /// Builds the cancellation of `target`. Reads the IDs on stdin if `target` asks for them, and warns of IDs that
+    /// look mistaken.
     fn new(
         config: &Config,
         target: CancelTarget,
@@ -112,13 +113,14 @@ pub(super) fn run(
         _ => Vec::new(),
     };
 
-    // An interrupted cancellation may have been stored, and covers all tasks that are sent in the current second.
-    let survey =
-        store_and_broadcast(config, &Change::Cancel(tasks), report).inspect_err(|fault| {
-            if fault.kind == Kind::Interrupted {
-                sleep_until_next_second();
-            }
-        })?;
+    let stored = store_and_broadcast(config, &Change::Cancel(tasks), report);
+    let was_interrupted = matches!(&stored, Err(fault) if fault.kind == Kind::Interrupted);
+    if was_interrupted {
+        // The cancellation may have been stored anyway. It would then also cancel any task that the user sends within
+        // the current second, so do not exit before that second is over.
+        sleep_until_next_second();
+    }
+    let survey = stored?;
 
     report.json_event("cancel", || fields);
     report.flush();
@@ -127,17 +129,16 @@ pub(super) fn run(
         config.queue.name
     ));
 
-    let terminated_count = survey
-        .as_ref()
-        .map_or(0, |survey| report_replies(survey, syntax, report));
-    if terminated_count > 0 {
-        return Ok(());
-    }
-
-    // No task was terminated, so point out likely mistakes in the arguments.
+    // There is no survey if the workers could not be asked to confirm.
     if let Some(survey) = &survey {
+        let terminated_count = report_replies(survey, syntax, report);
+        if terminated_count > 0 {
+            return Ok(());
+        }
         suggest_partial_matches(survey, &bodies, report);
     }
+
+    // No task is known to have been terminated, so the user may have given bodies instead of IDs.
     if may_have_meant_bodies {
         let hint = config.queue.name.hint("worker", "cancel --body TEXT");
         report.note(&format!(
@@ -234,13 +235,13 @@ fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) ->
     report.flush();
 
     let unconfirmed_consumers = unconfirmed(survey);
-    match unconfirmed_consumers {
-        0 if count == 0 => report.note("no running task was terminated"),
-        0 => {}
-        consumers => report.warn(&format!(
+    if unconfirmed_consumers > 0 {
+        report.warn(&format!(
             "{} did not confirm the cancellation and may still run these tasks",
-            counted(consumers, "consumer")
-        )),
+            counted(unconfirmed_consumers, "consumer")
+        ));
+    } else if count == 0 {
+        report.note("no running task was terminated");
     }
     count
 }

@@ -48,6 +48,8 @@ fn delete_with_lost_history(
     report: &mut Report,
 ) -> Result<(), Fault> {
     let (queues, connection) = find(config, Some(history), report)?;
+
+    // Without a way to delete the stream by force, delete everything else.
     let Some(delete_stream) = config.delete_stream else {
         report.warn_always(&format!(
             "keeping stream `{history}`, which does not respond"
@@ -99,6 +101,8 @@ fn find(
     })
 }
 
+/// Deletes `queues` and the work queue's exchanges, unless they are in use, and closes `connection`. Without consent,
+/// only lists them and then fails.
 fn delete_all(
     config: &Config,
     queues: &[Found],
@@ -107,7 +111,8 @@ fn delete_all(
     report: &mut Report,
 ) -> Result<(), Fault> {
     let work = &config.queue.name;
-    if config.dead_letters != work.dead_letters() {
+    let has_custom_dead_letter_queue = config.dead_letters != work.dead_letters();
+    if has_custom_dead_letter_queue {
         report.note(&format!(
             "keeping queue `{}`, which other work queues may share",
             config.dead_letters
@@ -127,21 +132,36 @@ fn delete_all(
         .iter()
         .rposition(|queue| queue.contents != Contents::Bookkeeping);
     let boundary = last_with_user_messages.map_or(0, |last| last + 1);
-    let (before, after) = queues.split_at(boundary);
-    delete_queues(&mut connection, &mut guard, before, consent, report)?;
+    let (before_exchanges, after_exchanges) = queues.split_at(boundary);
+
+    delete_queues(
+        &mut connection,
+        &mut guard,
+        before_exchanges,
+        consent,
+        report,
+    )?;
     delete_exchanges(&connection, work, consent, report)?;
-    delete_queues(&mut connection, &mut guard, after, consent, report)?;
+    delete_queues(
+        &mut connection,
+        &mut guard,
+        after_exchanges,
+        consent,
+        report,
+    )?;
     let _ = connection.close();
 
-    match consent {
-        Consent::Given => Ok(()),
-        Consent::Missing => unused_check.and(Err(Fault::new(
+    if consent == Consent::Missing {
+        unused_check?;
+        return Err(Fault::new(
             Kind::Other,
             "nothing was deleted; to delete, add --yes",
-        ))),
+        ));
     }
+    Ok(())
 }
 
+/// Deletes `queues` in order, and prints a line for each. Without consent, only prints what would be deleted.
 fn delete_queues(
     connection: &mut Connection,
     guard: &mut Guard,
@@ -158,12 +178,13 @@ fn delete_queues(
             },
         };
 
-        let noun = queue.contents.noun();
-        let contents = noun.map(|noun| (deleted, noun));
-        emit(report, consent, "queue", &queue.name, contents);
+        // A queue that holds only bookkeeping has no noun for its messages, whose number does not concern the user.
+        let Some(noun) = queue.contents.noun() else {
+            emit(report, consent, "queue", &queue.name, None);
+            continue;
+        };
 
-        // A queue without a noun holds only bookkeeping, so late messages in it need no warning.
-        let Some(noun) = noun else { continue };
+        emit(report, consent, "queue", &queue.name, Some((deleted, noun)));
         if deleted > expected {
             let late = counted((deleted - expected).into(), noun);
             report.warn_always(&format!(
@@ -196,6 +217,8 @@ fn emit(
     report.flush();
 }
 
+/// Deletes the exchanges of the queue `work`, and warns of any unrelated exchange that merely has such a name. Without
+/// consent, only prints what would be deleted.
 fn delete_exchanges(
     connection: &Connection,
     work: &QueueName,

@@ -69,13 +69,13 @@ impl AdminAction {
     }
 }
 
+/// Carries out `action`, and flushes its output. Fails if the action fails or its output cannot be written.
 pub fn run(action: AdminAction, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
-    if report.is_json()
-        && matches!(
-            action,
-            AdminAction::ListDeadBodies(..) | AdminAction::ListHistoryAsCsv(_)
-        )
-    {
+    let has_own_format = matches!(
+        action,
+        AdminAction::ListDeadBodies(..) | AdminAction::ListHistoryAsCsv(_)
+    );
+    if has_own_format && report.is_json() {
         let text = "--bodies and --csv cannot be combined with --log-format json";
         return Err(Fault::new(Kind::Config, text));
     }

@@ -14,7 +14,9 @@ use work_queue::queues::verify_zeros;
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let queue = &config.queue.name;
     let count = config.connect(report, |mut connection| {
-        let found = verify_zeros(&connection, queue, config.existing_queue(&connection)?)?;
+        let reported = config.existing_queue(&connection)?;
+        // The broker also reports zeros if it does not know the counts.
+        let found = verify_zeros(&connection, queue, reported)?;
         let count = match consent {
             Consent::Given => purge(&mut connection, queue.as_str())?,
             Consent::Missing => found.ready,

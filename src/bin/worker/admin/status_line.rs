@@ -30,9 +30,9 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             })
         })?;
 
-        let rate = previous
-            .replace(counts)
-            .map(|previous| counts.ready_per_second(&previous));
+        let rate = previous.map(|previous| counts.ready_per_second(&previous));
+        previous = Some(counts);
+
         report.event(
             "status",
             || Some(counts.text(name, rate)),

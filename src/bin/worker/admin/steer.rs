@@ -82,8 +82,8 @@ fn summarize(
     let workers = survey.map(|survey| workers_that_applied(survey).count() as u64);
     let running = survey.map(|survey| survey.workers().map(|worker| worker.running).sum::<u64>());
 
-    let line = match workers.zip(running) {
-        Some((workers @ 1.., running)) => format!(
+    let line = match (workers, running) {
+        (Some(workers), Some(running)) if workers > 0 => format!(
             "queue `{queue}` is {state}: confirmed by {}, with {} running",
             counted(workers, "worker"),
             counted(running, "task")
@@ -101,6 +101,8 @@ fn summarize(
     report.flush();
 }
 
+/// Asks the workers that `targets` addresses (all, if it is empty) to change their number of slots, and prints their
+/// replies. Fails if the queue has no workers, or if a worker was not reached or could not make the change.
 fn concurrency(
     config: &Config,
     slots: NonZeroU16,
@@ -124,18 +126,22 @@ fn concurrency(
     }
 
     ensure_targets_reached(config, &survey, targets, report)?;
-    let refusals = workers_that_applied(&survey)
+    if survey.replies.is_empty() {
+        let text = format!("queue `{}` has no workers", config.queue.name);
+        return Err(Fault::new(Kind::Other, text));
+    }
+
+    let unchanged_workers = workers_that_applied(&survey)
         .filter(|worker| worker.slots != u64::from(slots.get()))
         .count();
-    let text = match refusals {
-        0 if survey.replies.is_empty() => format!("queue `{}` has no workers", config.queue.name),
-        0 => return Ok(()),
-        _ => format!(
+    if unchanged_workers > 0 {
+        let text = format!(
             "{} could not change to {slots} slots; see the workers' output",
-            counted(refusals as u64, "worker")
-        ),
-    };
-    Err(Fault::new(Kind::Other, text))
+            counted(unchanged_workers as u64, "worker")
+        );
+        return Err(Fault::new(Kind::Other, text));
+    }
+    Ok(())
 }
 
 fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), Fault> {
@@ -190,9 +196,7 @@ fn broadcast(config: &Config, request: &WorkerRequest, report: &Report) -> Resul
     Ok(survey)
 }
 
-/// Fails if a worker that `targets` addresses may not have received the request. That is so if no worker that matches
-/// some target has replied. If `targets` is empty or names a whole host, it is also so if any consumer has not replied,
-/// because that consumer may be an addressed worker.
+/// Fails if a worker that `targets` addresses may not have received the request. Empty `targets` address all workers.
 fn ensure_targets_reached(
     config: &Config,
     survey: &Survey,
@@ -201,38 +205,44 @@ fn ensure_targets_reached(
 ) -> Result<(), Fault> {
     report.flush();
 
+    let has_replied = |target: &Target| {
+        workers_that_applied(survey)
+            .any(|worker| target.matches(&worker.host, &worker.alias, worker.pid))
+    };
     let missing: Vec<String> = targets
         .iter()
-        .filter(|target| {
-            !workers_that_applied(survey)
-                .any(|worker| target.matches(&worker.host, &worker.alias, worker.pid))
-        })
+        .filter(|target| !has_replied(target))
         .map(|target| format!("`{target}`"))
         .collect();
-    let names_each_worker = !targets.is_empty() && targets.iter().all(Target::is_single_worker);
-
-    let text = if !missing.is_empty() {
-        format!(
+    if !missing.is_empty() {
+        let text = format!(
             "no worker that matches {} replied; `{}` lists the workers",
             missing.join(", "),
             config.queue.name.hint("worker", "status")
-        )
-    } else if !names_each_worker && survey.unreached() > 0 {
-        format!(
+        );
+        return Err(Fault::new(Kind::Other, text));
+    }
+
+    // If the request is for all workers or for a whole host, any consumer that did not reply may be addressed.
+    let needs_every_reply = targets.is_empty() || !targets.iter().all(Target::is_single_worker);
+    if needs_every_reply && survey.unreached() > 0 {
+        let text = format!(
             "{} did not reply: these may be frozen or older workers, other programs, or workers with --no-declare or \
              without permission",
             counted(survey.unreached(), "consumer")
-        )
-    } else if !names_each_worker && survey.is_uncounted {
-        "the broker cannot count the queue's workers, so some may not have replied; try again"
-            .to_owned()
-    } else {
-        if let Some(node) = survey.lost_node.filter(|node| node.consumers > 0) {
-            report.note(&node.to_string());
-        }
-        return Ok(());
-    };
-    Err(Fault::new(Kind::Other, text))
+        );
+        return Err(Fault::new(Kind::Other, text));
+    }
+    if needs_every_reply && survey.is_uncounted {
+        let text =
+            "the broker cannot count the queue's workers, so some may not have replied; try again";
+        return Err(Fault::new(Kind::Other, text));
+    }
+
+    if let Some(node) = survey.lost_node.filter(|node| node.consumers > 0) {
+        report.note(&node.to_string());
+    }
+    Ok(())
 }
 
 /// Returns the workers that have carried out the request.

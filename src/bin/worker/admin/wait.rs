@@ -63,6 +63,8 @@ impl Caller for Wait<'_> {
     }
 }
 
+/// Reports that the queue is idle. Fails if `snapshot` shows dead letters or could not count them. With
+/// `--ignore-unknown`, dead letters that another client may be hiding cause only a warning.
 fn finish(
     config: &Config,
     snapshot: &Snapshot,
@@ -72,7 +74,8 @@ fn finish(
     // Warn about input lists that were not sent to their end, because an idle queue would suggest that all is done.
     let cut_short = &snapshot.delays.cut_short;
     if let Some(latest) = cut_short.last() {
-        report.warn_always(&match cut_short.len() as u64 - 1 {
+        let earlier_lists = cut_short.len() as u64 - 1;
+        report.warn_always(&match earlier_lists {
             0 => latest.to_string(),
             others => format!("{latest}, like {}", counted(others, "earlier list")),
         });

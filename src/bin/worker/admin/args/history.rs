@@ -60,6 +60,7 @@ pub enum HistoryCommand {
 }
 
 impl HistoryCommand {
+    /// Returns the action that lists the selected attempts of `period`, as lines or as CSV.
     pub fn into_action(self, period: Period) -> AdminAction {
         let Self::List {
             hosts,

@@ -21,34 +21,38 @@ pub(super) fn since(text: &str) -> Result<Since, String> {
     parse(text.trim(), Timestamp::now(), &TimeZone::system()).ok_or_else(|| SYNTAX_HINT.to_owned())
 }
 
+/// Parses `text` as a duration before `now`, as a time with a zone, or else as a time in UTC. Returns `None` if it is
+/// none of these. The `local` zone affects only the note for the user.
 fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Option<Since> {
-    let at = |time: Timestamp, note| Since {
+    let since_time = |time: Timestamp| Since {
         time_ms: u64::try_from(time.as_millisecond()).unwrap_or(0),
-        note,
+        note: None,
     };
 
     if let Ok(ago) = duration(text) {
-        return Some(at(now.checked_sub(ago).ok()?, None));
+        let time = now.checked_sub(ago).ok()?;
+        return Some(since_time(time));
     }
-    if let Ok(time) = text.parse() {
-        return Some(at(time, None));
+    if let Ok(time_with_zone) = text.parse::<Timestamp>() {
+        return Some(since_time(time_with_zone));
     }
 
-    // A time without a zone is UTC. If local time differs, add a note, because the user may have meant local time.
+    // A time without a zone is UTC.
     let civil = without_zone(text, now)?;
     let time = TimeZone::UTC.to_timestamp(civil).ok()?;
-    let is_local_utc = local.to_offset(time).seconds() == 0;
-    if is_local_utc {
-        return Some(at(time, None));
-    }
+    let mut since = since_time(time);
 
-    let local_time = ZonedDateTime::new(time, local.clone());
-    let note = format!(
-        "--since {text} is UTC, which is {} here; for local time, write {civil}{}",
-        local_time.strftime("%F %R"),
-        local_time.strftime("%:z")
-    );
-    Some(at(time, Some(note)))
+    // If local time differs, add a note, because the user may have meant local time.
+    let differs_from_utc = local.to_offset(time).seconds() != 0;
+    if differs_from_utc {
+        let local_time = ZonedDateTime::new(time, local.clone());
+        since.note = Some(format!(
+            "--since {text} is UTC, which is {} here; for local time, write {civil}{}",
+            local_time.strftime("%F %R"),
+            local_time.strftime("%:z")
+        ));
+    }
+    Some(since)
 }
 
 /// Parses a date with an optional time, or a time of day alone. A time of day means its latest occurrence in UTC that

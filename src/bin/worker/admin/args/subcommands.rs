@@ -224,6 +224,7 @@ impl AdminCommand {
         }
     }
 
+    /// Converts the parsed subcommand to the action that it asks for.
     pub fn into_action(self) -> AdminAction {
         match self {
             Self::Status { watch, .. } => AdminAction::Status(refresh(watch)),
@@ -239,31 +240,7 @@ impl AdminCommand {
             }),
             Self::Stop(TargetArgs { workers }) => AdminAction::Steer(Steering::Stop { workers }),
             Self::Cancel(args) => AdminAction::Cancel(args.into_target(), CancelSyntax::Subcommand),
-            Self::Dead { command, selection } => {
-                let selection = Selection {
-                    batches: Vec::new(),
-                    ids: selection.ids,
-                    hosts: selection.hosts,
-                    exit_codes: selection.exit_codes,
-                };
-
-                match command {
-                    None => AdminAction::SummarizeDead(selection),
-                    Some(DeadCommand::List { bodies: false, .. }) => {
-                        AdminAction::ListDead(selection)
-                    }
-                    Some(DeadCommand::List { null: false, .. }) => {
-                        AdminAction::ListDeadBodies(selection, Terminator::Newline)
-                    }
-                    Some(DeadCommand::List { .. }) => {
-                        AdminAction::ListDeadBodies(selection, Terminator::Nul)
-                    }
-                    Some(DeadCommand::Replay) => AdminAction::ReplayDead(selection),
-                    Some(DeadCommand::Drop(args)) => {
-                        AdminAction::DropDead(selection, consent(args.yes))
-                    }
-                }
-            }
+            Self::Dead { command, selection } => dead_action(command, selection),
             Self::History { command, period } => match command {
                 None => AdminAction::SummarizeHistory(period.into()),
                 Some(command) => command.into_action(period.into()),
@@ -272,6 +249,31 @@ impl AdminCommand {
             Self::Purge(args) => AdminAction::Purge(consent(args.yes)),
             Self::Delete(args) => AdminAction::Delete(consent(args.yes)),
         }
+    }
+}
+
+/// Returns the action of `worker dead`, which is a summary if no `command` is given.
+fn dead_action(command: Option<DeadCommand>, selection: SelectionArgs) -> AdminAction {
+    let selection = Selection {
+        batches: Vec::new(),
+        ids: selection.ids,
+        hosts: selection.hosts,
+        exit_codes: selection.exit_codes,
+    };
+
+    match command {
+        None => AdminAction::SummarizeDead(selection),
+        Some(DeadCommand::List { bodies: false, .. }) => AdminAction::ListDead(selection),
+        Some(DeadCommand::List { bodies: true, null }) => {
+            let terminator = if null {
+                Terminator::Nul
+            } else {
+                Terminator::Newline
+            };
+            AdminAction::ListDeadBodies(selection, terminator)
+        }
+        Some(DeadCommand::Replay) => AdminAction::ReplayDead(selection),
+        Some(DeadCommand::Drop(args)) => AdminAction::DropDead(selection, consent(args.yes)),
     }
 }
 

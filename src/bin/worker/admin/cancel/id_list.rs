@@ -29,6 +29,7 @@ pub fn read(input: impl BufRead) -> Result<IdList, Fault> {
     })
 }
 
+/// Reads one ID per line until `input` ends. Fails with the reason if a line is malformed or a limit is exceeded.
 fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
     let mut list = IdList::default();
     let mut line = Vec::new();
@@ -41,12 +42,15 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         total_bytes += bounded
             .read_until(b'\n', &mut line)
             .map_err(|error| error.to_string())?;
-        if line.is_empty() {
+        let is_end_of_input = line.is_empty();
+        if is_end_of_input {
             return Ok(list);
         }
 
-        // Skip this check for a line with NUL bytes: it may be UTF-16, for which `strip_bom` has a better error.
-        if line.trim_ascii().contains(&b'\r') && !line.contains(&0) {
+        // UTF-16 is rejected by `strip_bom` below, with a better error than the one about carriage returns.
+        let may_be_utf16 = line.contains(&0);
+        let has_inner_carriage_return = line.trim_ascii().contains(&b'\r');
+        if has_inner_carriage_return && !may_be_utf16 {
             return Err(format!(
                 "line {number} contains a carriage return; if the lines end with CR only, use \
                  `tr '\\r' '\\n'`"
@@ -66,6 +70,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         list.add(text.trim_end_matches(['\r', '\n']));
     }
 
+    // The input has too many lines or too many bytes.
     Err(format!(
         "the limit is {MAX_LINES} lines and {} MiB",
         MAX_TOTAL_BYTES >> 20

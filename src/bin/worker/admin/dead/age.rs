@@ -55,16 +55,19 @@ fn read_ages(config: &Config, count: u64, report: &Report) -> Result<Option<Stri
     }
     letters.requeue()?;
 
+    let (Some(newest), Some(oldest)) = (ages.iter().min(), ages.iter().max()) else {
+        return Ok(None);
+    };
+    let newest = compact(*newest);
+    let oldest = compact(*oldest);
+
     let is_partial = (ages.len() as u64) < count;
-    let extremes = ages.iter().min().zip(ages.iter().max());
-    Ok(extremes.map(|(newest, oldest)| {
-        let [newest, oldest] = [*newest, *oldest].map(compact);
-        if is_partial {
-            format!("the first {oldest} old")
-        } else if newest == oldest {
-            format!("{oldest} old")
-        } else {
-            format!("{newest} to {oldest} old")
-        }
-    }))
+    let description = if is_partial {
+        format!("the first {oldest} old")
+    } else if newest == oldest {
+        format!("{oldest} old")
+    } else {
+        format!("{newest} to {oldest} old")
+    };
+    Ok(Some(description))
 }

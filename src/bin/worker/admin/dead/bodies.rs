@@ -46,26 +46,26 @@ pub fn list_bodies(
     let mut letters = session.letters(selection, Purpose::Read, report)?;
 
     let mut copies = Copies::default();
-    let mut empty_items = 0;
-    let mut left_out = 0;
-    let mut with_headers_or_priority = 0;
-    while let Some(mut batch) = letters.next_batch()? {
-        batch.retain(|Letter { task, .. }| !copies.record(task).is_repeat);
-        with_headers_or_priority += batch
-            .iter()
-            .filter(|letter| has_options(&letter.task))
-            .count() as u64;
-
+    let mut caveats = Caveats::default();
+    while let Some(batch) = letters.next_batch()? {
         let mut list = Vec::new();
-        for item in batch.iter().flat_map(|letter| letter.task.items()) {
-            if report.is_terminal() {
-                list.extend((escape(item) + "\n").as_bytes());
-            } else if terminator.can_end(item) {
-                list.extend(item);
-                list.push(terminator.byte());
-                empty_items += u64::from(item.is_empty());
-            } else {
-                left_out += 1;
+        for Letter { task, .. } in &batch {
+            let recorded = copies.record(task);
+            if recorded.is_repeat {
+                continue;
+            }
+            caveats.with_headers_or_priority += u64::from(has_options(task));
+
+            for item in task.items() {
+                if report.is_terminal() {
+                    list.extend((escape(item) + "\n").as_bytes());
+                } else if terminator.can_end(item) {
+                    list.extend(item);
+                    list.push(terminator.byte());
+                    caveats.empty_items += u64::from(item.is_empty());
+                } else {
+                    caveats.left_out += 1;
+                }
             }
         }
 
@@ -76,33 +76,56 @@ pub fn list_bodies(
     }
     letters.finish(report)?;
 
-    if with_headers_or_priority > 0 && !report.is_terminal() {
-        report.warn_always(&format!(
-            "the list lacks the headers or priority of {}; `dead replay` keeps them",
-            counted(with_headers_or_priority, "dead letter")
-        ));
-    }
-    if empty_items > 0 {
-        report.warn_always(&format!(
-            "the list has {}, which new_task sends only with --keep-empty",
-            counted(empty_items, "empty task")
-        ));
+    caveats.warn(report);
+    caveats.ensure_none_left_out(terminator)
+}
+
+/// Counts the cases in which `new_task --file` would not recreate the original tasks from the printed list.
+#[derive(Default)]
+struct Caveats {
+    with_headers_or_priority: u64,
+    empty_items: u64,
+    /// The number of items that were not printed, because they would not be read back unchanged.
+    left_out: u64,
+}
+
+impl Caveats {
+    /// Warns of the headers and priorities that the list lacks, and of its empty items.
+    fn warn(&self, report: &Report) {
+        if self.with_headers_or_priority > 0 && !report.is_terminal() {
+            report.warn_always(&format!(
+                "the list lacks the headers or priority of {}; `dead replay` keeps them",
+                counted(self.with_headers_or_priority, "dead letter")
+            ));
+        }
+        if self.empty_items > 0 {
+            report.warn_always(&format!(
+                "the list has {}, which new_task sends only with --keep-empty",
+                counted(self.empty_items, "empty task")
+            ));
+        }
     }
 
-    if left_out == 0 {
-        return Ok(());
-    }
-    let cause_and_remedy = match terminator {
-        Terminator::Newline => {
-            "a line break or byte order mark; add -0 to this command and to new_task"
+    /// Fails if an item was left out, with a remedy that suits the list's `terminator`.
+    fn ensure_none_left_out(&self, terminator: Terminator) -> Result<(), Fault> {
+        if self.left_out == 0 {
+            return Ok(());
         }
-        Terminator::Nul => "a NUL byte; use `dead replay`, or --log-format json without --bodies",
-    };
-    let text = format!(
-        "left out {} with {cause_and_remedy}",
-        counted(left_out, "task")
-    );
-    Err(Fault::new(Kind::Other, text))
+
+        let cause_and_remedy = match terminator {
+            Terminator::Newline => {
+                "a line break or byte order mark; add -0 to this command and to new_task"
+            }
+            Terminator::Nul => {
+                "a NUL byte; use `dead replay`, or --log-format json without --bodies"
+            }
+        };
+        let text = format!(
+            "left out {} with {cause_and_remedy}",
+            counted(self.left_out, "task")
+        );
+        Err(Fault::new(Kind::Other, text))
+    }
 }
 
 /// Whether the sender gave `task` a custom header or a priority. Headers for distributed tracing do not count, because

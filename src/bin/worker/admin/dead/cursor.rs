@@ -67,8 +67,10 @@ impl<'a> Marker<'a> {
                 }));
             }
 
+            // Nothing has arrived even after a count of 0, so the queue is empty.
             if was_counted_empty {
-                for late in consumer.cancel()? {
+                let late_deliveries = consumer.cancel()?;
+                for late in late_deliveries {
                     channel.requeue(late.token)?;
                 }
                 return Ok(None);
@@ -180,11 +182,10 @@ impl<'a> Cursor<'a> {
     ) -> Result<Vec<Delivery>, Fault> {
         // The marker is a consumer that holds one message, to show other commands that the queue is being read. Each
         // batch starts with that message. If it was already returned, none is left.
-        let Some(first) = self
-            .marker
-            .as_mut()
-            .and_then(|marker| marker.delivery.take())
-        else {
+        let Some(marker) = &mut self.marker else {
+            return Ok(Vec::new());
+        };
+        let Some(first) = marker.delivery.take() else {
             return Ok(Vec::new());
         };
         if self.unfetched == 0 {
@@ -192,19 +193,23 @@ impl<'a> Cursor<'a> {
             return Ok(vec![first]);
         }
 
-        // `close` requeues messages in groups, one for each consumer. So `first`, which the marker received, is a group
-        // by itself, and `fetch_after` adds another group for the rest of the batch.
+        // `close` requeues messages in groups, one for each consumer. The marker has received only `first`.
         self.groups.push(Group {
             last: first.token,
             unsettled: 1,
         });
-        let batch = self.fetch_after(first, on_progress)?;
+
+        let rest = self.fetch_after(&first, on_progress)?;
+        self.record_group(&rest);
+        let mut batch = vec![first];
+        batch.extend(rest);
 
         // Start a new marker on the next message. If none is left, the old marker stays until the cursor is closed.
         if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
             self.unfetched -= 1;
-            if let Some(mut old) = self.marker.replace(next) {
-                old.consumer.cancel()?;
+            let old_marker = self.marker.replace(next);
+            if let Some(mut old_marker) = old_marker {
+                old_marker.consumer.cancel()?;
             }
         }
         Ok(batch)
@@ -220,50 +225,58 @@ impl<'a> Cursor<'a> {
         u16::try_from(count).unwrap_or(u16::MAX)
     }
 
-    /// Fetches a batch that starts with `first`. Leaves at least one message in the queue, so that a `Marker` (a
-    /// consumer that shows other commands that the queue is being read) has a message to hold.
+    /// Fetches the messages that follow `first` in its batch, with a consumer that is cancelled afterwards. Leaves at
+    /// least one message in the queue, for the next [`Marker`] to hold. `on_progress` receives the number of messages
+    /// that the cursor has fetched so far.
     fn fetch_after(
-        &mut self,
-        first: Delivery,
+        &self,
+        first: &Delivery,
         mut on_progress: impl FnMut(u32),
     ) -> Result<Vec<Delivery>, Fault> {
-        let fetched = self.total.saturating_sub(self.unfetched);
-        let count = self.prefetch_after(&first, fetched);
-        let mut batch = vec![first];
-        if count == 0 {
-            return Ok(batch);
+        let fetched_before = self.total.saturating_sub(self.unfetched);
+        let prefetch = self.prefetch_after(first, fetched_before);
+        if prefetch == 0 {
+            return Ok(Vec::new());
         }
 
-        let options = ConsumeOptions::new(count.into());
+        let options = ConsumeOptions::new(prefetch.into());
         let mut consumer = self
             .channel
             .consume(self.connection, self.queue.as_str(), options)?;
 
+        // Stop early if the queue stalls, or if the messages exceed the memory budget.
+        let mut deliveries = Vec::new();
         let mut body_bytes = 0;
-        for number in 1..=u32::from(count) {
+        for number in 1..=u32::from(prefetch) {
             let Some(delivery) = receive(&mut consumer, self.queue)? else {
                 break;
             };
-            on_progress(fetched + number);
+            on_progress(fetched_before + number);
             body_bytes += delivery.body.len();
-            batch.push(delivery);
+            deliveries.push(delivery);
             if body_bytes > BATCH_BYTES {
                 break;
             }
         }
-        batch.extend(consumer.cancel()?);
 
-        // Record the messages after `first` as one group. The caller has already recorded `first`.
-        if let [_, rest @ ..] = batch.as_slice() {
-            let unsettled = u32::try_from(rest.len()).unwrap_or(u32::MAX);
-            // The subtraction saturates in case the broker delivers more messages than the prefetch allows.
-            self.unfetched = self.unfetched.saturating_sub(unsettled).max(1);
-            self.groups.extend(rest.last().map(|last| Group {
-                last: last.token,
-                unsettled,
-            }));
-        }
-        Ok(batch)
+        let late_deliveries = consumer.cancel()?;
+        deliveries.extend(late_deliveries);
+        Ok(deliveries)
+    }
+
+    /// Counts the `deliveries` of one consumer as fetched, and records them as a group for `close` to requeue.
+    fn record_group(&mut self, deliveries: &[Delivery]) {
+        let Some(last) = deliveries.last() else {
+            return;
+        };
+
+        let unsettled = u32::try_from(deliveries.len()).unwrap_or(u32::MAX);
+        // One message remains for the next marker, even if the broker has delivered more than the prefetch allows.
+        self.unfetched = self.unfetched.saturating_sub(unsettled).max(1);
+        self.groups.push(Group {
+            last: last.token,
+            unsettled,
+        });
     }
 
     /// Frees the client's memory for the deliveries with these `tokens`, whose messages stay in the
@@ -298,26 +311,30 @@ impl<'a> Cursor<'a> {
             return Ok(());
         };
 
-        // `marker` is the only consumer that is still active, and holds one message. The messages must be requeued in
-        // their original order. If the marker's message is the last, requeue the others first. Otherwise cancel the
-        // marker before requeuing anything, because it would receive the requeued messages again.
-        let is_marker_last = self
+        // `marker` is the only consumer that is still active, and holds one message. If the caller has acknowledged
+        // that message, the ack was put off until the marker is cancelled.
+        let marker_holds_last_message = self
             .groups
             .last()
             .is_none_or(|group| group.last < marker.token);
-        if is_marker_last {
+        if marker_holds_last_message {
+            // Requeue the earlier messages first, to keep the original order.
+            self.requeue_groups()?;
+            marker.consumer.cancel()?;
+            if marker.is_acknowledged {
+                self.acknowledge(vec![marker.token])?;
+            } else {
+                self.channel.requeue(marker.token)?;
+            }
+        } else {
+            // The marker's message is in one of the groups. Cancel the marker first, or it would receive the requeued
+            // messages again.
+            marker.consumer.cancel()?;
+            if marker.is_acknowledged {
+                self.acknowledge(vec![marker.token])?;
+            }
             self.requeue_groups()?;
         }
-
-        marker.consumer.cancel()?;
-        // The acknowledgement of the marker's message was put off until its consumer was cancelled.
-        if marker.is_acknowledged {
-            self.acknowledge(vec![marker.token])?;
-        } else if is_marker_last {
-            self.channel.requeue(marker.token)?;
-        }
-        // Unless the marker's message was the last, the groups are still to be requeued.
-        self.requeue_groups()?;
 
         // Wait until our consumers are gone from the count. A quorum queue counts a cancelled
         // consumer until its messages are acknowledged or requeued.

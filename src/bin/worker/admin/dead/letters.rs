@@ -28,6 +28,20 @@ pub(super) struct Scope<'a> {
     pub failed_before: Option<SystemTime>,
 }
 
+impl Scope<'_> {
+    /// Whether `letter` failed too late to be selected.
+    fn is_too_new(&self, letter: &Letter) -> bool {
+        self.failed_before
+            .is_some_and(|began| failed_since(&letter.task, began))
+    }
+
+    /// Whether `letter` came from another work queue. Several work queues may share one dead-letter queue.
+    fn is_foreign(&self, letter: &Letter) -> bool {
+        let origin = letter.task.properties.header(headers::QUEUE);
+        origin.is_some_and(|origin| origin != self.work.as_str())
+    }
+}
+
 /// Reads and filters the dead letters that were in the queue when this command began to read it.
 pub(super) struct Letters<'a> {
     scope: Scope<'a>,
@@ -97,23 +111,16 @@ impl<'a> Letters<'a> {
         let mut to_requeue = Vec::new();
         for letter in batch.into_iter().map(Letter::from) {
             let is_match = self.scope.selection.matches(&letter.task);
-            let is_too_new = is_match
-                && self
-                    .scope
-                    .failed_before
-                    .is_some_and(|began| failed_since(&letter.task, began));
+            let is_too_new = is_match && self.scope.is_too_new(&letter);
             let is_selected = is_match && !is_too_new;
 
             self.read += 1;
             self.too_new += u32::from(is_too_new);
             self.selected += u32::from(is_selected);
+            self.foreign += u32::from(is_selected && self.scope.is_foreign(&letter));
 
-            let origin = letter.task.properties.header(headers::QUEUE);
-            // Several work queues may share one dead-letter queue.
-            let is_foreign = origin.is_some_and(|origin| origin != self.scope.work.as_str());
-            self.foreign += u32::from(is_selected && is_foreign);
-
-            if !is_selected || self.scope.purpose == Purpose::Read {
+            let stays_in_queue = !is_selected || self.scope.purpose == Purpose::Read;
+            if stays_in_queue {
                 to_requeue.push(letter.token);
             }
             if is_selected {
@@ -121,6 +128,7 @@ impl<'a> Letters<'a> {
             }
         }
 
+        // These letters are requeued in bulk at the end, so save the memory for tracking each delivery.
         cursor.forget_deliveries(&to_requeue);
         Ok(Some(selected))
     }
@@ -177,8 +185,10 @@ impl<'a> Letters<'a> {
             );
             return Err(Fault::new(Kind::NotAccepted, text));
         }
+
+        let matching_letters = self.selected + self.too_new;
         match self.scope.selection.describe() {
-            Some(criteria) if self.selected + self.too_new == 0 => {
+            Some(criteria) if matching_letters == 0 => {
                 let text = format!("no dead letter in queue `{queue}` has {criteria}");
                 Err(Fault::new(Kind::Other, text))
             }

@@ -22,8 +22,9 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
     let session = Session::open(config, &config.dead_letters, report)?;
     let mut letters = session.letters(selection, Purpose::Read, report)?;
 
+    // JSON events are printed at once. Text is printed at the end, when the number of duplicates of each letter is
+    // known. Until then only the text is kept, because the bodies of all letters may not fit in memory.
     let mut copies = Copies::default();
-    // Only the text to print is kept for each dead letter, because all their bodies may not fit in memory.
     let mut entries = Vec::new();
     while let Some(batch) = letters.next_batch()? {
         for Letter { task, .. } in batch {
@@ -118,6 +119,8 @@ impl Entry {
         self.log.is_some() || visible_lines(&self.stderr).nth(LAST_LINES).is_some()
     }
 
+    /// Formats this dead letter, of which the queue holds `copies`: a heading, then as much of its stderr and log path
+    /// as `detail` asks for.
     fn text(&self, copies: u32, detail: Detail) -> String {
         let Self {
             heading, details, ..
@@ -127,23 +130,26 @@ impl Entry {
             _ => format!("{heading} (×{copies}){details}"),
         }];
 
-        let stderr = visible_lines(&self.stderr).map(|line| escape(line.as_bytes()));
-        let log = self.log.iter().map(|log| format!("log: {log}"));
+        let stderr_lines = visible_lines(&self.stderr).map(|line| escape(line.as_bytes()));
+        let log_line = self.log.as_ref().map(|log| format!("log: {log}"));
         match detail {
-            Detail::Pipe if self.stderr.is_empty() => lines.extend(log),
             Detail::Pipe => {
-                lines.push(format!("stderr: {}", escape(self.stderr.as_bytes())));
-                lines.extend(log);
+                if !self.stderr.is_empty() {
+                    lines.push(format!("stderr: {}", escape(self.stderr.as_bytes())));
+                }
+                lines.extend(log_line);
             }
-            Detail::Whole => lines.extend(stderr.map(|line| format!("| {line}")).chain(log)),
+            Detail::Whole => {
+                lines.extend(stderr_lines.map(|line| format!("| {line}")));
+                lines.extend(log_line);
+            }
             Detail::LastLines { width } => {
-                let stderr: Vec<_> = stderr.filter(|line| !line.is_empty()).collect();
-                let last = &stderr[stderr.len().saturating_sub(LAST_LINES)..];
-                let room = width.saturating_sub("    | ".len());
-                lines.extend(
-                    last.iter()
-                        .map(|line| format!("| {}", without_middle(line, room))),
-                );
+                let non_empty: Vec<_> = stderr_lines.filter(|line| !line.is_empty()).collect();
+                let first_shown = non_empty.len().saturating_sub(LAST_LINES);
+                let text_width = width.saturating_sub("    | ".len());
+                for line in &non_empty[first_shown..] {
+                    lines.push(format!("| {}", without_middle(line, text_width)));
+                }
             }
         }
         lines.join("\n    ")

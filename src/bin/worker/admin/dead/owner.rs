@@ -35,7 +35,8 @@ impl<'a> OwnerCheck<'a> {
         };
 
         if self.session.has_readers()? {
-            return Ok(self.session.peek()?.as_ref().is_none_or(is_own));
+            let first_message = self.session.peek()?;
+            return Ok(first_message.as_ref().is_none_or(is_own));
         }
 
         let all = Selection::default();
@@ -43,7 +44,8 @@ impl<'a> OwnerCheck<'a> {
 
         // Check the first message before fetching a whole batch. The queue may be somebody's work queue that merely has
         // the name of a dead-letter queue, and fetching would raise the delivery count of its tasks.
-        if !letters.peek().is_none_or(is_own) {
+        let is_first_foreign = letters.peek().is_some_and(|first| !is_own(first));
+        if is_first_foreign {
             return Ok(false);
         }
 
@@ -52,6 +54,7 @@ impl<'a> OwnerCheck<'a> {
                 return Ok(false);
             }
         }
-        letters.finish(report).map(|()| true)
+        letters.finish(report)?;
+        Ok(true)
     }
 }

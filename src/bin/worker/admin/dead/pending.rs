@@ -21,9 +21,12 @@ pub(super) fn note_pending_retries(config: &Config, report: &Report) {
     };
     let snapshot = Observer::new(&config.job_queues(), &connector).snapshot(&mut connection);
     let _ = connection.close();
-    let Some(snapshot) = snapshot.ok().filter(|snapshot| snapshot.remaining() > 0) else {
+    let Ok(snapshot) = snapshot else {
         return;
     };
+    if snapshot.remaining() == 0 {
+        return;
+    }
 
     // The failure count of a worker is lost when the worker exits, so a total of 0 proves nothing. In that case the
     // history is read, because it outlasts the workers.
@@ -32,7 +35,8 @@ pub(super) fn note_pending_retries(config: &Config, report: &Report) {
         let count = awaiting_retry(config, None).min(snapshot.remaining());
         if count > 0 {
             let hint = config.queue.name.hint("worker", "history list --failed");
-            return note_awaiting_retry(count, TASK.as_str(), &hint, report);
+            note_awaiting_retry(count, TASK.as_str(), &hint, report);
+            return;
         }
     }
 

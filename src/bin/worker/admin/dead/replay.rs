@@ -56,6 +56,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
     let (mut core, publish_result) =
         Driver::new(session.connector().clone(), core, &mut replay).run();
 
+    // A task that was sent but not confirmed may have reached the work queue, although its dead letter remains.
     let unfinished = core.take_unfinished().into_iter();
     let unconfirmed = unfinished.filter(|(_, _, sent)| *sent == Sent::Perhaps);
     replay.finish(publish_result, unconfirmed.count() as u64)
@@ -191,11 +192,12 @@ impl MessageSource for Replay<'_> {
 
     fn accept(&mut self, _: Option<Infallible>, _: &mut Core<Replayed>, _: Instant) {}
 
+    /// Passes the task of the next fetched dead letter to the publisher `core`, if the publisher has room for it.
     fn feed(&mut self, core: &mut Core<Replayed>, now: Instant) {
-        let Some(unsent) = self.unsent.as_mut().filter(|unsent| unsent.len() > 0) else {
+        let Some(unsent) = &mut self.unsent else {
             return;
         };
-        if !core.has_room(&Destination::Work, now) {
+        if unsent.len() == 0 || !core.has_room(&Destination::Work, now) {
             return;
         }
 
@@ -203,7 +205,8 @@ impl MessageSource for Replay<'_> {
         for Letter { task, token } in unsent {
             // A duplicate of an earlier dead letter can be removed without being sent. The task cannot be lost, because
             // the earlier letter stays in the queue until the broker has confirmed its replay.
-            if self.copies.record(&task).is_repeat {
+            let recorded = self.copies.record(&task);
+            if recorded.is_repeat {
                 self.counts.copies += 1;
                 self.to_acknowledge.push(token);
                 continue;
@@ -219,7 +222,8 @@ impl MessageSource for Replay<'_> {
                     attempts: headers::count(&task, headers::ATTEMPTS),
                 },
             };
-            return core.handle(Input::Message(message), now);
+            core.handle(Input::Message(message), now);
+            return;
         }
     }
 

@@ -48,6 +48,8 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
+    /// Connects to the broker, and opens a channel for reading the dead-letter `queue` if that queue exists.
+    ///
     /// # Errors
     /// [`Kind::Queue`] if neither the dead-letter queue nor the work queue exists.
     pub(super) fn open(
@@ -59,21 +61,25 @@ impl<'a> Session<'a> {
         let work = &config.queue.name;
         let connector = config.connector_with_grace(SIGNAL_GRACE)?;
 
-        // The session has a channel only if the dead-letter queue exists. Without a channel, it has no dead letters.
-        let first_step = |mut connection: Connection| {
+        let open_channel = |mut connection: Connection| {
             connection.hide_latency();
-            if inspect(&mut connection, queue.as_str())?.is_some() {
-                return Ok((Some(connection.channel()?), connection));
+            let has_dead_letter_queue = inspect(&mut connection, queue.as_str())?.is_some();
+            if has_dead_letter_queue {
+                let channel = connection.channel()?;
+                return Ok((Some(channel), connection));
             }
-            if inspect(&mut connection, work.as_str())?.is_none() {
+
+            // A missing dead-letter queue only means that there are no dead letters, provided the work queue exists.
+            let has_work_queue = inspect(&mut connection, work.as_str())?.is_some();
+            if !has_work_queue {
                 let text = format!("there is neither a queue `{work}` nor a queue `{queue}`");
                 return Err(Fault::new(Kind::Queue, text));
             }
             Ok((None, connection))
         };
 
-        let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
-        let (channel, connection) = connector.connect_with(None, first_step, retrying)?;
+        let warn_of_retry = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
+        let (channel, connection) = connector.connect_with(None, open_channel, warn_of_retry)?;
 
         Ok(Self {
             config,
@@ -105,9 +111,8 @@ impl<'a> Session<'a> {
             None => Turn::default(),
         };
 
-        // Exclude the tasks that failed after this command began, but only if it had to wait for another reader.
-        // Without a wait, such tasks are queued behind the letters that will be read, so the check, which depends
-        // on the workers' clocks, is needless.
+        // Do not remove tasks that failed while this command waited for another reader. The cutoff time relies on the
+        // workers' clocks, so it is set only after such a wait. Otherwise new failures are beyond the cursor's end.
         let failed_before = match purpose {
             Purpose::Remove if has_waited => Some(self.began),
             Purpose::Remove | Purpose::Read => None,
@@ -212,34 +217,17 @@ impl<'a> Session<'a> {
             }
             was_counted_empty = false;
 
-            // Start reading if no other client is. If another command turns out to have started at the same moment, the
-            // filter below drops the cursor, which requeues the letter that it has received.
-            let cursor = if is_free {
-                self.open_cursor(channel)?
-            } else {
-                None
-            };
-            let is_only_reader = |cursor: &Cursor<'_>| cursor.other_consumers() <= counts.consumers;
-            if let Some(cursor) = cursor.filter(is_only_reader) {
-                return Ok(Turn {
-                    cursor: Some(cursor),
-                    has_waited,
-                });
+            if is_free {
+                if let Some(cursor) = self.open_cursor_if_only_reader(channel, counts.consumers)? {
+                    return Ok(Turn {
+                        cursor: Some(cursor),
+                        has_waited,
+                    });
+                }
             }
 
-            let has_timed_out = matches!(
-                self.connector.retry_for,
-                RetryFor::AtMost(limit) if started.elapsed() >= limit
-            );
-            if has_timed_out {
-                let text = format!(
-                    "another client is reading queue `{}`, so not all dead letters are visible; try \
-                     again, or wait longer with --retry-for",
-                    self.queue
-                );
-                return Err(Fault::new(Kind::NotAccepted, text));
-            }
-
+            // Another client is reading, so wait and try again.
+            self.ensure_may_keep_waiting(started)?;
             if !has_waited {
                 has_waited = true;
                 report.note(&format!(
@@ -250,6 +238,40 @@ impl<'a> Session<'a> {
             self.config
                 .sleep_until(Instant::now() + jittered(POLL_INTERVAL))?;
         }
+    }
+
+    /// Opens a cursor. Returns `None` if the queue is empty, or if another command has started to read at the same
+    /// moment, so that the queue has more than `earlier_consumers` other consumers.
+    fn open_cursor_if_only_reader<'s>(
+        &'s self,
+        channel: &'s Channel,
+        earlier_consumers: u32,
+    ) -> Result<Option<Cursor<'s>>, Fault> {
+        let Some(cursor) = self.open_cursor(channel)? else {
+            return Ok(None);
+        };
+        if cursor.other_consumers() > earlier_consumers {
+            // Dropping the cursor requeues the letter that it has received.
+            return Ok(None);
+        }
+        Ok(Some(cursor))
+    }
+
+    /// Fails if the wait for another reader, which began at `started`, has lasted for `--retry-for`.
+    fn ensure_may_keep_waiting(&self, started: Instant) -> Result<(), Fault> {
+        let has_timed_out = matches!(
+            self.connector.retry_for,
+            RetryFor::AtMost(limit) if started.elapsed() >= limit
+        );
+        if has_timed_out {
+            let text = format!(
+                "another client is reading queue `{}`, so not all dead letters are visible; try \
+                 again, or wait longer with --retry-for",
+                self.queue
+            );
+            return Err(Fault::new(Kind::NotAccepted, text));
+        }
+        Ok(())
     }
 
     fn open_cursor<'s>(&'s self, channel: &'s Channel) -> Result<Option<Cursor<'s>>, Fault> {

@@ -27,6 +27,7 @@ const MAX_EXAMPLES: usize = 3;
 pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
     let (groups, total_letters) = read_groups(config, selection, report)?;
 
+    // JSON output has every cause, but the text shows only the most frequent ones.
     for (rank, group) in groups.iter().enumerate() {
         let text = || {
             if rank < MAX_CAUSES {
@@ -106,27 +107,28 @@ fn read_groups(
     Ok((merged(groups), total))
 }
 
+/// Reads all `letters`, except for duplicates, and groups them by the pattern of their error: its text with
+/// placeholders for the words that may vary between tasks.
 fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
     let mut copies = Copies::default();
     let mut groups: Vec<Group> = Vec::new();
-    let mut positions = HashMap::new();
+    let mut index_by_pattern: HashMap<Rc<str>, usize> = HashMap::new();
 
     while let Some(batch) = letters.next_batch()? {
         for Letter { task, .. } in batch {
-            if copies.record(&task).is_repeat {
+            let recorded = copies.record(&task);
+            if recorded.is_repeat {
                 continue;
             }
 
-            let mut group = Group::of(&task);
-            let position = *positions
-                .entry(Rc::clone(&group.pattern))
-                .or_insert(groups.len());
-            match groups.get_mut(position) {
-                Some(existing) => {
-                    existing.keep_common_words(&group);
-                    existing.absorb(&mut group);
-                }
-                None => groups.push(group),
+            let mut new_group = Group::of(&task);
+            if let Some(&index) = index_by_pattern.get(&new_group.pattern) {
+                let existing = &mut groups[index];
+                existing.keep_common_words(&new_group);
+                existing.absorb(&mut new_group);
+            } else {
+                index_by_pattern.insert(Rc::clone(&new_group.pattern), groups.len());
+                groups.push(new_group);
             }
         }
     }

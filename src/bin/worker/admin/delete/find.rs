@@ -69,31 +69,38 @@ pub(super) enum ExchangeOwnership {
     Missing,
 }
 
+/// Checks whether the exchange `name` exists, and whether it has the properties with which the workers of the queue
+/// `work` declare it.
 pub(super) fn exchange_ownership(
     connection: &mut Connection,
     work: &QueueName,
     name: &str,
 ) -> Result<ExchangeOwnership, Fault> {
+    const NOT_FOUND: u16 = 404;
+    const PRECONDITION_FAILED: u16 = 406;
     let has_code = |fault: &Fault, code| fault.reply().is_some_and(|reply| reply.code == code);
-    if check_name(name).is_err() {
+
+    let is_name_too_long = check_name(name).is_err();
+    if is_name_too_long {
         return Ok(ExchangeOwnership::Missing);
     }
     match connection.channel()?.inspect_exchange(name) {
-        Err(fault) if has_code(&fault, 404) => return Ok(ExchangeOwnership::Missing),
-        result => result?,
+        Ok(()) => {}
+        Err(fault) if has_code(&fault, NOT_FOUND) => return Ok(ExchangeOwnership::Missing),
+        Err(fault) => return Err(fault),
     }
 
-    let kinds: &[ExchangeKind] = if name == Auxiliary::StreamExchange.name(work) {
+    let own_kinds: &[ExchangeKind] = if name == Auxiliary::StreamExchange.name(work) {
         &[ExchangeKind::Direct, ExchangeKind::Fanout]
     } else {
         &[ExchangeKind::Fanout]
     };
-    // Declaring an existing exchange changes nothing, but fails with 406 (precondition failed) if its properties
-    // differ.
-    for &kind in kinds {
+    // Declaring an existing exchange changes nothing, but fails if its properties differ.
+    for &kind in own_kinds {
         match connection.channel()?.declare_exchange(name, kind) {
-            Err(fault) if has_code(&fault, 406) => {}
-            result => return result.map(|()| ExchangeOwnership::Own),
+            Ok(()) => return Ok(ExchangeOwnership::Own),
+            Err(fault) if has_code(&fault, PRECONDITION_FAILED) => {}
+            Err(fault) => return Err(fault),
         }
     }
     Ok(ExchangeOwnership::Foreign)
@@ -108,37 +115,40 @@ pub(super) fn find_queues(
 ) -> Result<Vec<Found>, Fault> {
     let work = &config.queue.name;
     let dead = work.dead_letters();
-    let open_check = || OwnerCheck::open(config, &dead, report);
+
+    // An `OwnerCheck` reads the dead letters over a connection of its own, to see whether they all come from `work`.
+    // If the broker is far away, save time by opening that connection while the queues are being counted.
+    let open_owner_check = || OwnerCheck::open(config, &dead, report);
+    let open_early_if_distant = |connection: &mut Connection| {
+        let is_distant = connection.hide_latency();
+        if is_distant && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_))) {
+            Some(open_owner_check())
+        } else {
+            None
+        }
+    };
 
     // Count all queues before reading the dead letters, which may take long. A message that arrives meanwhile then
     // exceeds these counts, and stops the deletion.
-    let (existing, mut early_check) = connection.overlap(
+    let (existing, mut early_owner_check) = connection.overlap(
         |connection| existing_candidates(config, connection, without),
-        |connection| {
-            // If the broker is far away, save time by opening the check of the dead letters during the count.
-            let opens_ahead = connection.hide_latency()
-                && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_)));
-            if opens_ahead {
-                Some(open_check())
-            } else {
-                None
-            }
-        },
+        open_early_if_distant,
     );
     let existing = existing?;
 
     let ownership = connection.batch(&existing, |connection, (candidate, _)| {
         candidate.is_own(work, connection)
     });
-    let mut has_only_own_letters = || {
-        let check = early_check.take().unwrap_or_else(open_check)?;
-        check.has_only_own_letters(report)
-    };
 
     let mut queues = Vec::new();
     for ((candidate, counts), is_own) in existing.into_iter().zip(ownership) {
-        let is_dead_letter_queue = candidate.contents == Contents::DeadLetters;
-        if is_own? && (!is_dead_letter_queue || has_only_own_letters()?) {
+        let mut is_own = is_own?;
+        if is_own && candidate.contents == Contents::DeadLetters {
+            let owner_check = early_owner_check.take().unwrap_or_else(open_owner_check)?;
+            is_own = owner_check.has_only_own_letters(report)?;
+        }
+
+        if is_own {
             queues.push(Found {
                 name: candidate.name,
                 contents: candidate.contents,
@@ -194,6 +204,7 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
         });
     };
 
+    // The names of the delay queues and results queues must be looked up on the broker.
     let mut finder = DelayFinder::new(work, &config.retry_delays);
     let (delays, results) = connection.overlap(
         |connection| finder.search(connection),
@@ -204,7 +215,8 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
         return Err(fault.clone());
     }
 
-    for delay in delays.found.into_keys().rev().map(Auxiliary::Delay) {
+    let longest_delay_first = delays.found.into_keys().rev();
+    for delay in longest_delay_first.map(Auxiliary::Delay) {
         let arguments = delay.arguments(work);
         add(
             delay.name(work),
@@ -213,11 +225,11 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
         );
     }
 
-    let results = results?.unwrap_or_default();
-    for queue in results
+    let results_names = results?.unwrap_or_default();
+    let results_queues = results_names
         .iter()
-        .filter_map(|name| name.parse::<ResultsName>().ok()?.queue(work))
-    {
+        .filter_map(|name| name.parse::<ResultsName>().ok()?.queue(work));
+    for queue in results_queues {
         add(
             Auxiliary::ResultsState.name(&queue),
             Evidence::Expires,
@@ -233,6 +245,7 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
     );
     add(work.as_str().to_owned(), Evidence::Named, Contents::Tasks);
 
+    // The bookkeeping queues and streams come last.
     for object in Auxiliary::SINGLETONS {
         let is_stored = matches!(object.lifetime(), Lifetime::Permanent | Lifetime::Expiring);
         let holds_messages = matches!(

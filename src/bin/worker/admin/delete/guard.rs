@@ -65,13 +65,13 @@ impl<'a> Guard<'a> {
         connection: &mut Connection,
         queue: &Found,
     ) -> Result<Deletion, Fault> {
-        if queue.name == self.work.as_str() {
+        let is_work_queue = queue.name == self.work.as_str();
+        if is_work_queue {
             self.ensure_no_new_delay_queue(connection)?;
         }
 
         // Always check the work queue. If `queue` is another queue with the user's messages, recount it too.
-        let needs_recount =
-            queue.name != self.work.as_str() && queue.contents != Contents::Bookkeeping;
+        let needs_recount = !is_work_queue && queue.contents != Contents::Bookkeeping;
         let (waiting_tasks, recount) = connection.overlap(
             |connection| self.check_work_queue(connection),
             |connection| {
@@ -83,23 +83,33 @@ impl<'a> Guard<'a> {
             },
         );
 
-        let mut expected = waiting_tasks?;
-        if let Some(recount) = recount {
-            let counts = recount?.unwrap_or_default();
-            self.check_consumers(queue, counts.consumers)?;
-            // A queue that has grown is in use. Even a delay queue grows only when a sender or a
-            // worker publishes to it.
-            if counts.ready > queue.counts.ready {
-                return Err(self.refusal_for_growth(&queue.name));
+        let waiting_tasks = waiting_tasks?;
+
+        // The latest count tells how many messages the deletion should remove.
+        let expected = match recount {
+            Some(recount) => {
+                let counts = recount?.unwrap_or_default();
+                self.ensure_still_unused(queue, counts)?;
+                counts.ready
             }
-            expected = counts.ready;
-        }
+            None => waiting_tasks,
+        };
 
         let deleted = connection.channel()?.delete(&queue.name)?;
         if queue.contents == Contents::Tasks {
             self.tasks = self.tasks.saturating_sub(deleted.into());
         }
         Ok(Deletion { expected, deleted })
+    }
+
+    /// Fails if the new `counts` of `queue` show a consumer, or more messages than when the queue was found.
+    fn ensure_still_unused(&self, queue: &Found, counts: Declared) -> Result<(), Fault> {
+        self.check_consumers(queue, counts.consumers)?;
+        // A queue that has grown is in use. Even a delay queue grows only when a sender or a worker publishes to it.
+        if counts.ready > queue.counts.ready {
+            return Err(self.refusal_for_growth(&queue.name));
+        }
+        Ok(())
     }
 
     /// Fails if a sender has created a new delay queue since this command deleted the delay queues. The work queue must

@@ -34,14 +34,17 @@ impl Balance {
         // Missing tasks can be counted only if no task is moving between queues and workers, and the history is
         // complete. For example, if the broker has dropped the oldest records, a task's outcome may have been among
         // them.
-        let is_countable = left.exact().is_some()
-            && !gaps.contains(&Gap::Trimmed)
+        let is_queue_steady = left.exact().is_some()
             && snapshot.is_some_and(is_at_rest)
-            && totals.sent == sent_before
-            && !gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
+            && totals.sent == sent_before;
+        let lacks_records = gaps
+            .iter()
+            .any(|gap| matches!(gap, Gap::Trimmed | Gap::Late(..)));
+        let is_countable = is_queue_steady && !lacks_records;
 
         let missing = totals.unfinished().saturating_sub(left.minimum());
-        let unaccounted = if totals.unfinished() == 0 && totals.knows_all_sent {
+        let has_every_outcome = totals.knows_all_sent && totals.unfinished() == 0;
+        let unaccounted = if has_every_outcome {
             Count::Exactly(0)
         } else if !is_countable {
             Count::AtLeast(0)

@@ -55,30 +55,33 @@ impl Follower {
             return None;
         }
 
-        let read = self
+        let read_result = self
             .reader
             .read(connection, |_, _| ControlFlow::Continue(()));
-        let accounts = self.reader.accounts();
 
-        let is_missing = match &read {
+        // A permanent error counts as a missing history, so that the stream is not tried again at once.
+        let is_missing = match &read_result {
             Ok(exists) => !exists,
             Err(fault) => !fault.is_transient(),
         };
-        self.found_missing_at = if is_missing {
-            Some(Instant::now())
-        } else {
-            None
-        };
-        // After a transient error, the records from earlier reads are still used.
-        let has_never_read = read.is_err() && self.previous_sent.is_none();
-        if is_missing || has_never_read {
+        if is_missing {
+            self.found_missing_at = Some(Instant::now());
+            return None;
+        }
+        self.found_missing_at = None;
+
+        // After a transient error, the records from earlier reads are still used, if there were any.
+        let is_up_to_date = read_result.is_ok();
+        let has_earlier_read = self.previous_sent.is_some();
+        if !is_up_to_date && !has_earlier_read {
             return None;
         }
 
         // `Balance` compares the number of sent tasks with that of the previous read, to see whether it still changes.
+        let accounts = self.reader.accounts();
         let (totals, _) = accounts.account(&[]);
-        let sent = totals.sent;
-        let sent_before = self.previous_sent.replace(sent).unwrap_or(sent);
+        let sent_before = self.previous_sent.unwrap_or(totals.sent);
+        self.previous_sent = Some(totals.sent);
         let balance = Balance::new(accounts, Some(snapshot), sent_before);
 
         let not_yet_recorded = accounts.late_successes(&snapshot.workers);
@@ -86,7 +89,7 @@ impl Follower {
         let failed = accounts.failed_attempts(&snapshot.workers);
 
         // The number of failed attempts is exact only if no record is missing, even when every task has an outcome.
-        let is_done_exact = read.is_ok() && knows_all_done(&balance) && snapshot.is_complete();
+        let is_done_exact = is_up_to_date && knows_all_done(&balance) && snapshot.is_complete();
         let is_failed_exact = is_done_exact && has_all_records(&balance);
 
         Some(Recorded {

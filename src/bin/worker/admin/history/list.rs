@@ -112,22 +112,7 @@ pub fn list(config: &Config, filter: &Filter, report: &mut Report) -> Result<(),
 /// own.
 fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
     let escaped = |text: &str| escape(text.as_bytes());
-    let is_body_cut = attempt.size.is_some();
-    let mut parts = vec![format!(
-        "{} {:>6} {:<6} #{} {} {} {}{}",
-        format_rfc3339_seconds(time(attempt.start_ms)),
-        attempt.duration_us.map_or_else(|| "-".to_owned(), precise),
-        attempt.outcome.as_ref(),
-        attempt.attempt,
-        escaped(&header.host),
-        if attempt.id.is_empty() {
-            "-".to_owned()
-        } else {
-            escaped(&attempt.id)
-        },
-        line(attempt.body.as_bytes()),
-        if is_body_cut { "…" } else { "" },
-    )];
+    let mut parts = vec![heading(header, attempt)];
 
     let error = attempt.error.as_deref();
     let stderr = attempt.stderr.as_deref().unwrap_or_default();
@@ -141,13 +126,32 @@ fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
         }
     }
 
-    parts.extend(
-        attempt
-            .log
-            .iter()
-            .map(|log| format!("log: {}", escaped(log))),
-    );
-    parts.join(if has_details { "\n    " } else { "; " })
+    if let Some(log) = &attempt.log {
+        parts.push(format!("log: {}", escaped(log)));
+    }
+
+    let separator = if has_details { "\n    " } else { "; " };
+    parts.join(separator)
+}
+
+/// Formats the start time, duration, outcome, number, host, task ID and body of `attempt`.
+fn heading(header: &Header, attempt: &Attempt<'_>) -> String {
+    let started = format_rfc3339_seconds(time(attempt.start_ms));
+    let duration = attempt.duration_us.map_or_else(|| "-".to_owned(), precise);
+    let outcome: &str = attempt.outcome.as_ref();
+    let number = attempt.attempt;
+    let host = escape(header.host.as_bytes());
+    let id = if attempt.id.is_empty() {
+        "-".to_owned()
+    } else {
+        escape(attempt.id.as_bytes())
+    };
+
+    let body = line(attempt.body.as_bytes());
+    let is_body_cut = attempt.size.is_some();
+    let ellipsis = if is_body_cut { "…" } else { "" };
+
+    format!("{started} {duration:>6} {outcome:<6} #{number} {host} {id} {body}{ellipsis}")
 }
 
 fn fields(header: &Header, attempt: &Attempt<'_>) -> Fields {

@@ -6,7 +6,7 @@ use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column, compact};
 use crate::admin::status::{task_label, terminal_size};
 use crate::observe::history::Gap;
-use crate::requests::WorkerStatus;
+use crate::requests::{RunningTask, WorkerStatus};
 use crate::stderr::visible_lines;
 use crate::terms::{TASK, Term};
 use serde_json::json;
@@ -47,6 +47,15 @@ struct Found {
 }
 
 impl Found {
+    /// Whether the `running` attempt is of the same task as this attempt, and so replaces it. That requires the same ID
+    /// and body. Even then, an attempt that succeeded and has a different log file must belong to a different task.
+    fn is_superseded_by(&self, running: &RunningTask) -> bool {
+        let is_unsuccessful = self.outcome.is_some_and(|outcome| outcome != Outcome::Done);
+        self.id == running.id
+            && self.body == running.body
+            && (is_unsuccessful || self.log == running.log)
+    }
+
     fn state(&self) -> &str {
         self.outcome.as_ref().map_or("running", Outcome::as_ref)
     }
@@ -84,10 +93,13 @@ impl Search<'_> {
         }
     }
 
-    /// Remembers `attempt` if it has a duration, matches the search, and is the latest attempt of its task so far.
+    /// Remembers `attempt` if it has run, matches the search, and is the latest attempt of its task so far.
     fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
-        self.has_cut_bodies |= attempt.size.is_some();
-        if attempt.duration_us.is_none() {
+        let is_body_cut = attempt.size.is_some();
+        self.has_cut_bodies |= is_body_cut;
+
+        let has_run = attempt.duration_us.is_some();
+        if !has_run {
             return;
         }
 
@@ -137,17 +149,7 @@ impl Search<'_> {
                 continue;
             };
 
-            // Remove the recorded attempts with the same ID and body, since the running attempt supersedes them. Keep
-            // one that succeeded and has a different log file, because it must belong to a different task.
-            all.retain(|found| {
-                let is_unsuccessful = found
-                    .outcome
-                    .is_some_and(|outcome| outcome != Outcome::Done);
-                let is_superseded = found.id == task.id
-                    && found.body == task.body
-                    && (is_unsuccessful || found.log == task.log);
-                !is_superseded
-            });
+            all.retain(|found| !found.is_superseded_by(task));
             all.push(Found {
                 quality,
                 id: task.id.clone(),
@@ -181,15 +183,17 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
         has_cut_bodies: false,
     };
 
-    let add = |_: &mut Report, header: &Header, attempt: &Attempt<'_>| search.add(header, attempt);
-    let reading =
-        read(config, &Period::default(), report, add).map_err(|fault| match fault.kind {
-            Kind::Queue if config.instead_of_log.is_none() => Fault::new(
-                fault.kind,
-                format!("{fault}; workers also need --log-dir DIR"),
-            ),
-            _ => fault,
-        })?;
+    let add_to_search =
+        |_: &mut Report, header: &Header, attempt: &Attempt<'_>| search.add(header, attempt);
+    let reading = match read(config, &Period::default(), report, add_to_search) {
+        Ok(reading) => reading,
+        // The queue has no history. The error says how to record one, but that alone would not give log files.
+        Err(fault) if fault.kind == Kind::Queue && config.instead_of_log.is_none() => {
+            let text = format!("{fault}; workers also need --log-dir DIR");
+            return Err(Fault::new(Kind::Queue, text));
+        }
+        Err(fault) => return Err(fault),
+    };
 
     let has_cut_bodies = search.has_cut_bodies;
     let found = search.finish(&reading.workers);
@@ -200,7 +204,7 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
 
     let text = line(text);
     let problem = match &found[..] {
-        [found] => return print_attempt_log(config, found, report),
+        [only_match] => return print_attempt_log(config, only_match, report),
         [] => not_found(&text, has_cut_bodies, &reading.balance.gaps),
         several => {
             if !report.is_json() {
@@ -224,12 +228,15 @@ fn not_found(text: &str, has_cut_bodies: bool, gaps: &[Gap]) -> String {
     parts.join("; ")
 }
 
+/// Returns the lines of a table of the matching tasks in `found`, which is sorted oldest first. On a terminal, only the
+/// latest tasks are listed, and a last line counts the others.
 fn table(found: &[Found]) -> Vec<String> {
     let (width, max_rows) = match terminal_size() {
         Some((_, width)) => (width, MAX_LISTED),
         None => (usize::MAX, usize::MAX),
     };
-    let (hidden, shown) = found.split_at(found.len().saturating_sub(max_rows));
+    let first_shown = found.len().saturating_sub(max_rows);
+    let (hidden, shown) = found.split_at(first_shown);
 
     let columns = [
         ("AGE", Column::Number),
@@ -249,7 +256,8 @@ fn table(found: &[Found]) -> Vec<String> {
     });
     let mut rows = columns::render(columns, rows, width).into_iter();
     let header = rows.next();
-    let mut lines: Vec<_> = header.into_iter().collect();
+    let mut lines = Vec::new();
+    lines.extend(header);
 
     // If several tasks share an ID, the user can tell them apart only by the paths of their log files.
     let ids: HashSet<_> = found.iter().map(|task| &task.id).collect();
@@ -257,11 +265,10 @@ fn table(found: &[Found]) -> Vec<String> {
     for (row, task) in rows.zip(shown) {
         lines.push(row);
         if has_shared_ids {
-            let log = task
-                .log
-                .as_ref()
-                .map(|log| format!("     log on {}: {log}", task.host));
-            lines.extend(log.map(|log| escape(log.as_bytes())));
+            if let Some(log) = &task.log {
+                let log_line = format!("     log on {}: {log}", task.host);
+                lines.push(escape(log_line.as_bytes()));
+            }
         }
     }
 
@@ -271,6 +278,8 @@ fn table(found: &[Found]) -> Vec<String> {
     lines
 }
 
+/// Copies the log file of the attempt `found` to stdout. If the attempt has no log file, prints the stored end of its
+/// stderr instead, and fails.
 fn print_attempt_log(config: &Config, found: &Found, report: &mut Report) -> Result<(), Fault> {
     let Found { attempt, host, .. } = found;
     let body = line(found.body.as_bytes());
@@ -288,12 +297,12 @@ fn print_attempt_log(config: &Config, found: &Found, report: &mut Report) -> Res
     }
     report.note(&format!("{name}: {path}"));
 
-    // The read must be interruptible, because the disk may hang.
     let other_host = if host == report.host() {
         None
     } else {
         Some(host.clone())
     };
+    // The read must be interruptible, because the disk may hang.
     interruptible(config.interrupt(), move || {
         copy_to_stdout(&path, other_host.as_deref())
     })

@@ -75,6 +75,7 @@ fn read(
         report.note(note);
     }
 
+    // Both the comparison and the warning about a retry write to `report`.
     let report = RefCell::new(report);
     let reader = Reader::new(&config.queue.name, period.scope.clone())
         .skipping_replaced(period.lists.clone());
@@ -113,20 +114,21 @@ struct Comparison<'a, 'r, F> {
 }
 
 impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
-    /// Reads the history before and after a snapshot of the queue.
+    /// Reads the history before and after a snapshot of the queue, and returns how the history and the snapshot
+    /// compare. The first read shows whether tasks were being sent meanwhile.
     fn run(&mut self, connection: &mut Connection) -> Result<Reading, Fault> {
         let mut observer = Observer::new(&self.config.job_queues(), &self.config.connector);
 
         // If the broker is far away, save time by opening the observer's connection during the first read.
         let is_distant = connection.hide_latency();
-        let ((), first_read) = connection.overlap(
-            |_| {
-                if is_distant {
-                    let _ = observer.client().connection();
-                }
-            },
-            |connection| self.read_new(connection),
-        );
+        let connect_observer_if_distant = |_: &mut Connection| {
+            if is_distant {
+                let _ = observer.client().connection();
+            }
+        };
+        let ((), first_read) = connection.overlap(connect_observer_if_distant, |connection| {
+            self.read_new(connection)
+        });
         first_read?;
 
         let (totals_before, _) = self.reader.accounts().account(&[]);
@@ -135,8 +137,11 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
 
         // The first read may have skipped the records of the job's earlier input lists. If workers are running, read
         // again from the start, because only the whole history shows whether all of a worker's records have arrived.
-        let has_workers = snapshot.iter().any(|snapshot| !snapshot.workers.is_empty());
-        if self.period.lists.is_some() && has_workers {
+        let may_have_skipped = self.period.lists.is_some();
+        let has_workers = snapshot
+            .as_ref()
+            .is_some_and(|snapshot| !snapshot.workers.is_empty());
+        if may_have_skipped && has_workers {
             self.reader.rewind();
         }
 
@@ -146,15 +151,27 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
             connection.overlap(|_| drop(observer), |connection| self.read_new(connection));
         second_read?;
 
-        // Keep reading until the records that the workers have reported are stored, or the deadline passes.
+        let balance = self.catch_up(connection, snapshot.as_ref(), sent_before, deadline)?;
+        let workers = snapshot
+            .map(|snapshot| snapshot.workers)
+            .unwrap_or_default();
+        Ok(Reading { balance, workers })
+    }
+
+    /// Keeps reading until the history has all records that the workers in `snapshot` have reported, or until
+    /// `deadline`. Returns the balance at that point. `sent_before` is the number of sent tasks before the snapshot.
+    fn catch_up(
+        &mut self,
+        connection: &mut Connection,
+        snapshot: Option<&Snapshot>,
+        sent_before: u64,
+        deadline: Instant,
+    ) -> Result<Balance, Fault> {
         loop {
-            let balance = Balance::new(self.reader.accounts(), snapshot.as_ref(), sent_before);
-            let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
-            if !is_late || Instant::now() >= deadline {
-                let workers = snapshot
-                    .map(|snapshot| snapshot.workers)
-                    .unwrap_or_default();
-                return Ok(Reading { balance, workers });
+            let balance = Balance::new(self.reader.accounts(), snapshot, sent_before);
+            let has_late_records = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
+            if !has_late_records || Instant::now() >= deadline {
+                return Ok(balance);
             }
 
             self.config

@@ -50,7 +50,8 @@ struct Row {
 pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result<(), Fault> {
     let mut selector = Selector::new(filter);
     let mut rows = Vec::new();
-    // The last attempt of each task. All attempts are tracked here, because the filter may exclude the last one.
+    // For the column `last`: the sequence and position of each task's last attempt. All attempts are tracked here,
+    // because the filter may exclude the last one.
     let mut last_attempts = HashMap::new();
     let mut position = 0;
 
@@ -101,6 +102,7 @@ fn write(rows: &[Row], is_last: impl Fn(&Row) -> bool) -> io::Result<()> {
     writer.flush()
 }
 
+/// Returns the cells of the row for `attempt`, in the order of [`COLUMNS`] but without the column `last`.
 fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     let optional = |value: Option<&str>| text(value.unwrap_or_default().as_bytes());
     let number = |value: Option<i32>| value.map(|value| value.to_string()).unwrap_or_default();
@@ -110,8 +112,9 @@ fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     let seconds = attempt
         .duration_us
         .map(|us| format!("{:.3}", us as f64 / 1e6));
-    // The `T` and the `Z` of this timestamp are removed below, because spreadsheets would not recognize it as a time.
-    let started = format_rfc3339_millis(time(attempt.start_ms)).to_string();
+    // Spreadsheets would not recognize a timestamp with a `T` and a `Z` as a time.
+    let timestamp = format_rfc3339_millis(time(attempt.start_ms)).to_string();
+    let started = timestamp.replace('T', " ").replace('Z', "");
     let stderr = attempt.stderr.as_deref().unwrap_or_default();
 
     StringRecord::from(vec![
@@ -119,7 +122,7 @@ fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
         attempt.outcome.as_ref().to_owned(),
         attempt.attempt.to_string(),
         seconds.unwrap_or_default(),
-        started.replace('T', " ").replace('Z', ""),
+        started,
         text(header.host.as_bytes()),
         number(attempt.exit_status()),
         number(attempt.signal),

@@ -27,6 +27,7 @@ const CHART_WIDTH: usize = 28;
 /// A host is marked as slow if its median task duration is at least this many times that of the typical (median) host.
 const SLOW_FACTOR: f64 = 1.5;
 
+/// Reads the history and prints a summary of `period`: counts, times, hosts, the slowest tasks, and remarks.
 pub fn summarize(config: &Config, period: &Period, report: &mut Report) -> Result<(), Fault> {
     let mut statistics = Statistics::default();
     let Reading { balance, .. } = read(config, period, report, |_, header, attempt| {
@@ -90,19 +91,22 @@ fn counts(queue: &QueueName, balance: &Balance) -> Vec<String> {
     vec![format!("queue {queue}: {left}"), outcomes]
 }
 
+/// Returns a line with the job's start, end and wall time, and a line with the number and durations of its attempts.
+/// Returns no lines if the job has no time span yet.
 fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
     let Some(Span { start_ms, end_ms }) = statistics.span else {
         return Vec::new();
     };
 
-    let [mut start, end] =
-        [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)).to_string());
-    let mut wall = precise((end_ms - start_ms) * 1000);
-    if balance.is_trimmed() {
+    let format_time = |time_ms| format_rfc3339_seconds(time(time_ms)).to_string();
+    let end = format_time(end_ms);
+    let wall = precise((end_ms - start_ms) * 1000);
+    let period = if balance.is_trimmed() {
         // The oldest records are gone, so the start is unknown and the wall time is only a lower bound.
-        "?".clone_into(&mut start);
-        wall.push('+');
-    }
+        format!("from ? to {end}, wall time {wall}+")
+    } else {
+        format!("from {} to {end}, wall time {wall}", format_time(start_ms))
+    };
 
     let with_noun = |number, noun| match balance.counted(number) {
         Count::Exactly(number) => counted(number, noun),
@@ -119,9 +123,11 @@ fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
         attempts = format!("{attempts}; median {median}, 95th percentile {p95}");
     }
 
-    vec![format!("from {start} to {end}, wall time {wall}"), attempts]
+    vec![period, attempts]
 }
 
+/// Returns a blank line and a table with each host's counts, median duration and throughput chart. Hosts that are slow
+/// or mostly fail are shown in the `alert` style. `count` marks a number as exact or as a lower bound.
 fn host_table(
     statistics: &Statistics,
     count: impl Fn(u64) -> Count,
@@ -129,10 +135,12 @@ fn host_table(
     alert: Style,
 ) -> Vec<String> {
     let hosts = &statistics.hosts;
-    let span = match statistics.span {
-        Some(span) if !hosts.is_empty() => span,
-        _ => return Vec::new(),
+    let Some(span) = statistics.span else {
+        return Vec::new();
     };
+    if hosts.is_empty() {
+        return Vec::new();
+    }
 
     let charts: Vec<_> = hosts
         .values()
@@ -148,20 +156,17 @@ fn host_table(
         .map(|host| host_problem(host, typical, any_host_succeeds))
         .collect();
 
-    let rows = hosts
-        .iter()
-        .zip(&charts)
-        .zip(&problems)
-        .map(|(((name, host), chart), problem)| {
-            [
-                name.clone(),
-                count(host.done() as u64).to_string(),
-                count(host.failed).to_string(),
-                host.median_us().map_or_else(|| "-".to_owned(), precise),
-                chart.iter().map(|tasks| bar(tasks / peak)).collect(),
-                problem.clone().unwrap_or_default(),
-            ]
-        });
+    let rows = hosts.iter().enumerate().map(|(index, (name, host))| {
+        let chart = charts[index].iter().map(|tasks| bar(tasks / peak));
+        [
+            name.clone(),
+            count(host.done() as u64).to_string(),
+            count(host.failed).to_string(),
+            host.median_us().map_or_else(|| "-".to_owned(), precise),
+            chart.collect(),
+            problems[index].clone().unwrap_or_default(),
+        ]
+    });
     let columns = [
         ("HOST", Column::Name(10)),
         ("DONE", Column::Number),

@@ -113,12 +113,12 @@ impl Client {
 /// Parses the JSON object in `body`, or explains why the request by `user` failed.
 fn parse_response(status: u16, body: &[u8], user: &str) -> Result<Value, String> {
     let body = serde_json::from_slice::<Value>(body).ok();
-    let body = body.filter(Value::is_object);
+    let json_object = body.filter(Value::is_object);
     let user = escape(user.as_bytes());
-    let reason = reason(body.as_ref());
+    let reason = reason(json_object.as_ref());
 
-    Err(match (status, body) {
-        (200, Some(body)) => return Ok(body),
+    let problem = match (status, json_object) {
+        (200, Some(object)) => return Ok(object),
         (401 | 403, _) if reason.contains("Not management user") => format!(
             "user `{user}` may not use it: the tag `management` is needed \
              (rabbitmqctl set_user_tags USER management)"
@@ -134,11 +134,12 @@ fn parse_response(status: u16, body: &[u8], user: &str) -> Result<Value, String>
         (300..=399, _) => format!(
             "it redirects (HTTP {status}), which is not followed; use the URL that it redirects to"
         ),
-        (200 | 404, _) => {
+        (200 | 404, None) => {
             format!("the server is not a management API (HTTP {status}); is the URL right?")
         }
         _ => format!("it responds with HTTP {status}{reason}; is the URL right?"),
-    })
+    };
+    Err(problem)
 }
 
 /// Formats the API's error reason as `: REASON`, or returns an empty string.

@@ -30,6 +30,8 @@ impl TlsConnector {
 impl<In: Transport> Connector<In> for TlsConnector {
     type Out = Either<In, TlsTransport>;
 
+    /// Takes the TCP connection that the previous connector has opened (`chained`), and performs a TLS handshake on it
+    /// if the URL requires TLS.
     fn connect(
         &self,
         details: &ConnectionDetails<'_>,

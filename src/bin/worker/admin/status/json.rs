@@ -6,6 +6,7 @@ use crate::requests::{FailedAttempt, RunningTask, WorkerStatus};
 use serde_json::json;
 use work_queue::output::Fields;
 
+/// Returns the fields of the status event. A count that is not exact is `null`, and has a lower bound in `at_least`.
 pub fn fields(view: &View) -> Fields {
     let snapshot = view.snapshot;
     let workers: Vec<_> = snapshot.workers.iter().map(worker_fields).collect();

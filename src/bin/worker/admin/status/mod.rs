@@ -52,6 +52,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             return Ok(());
         }
 
+        // A log of updates, unlike a screen, mentions the failures only when they have changed.
         let failure_line =
             failure_log.line(view.seen.failed(), view.seen.latest_failures().first());
         let text = || match (refresh, terminal_size()) {
@@ -64,13 +65,12 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
                 None => screen::log_line(&view),
             },
             (Refresh::Watch, Some((height, width))) => {
-                // Before the first draw, scroll the terminal's earlier contents out of the way. Unlike switching to the
-                // alternate screen, this leaves the last status visible, and nothing needs restoring if the process is
-                // killed.
-                let scroll = "\n".repeat(if is_on_screen { 0 } else { height });
                 let lines = screen::render(&view, Layout::Live { width, height }, alert);
-                let frame = lines.join(&format!("{ERASE_LINE_END}\n"));
-                format!("{scroll}{CURSOR_HOME}{frame}{ERASE_BELOW}")
+                if is_on_screen {
+                    overwrite_screen(&lines)
+                } else {
+                    scroll_away(height) + &overwrite_screen(&lines)
+                }
             }
         };
         report.event("status", || Some(text()), || json::fields(&view));
@@ -80,6 +80,18 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
         report.flush();
         report.result()
     })
+}
+
+/// Returns the text that scrolls the earlier contents of a terminal with `height` rows out of the way. Unlike switching
+/// to the alternate screen, this leaves the last status visible, and nothing needs restoring if the process is killed.
+fn scroll_away(height: usize) -> String {
+    "\n".repeat(height)
+}
+
+/// Returns the text that replaces the terminal's visible contents with `lines`.
+fn overwrite_screen(lines: &[String]) -> String {
+    let frame = lines.join(&format!("{ERASE_LINE_END}\n"));
+    format!("{CURSOR_HOME}{frame}{ERASE_BELOW}")
 }
 
 /// Returns how many rows and columns of stdout can be filled without scrolling or wrapping. Returns `None` if stdout is

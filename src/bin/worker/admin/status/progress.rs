@@ -47,13 +47,14 @@ impl ProgressDisplay {
             return None;
         }
 
-        let notes = report.for_thread(Verbosity::Verbose);
         // Dropping the display drops `interrupt`, which ends the thread.
         let (interrupt, when_interrupted) = interrupt_handle();
         config.connector.options.when_interrupted = when_interrupted;
         config.connector.retry_for = RetryFor::Forever;
-        // This thread prints no warnings, because the workers already report an outage of the broker.
-        let report = report.for_thread(Verbosity::Quiet);
+
+        // The thread prints its notes, but no warnings, because the workers already report an outage of the broker.
+        let notes = report.for_thread(Verbosity::Verbose);
+        let quiet_report = report.for_thread(Verbosity::Quiet);
 
         let _ = spawn("progress", move || {
             let mut clock = Clock::start();
@@ -61,16 +62,18 @@ impl ProgressDisplay {
             let mut tracker = Tracker::new(&config);
             let _ = Refresh::Watch.repeat(&config, || {
                 // Errors are ignored, because the first worker may not have created the queue yet.
-                if let Ok(snapshot) = tracker.poll(&report) {
-                    let view = tracker.view(&snapshot);
-                    clock.update(&view);
-                    if has_bar {
-                        report
-                            .bar()
-                            .draw(|size| rows(&view, &clock, size, lists_workers));
-                    } else if clock.restart_note_timer_if_due() {
-                        notes.detail(&standstill(&view, &clock));
-                    }
+                let Ok(snapshot) = tracker.poll(&quiet_report) else {
+                    return Ok(());
+                };
+                let view = tracker.view(&snapshot);
+                clock.update(&view);
+
+                if has_bar {
+                    let render = |size| rows(&view, &clock, size, lists_workers);
+                    quiet_report.bar().draw(render);
+                } else if clock.is_note_due() {
+                    clock.last_note = Instant::now();
+                    notes.detail(&standstill(&view, &clock));
                 }
                 Ok(())
             });
@@ -109,13 +112,9 @@ impl Clock {
     }
 
     /// Returns whether a note about the lack of progress is due, which is the case after each
-    /// [`QUIET_TIME`] in which no attempt ends. If so, restarts that interval.
-    fn restart_note_timer_if_due(&mut self) -> bool {
-        let is_due = self.last_end.max(self.last_note).elapsed() >= QUIET_TIME;
-        if is_due {
-            self.last_note = Instant::now();
-        }
-        is_due
+    /// [`QUIET_TIME`] in which no attempt ends and no note is printed.
+    fn is_note_due(&self) -> bool {
+        self.last_end.max(self.last_note).elapsed() >= QUIET_TIME
     }
 
     fn update(&mut self, view: &View) {
@@ -154,6 +153,7 @@ fn rows(
     }
 
     rows.push(summary(view, clock.started.elapsed(), width));
+    // If no attempt has ended for a while, show what the job is waiting for.
     if clock.last_end.elapsed() >= QUIET_TIME {
         rows.extend(oldest_task(view, width));
     }

@@ -17,6 +17,8 @@ const SCROLLING_TASKS: usize = 10;
 /// The maximum number of recent errors that `worker status` shows on a terminal.
 const TERMINAL_ERRORS: usize = 3;
 
+const LINES_PER_FAILURE: usize = 2;
+
 /// Returns the lines of the status. Problems are shown in the `alert` style.
 pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
     let mut lines = vec![title(view), counts(view), progress(view)];
@@ -42,17 +44,20 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             lines.extend(task_table(view, layout, SCROLLING_TASKS + 1));
         }
         Layout::Live { width, height } => {
-            let errors = error_lines(&workers, width).into_iter();
-            lines.extend(errors.map(|line| format!("{alert}{line}{alert:#}")));
+            let worker_errors = error_lines(&workers, width).into_iter();
+            lines.extend(worker_errors.map(|line| format!("{alert}{line}{alert:#}")));
 
-            // Each error takes two lines, and the errors may take at most a third of the free lines.
-            let max_errors = TERMINAL_ERRORS.min(height.saturating_sub(lines.len()) / 6);
-            lines.extend(failure_lines(view, max_errors, width));
+            // The failed attempts may take at most a third of the free lines.
+            let lines_for_failures = height.saturating_sub(lines.len()) / 3;
+            let max_failures = TERMINAL_ERRORS.min(lines_for_failures / LINES_PER_FAILURE);
+            lines.extend(failure_lines(view, max_failures, width));
 
             // Reserve up to two fifths of the free rows for the tasks, which also get the rows that the workers leave.
             let free_rows = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
-            let reserved = view.tasks().len().min(free_rows * 2 / 5);
-            lines.extend(worker_table(workers, layout, free_rows - reserved, alert));
+            let reserved_for_tasks = view.tasks().len().min(free_rows * 2 / 5);
+            let rows_for_workers = free_rows - reserved_for_tasks;
+            lines.extend(worker_table(workers, layout, rows_for_workers, alert));
+
             let rows_left = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
             lines.extend(task_table(view, layout, rows_left));
 

@@ -51,6 +51,8 @@ pub struct SeenWorkers {
 }
 
 impl SeenWorkers {
+    /// Records the replies in `snapshot`, which was taken at `now`, and works out which known workers have stopped
+    /// replying but are still connected.
     pub fn update(&mut self, snapshot: &Snapshot, now: Instant) {
         // Every known worker that is absent from this snapshot becomes unresponsive.
         let present: HashSet<&str> = snapshot.workers.iter().map(|worker| &*worker.id).collect();
@@ -58,14 +60,15 @@ impl SeenWorkers {
         self.unresponsive
             .retain(|last| !present.contains(&*last.status.id));
 
-        // Of the workers that have stopped replying, keep only as many as the broker still counts as connected, and
-        // assume that the rest have exited. The sort puts draining workers (those about to exit) last, so that they are
-        // dropped first.
+        // The broker counts `silent` consumers that are connected but did not reply. Some of them have never replied,
+        // so only the rest can be known workers.
+        let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);
+        let max_still_connected = silent.saturating_sub(self.never_replied);
+
+        // Assume that any further workers have exited, first of all the draining ones, which were about to exit.
         self.unresponsive
             .sort_by_key(|last| last.status.state == WorkerState::Draining);
-        let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);
-        self.unresponsive
-            .truncate(silent.saturating_sub(self.never_replied));
+        self.unresponsive.truncate(max_still_connected);
         self.never_replied = silent - self.unresponsive.len();
 
         let now_ms = now_ms();

@@ -22,9 +22,11 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     // is the most likely to be stuck.
     let is_live = matches!(layout, Layout::Live { .. });
     let (_, oldest) = &tasks[0];
-    let live_log_rows = usize::from(is_live && max_rows > 2 && oldest.log.is_some());
+    let reserves_log_row = is_live && max_rows > 2 && oldest.log.is_some();
+    let max_tasks = max_rows - usize::from(reserves_log_row);
+
+    // More tasks may be running than the workers have listed.
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
-    let max_tasks = max_rows - live_log_rows;
     if running > max_tasks as u64 {
         // Leave one row for the number of hidden tasks.
         tasks.truncate(max_tasks - 1);
@@ -44,10 +46,15 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     lines.extend(header);
     for (index, (row, (_, task))) in rows.zip(&tasks).enumerate() {
         lines.push(row);
-        if !has_id_column && !is_live && !task.id.is_empty() {
+
+        let shows_id_below = !has_id_column && !is_live;
+        if shows_id_below && !task.id.is_empty() {
             lines.push(detail("ID", &task.id));
         }
-        if !is_live || index < live_log_rows {
+
+        let is_oldest = index == 0;
+        let shows_log = !is_live || (is_oldest && reserves_log_row);
+        if shows_log {
             lines.extend(task.log.as_ref().map(|log| detail("log", log)));
         }
     }

@@ -9,6 +9,7 @@ use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
 use crate::observe::{Observer, Poller, Senders, Snapshot};
 use std::time::Instant;
+use work_queue::amqp::Connection;
 use work_queue::base::Fault;
 use work_queue::output::Report;
 
@@ -37,6 +38,8 @@ impl<'a> Tracker<'a> {
         }
     }
 
+    /// Takes a snapshot of the queue and its workers, reconnecting if necessary. Also reads the new history records,
+    /// and remembers them and the workers for [`Self::view`].
     pub fn poll(&mut self, report: &Report) -> Result<Snapshot, Fault> {
         let snapshot = self.poller.poll(&|text| report.warn(text), |connection| {
             let mut snapshot = display_snapshot(&mut self.observer, &mut self.outages, connection)?;
@@ -45,16 +48,17 @@ impl<'a> Tracker<'a> {
             // If no task is waiting, look in the history for senders that may still add tasks.
             let needs_senders =
                 snapshot.waiting().minimum() == 0 && self.follower.may_have_history(&snapshot);
-            let (senders, recorded) = connection.overlap(
-                |_| {
-                    if needs_senders {
-                        Some(self.observer.senders())
-                    } else {
-                        None
-                    }
-                },
-                |connection| self.follower.read(connection, &snapshot),
-            );
+            let find_senders = |_: &mut Connection| {
+                if needs_senders {
+                    Some(self.observer.senders())
+                } else {
+                    None
+                }
+            };
+            let read_history =
+                |connection: &mut Connection| self.follower.read(connection, &snapshot);
+            let (senders, recorded) = connection.overlap(find_senders, read_history);
+
             // The senders count only if the history, from which they come, could be read.
             snapshot.senders = match senders {
                 Some(senders) if recorded.is_some() => senders,

@@ -33,6 +33,8 @@ pub struct WorkerRow<'a> {
 }
 
 impl<'a> WorkerRow<'a> {
+    /// Builds the row of a worker that has replied. A worker that is much slower than `typical` is shown as `slow`,
+    /// and any other worker with the state that it reported.
     fn new(worker: &'a WorkerStatus, typical: Option<TypicalSpeed>) -> Self {
         if let Some(share) = typical.and_then(|speed| speed.share_if_slow(worker)) {
             return Self {
@@ -156,10 +158,11 @@ pub fn worker_table(
         return Vec::new();
     }
 
+    // Only the live view must fit the width. To save space, it shows the versions only if they differ.
     let has_mixed_versions = rows
         .iter()
         .any(|row| row.worker.version != rows[0].worker.version);
-    let (version, width) = match layout {
+    let (version_column, width) = match layout {
         Layout::Live { width, .. } if has_mixed_versions => (Column::Text(7), width),
         Layout::Live { width, .. } => (Column::Hidden, width),
         Layout::Unlimited | Layout::Scrolling { .. } => (Column::Text(7), usize::MAX),
@@ -173,7 +176,7 @@ pub fn worker_table(
 
     let columns = [
         ("WORKER", Column::Name(18)),
-        ("VERSION", version),
+        ("VERSION", version_column),
         ("SLOTS", Column::Number),
         ("DONE", Column::Number),
         ("FAILED", Column::Number),
@@ -186,6 +189,7 @@ pub fn worker_table(
         width,
     ));
 
+    // Highlight the workers that have a problem.
     for (line, row) in lines.iter_mut().skip(TABLE_OVERHEAD).zip(&rows) {
         if matches!(row.health, Health::Unresponsive | Health::Faulty) {
             *line = format!("{alert}{line}{alert:#}");

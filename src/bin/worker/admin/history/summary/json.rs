@@ -29,6 +29,7 @@ pub fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> 
 
     let totals = &balance.totals;
     let span = statistics.span;
+    // If the oldest records are gone, the start and the wall time are unknown.
     let whole_span = if balance.is_trimmed() { None } else { span };
     json!({
         "queue": queue.as_str(),

@@ -38,21 +38,20 @@ pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<
         .map(|text| format!("{alert}! {text}{alert:#}"))
         .collect();
 
-    let remaining_span = if balance.is_trimmed() {
-        statistics.span
-    } else {
-        None
-    };
-    if let Some(span) = remaining_span {
-        let start = format_rfc3339_seconds(time(span.start_ms));
-        lines.push(format!(
-            "medians, charts and slowest tasks are those since {start}"
-        ));
+    // If the oldest records are gone, the statistics cover only the rest of the job.
+    if balance.is_trimmed() {
+        if let Some(span) = statistics.span {
+            let start = format_rfc3339_seconds(time(span.start_ms));
+            lines.push(format!(
+                "medians, charts and slowest tasks are those since {start}"
+            ));
+        }
     }
 
-    let dead = balance.totals.dead;
-    if let Some(count) = balance.dead_letters.filter(|count| *count != dead) {
-        let reason = if count < dead {
+    // Explain why the dead-letter queue holds another number of tasks than the history counts as dead.
+    let recorded_dead = balance.totals.dead;
+    if let Some(count) = balance.dead_letters.filter(|count| *count != recorded_dead) {
+        let reason = if count < recorded_dead {
             "replays and drops are not recorded"
         } else {
             "not all are in these records"
