@@ -31,10 +31,9 @@ const CONTINUED: usize = 0;
 ///
 /// The handler receives a function that hides `bar`, stops this process, and returns when the process is continued.
 pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) -> Result<(), Fault> {
-    let lock_handler = || lock(&HANDLER);
+    let earlier_handler = lock(&HANDLER).replace(Box::new(handler));
     // Only the first call installs the signal handlers and starts the thread.
-    let had_handler = lock_handler().replace(Box::new(handler)).is_some();
-    if had_handler || is_ignored(SIGTSTP) {
+    if earlier_handler.is_some() || is_ignored(SIGTSTP) {
         return Ok(());
     }
 
@@ -51,24 +50,30 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
     })?;
 
     spawn("job control", move || {
-        // A SIGCONT that arrives after the SIGTSTP cancels the stop.
-        let is_stop_pending = || latest_signal.load(Ordering::SeqCst) == STOPPING;
-        let stop = || {
-            bar.hide(|| {
-                if is_stop_pending() {
-                    let _ = signal_hook::low_level::raise(SIGSTOP);
-                }
-            });
-        };
-
         for _ in signals.forever() {
-            if let Some(handler) = lock_handler().as_ref() {
-                if is_stop_pending() && may_stop() {
-                    handler(&stop);
-                }
-            }
+            handle_suspend(&latest_signal, &bar);
         }
     })
+}
+
+/// Calls the current handler for one SIGTSTP, unless the stop has been cancelled or nothing could continue this
+/// process.
+fn handle_suspend(latest_signal: &AtomicUsize, bar: &JobBar) {
+    // A SIGCONT that arrives after the SIGTSTP cancels the stop, even while the handler is running.
+    let is_stop_pending = || latest_signal.load(Ordering::SeqCst) == STOPPING;
+    let stop_this_process = || {
+        bar.hide(|| {
+            if is_stop_pending() {
+                let _ = signal_hook::low_level::raise(SIGSTOP);
+            }
+        });
+    };
+
+    if let Some(handler) = lock(&HANDLER).as_ref() {
+        if is_stop_pending() && may_stop() {
+            handler(&stop_this_process);
+        }
+    }
 }
 
 /// Returns the line with which this process says on stdout that it waits for tasks.

@@ -21,10 +21,12 @@ const KEPT_ERROR: &[u8] = b"[earlier error] ";
 /// try `--help` (see `remarks`). If there is no such line, the result is the first closing remark, or else the last
 /// line.
 pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
+    // If `stderr` was shortened, its error line may have been moved to the start.
     if let Some(kept) = stderr.strip_prefix(KEPT_ERROR) {
         return kept.split(|byte| *byte == b'\n').next().map(Cow::from);
     }
 
+    // Take the last lines that have a letter or a digit, in their original order.
     let mut lines: Vec<&[u8]> = stderr
         .rsplit(|byte| b"\n\r".contains(byte))
         .filter(|line| String::from_utf8_lossy(line).contains(char::is_alphanumeric))
@@ -33,22 +35,23 @@ pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
     lines.reverse();
 
     // Walk backwards from the last line, skipping indented lines and closing remarks.
-    let mut best = *lines.last()?;
+    let mut fallback = *lines.last()?;
     let mut remaining = &lines[..];
-    while let [before @ .., line] = remaining {
-        if let Some(error) = r_script::error(remaining) {
-            return Some(error.into());
-        } else if is_indented(line) {
-            remaining = before;
-        } else if let Some(start) = remarks::start_of_last(remaining) {
-            best = remaining[start];
-            remaining = &remaining[..start];
+    while let [earlier_lines @ .., line] = remaining {
+        if let Some(r_error) = r_script::error(remaining) {
+            return Some(r_error.into());
+        }
+
+        if is_indented(line) {
+            remaining = earlier_lines;
+        } else if let Some(remark_start) = remarks::start_of_last(remaining) {
+            fallback = remaining[remark_start];
+            remaining = &remaining[..remark_start];
         } else {
-            best = line;
-            break;
+            return Some(line.trim_ascii().into());
         }
     }
-    Some(best.trim_ascii().into())
+    Some(fallback.trim_ascii().into())
 }
 
 fn is_indented(line: &[u8]) -> bool {

@@ -51,6 +51,8 @@ pub(super) const PRELOAD_FILE: &str = "preload.erl";
 /// the faster start is not worth the tens of megabytes that preloading costs.
 const MIN_PRELOAD_BYTES: u64 = 1 << 30;
 
+/// Writes RabbitMQ's settings files to `directory`, and the Erlang scripts that the broker runs before and after its
+/// start.
 pub(super) fn write(
     directory: &Directory,
     state: &State,
@@ -60,14 +62,17 @@ pub(super) fn write(
 
     // Never overwrite an advanced configuration that the user has written.
     let advanced = fs::read(directory.path().join(ADVANCED_FILE)).ok();
-    let is_ours = advanced.is_none_or(|text| text.starts_with(ADVANCED_HEADER.as_bytes()));
-    if is_ours {
+    let owns_advanced_file =
+        advanced.is_none_or(|text| text.starts_with(ADVANCED_HEADER.as_bytes()));
+    if owns_advanced_file {
         directory.write(ADVANCED_FILE, &advanced_settings())?;
     }
 
+    // The script's parameters go in front of it. It raises the confirm timeout only if our advanced file has lowered
+    // that timeout.
     let timers = format!(
         "DefaultIdleSeconds = {}.\n\
-         RaisesTimeout = {is_ours}.\n\
+         RaisesTimeout = {owns_advanced_file}.\n\
          ShortTimeout = {SHORT_CONFIRM_TIMEOUT}.\n\
          LongTimeout = {LONG_CONFIRM_TIMEOUT}.\n\n{}",
         idle_stop::DEFAULT.as_secs(),
@@ -98,6 +103,7 @@ fn advanced_settings() -> String {
     )
 }
 
+/// Returns the text of `rabbitmq.conf`: the login, logging, memory limits and listening addresses.
 fn settings(directory: &Directory, state: &State, installation: &Installation) -> String {
     // `cluster_name` is set because RabbitMQ would otherwise look up the host's name for each connection.
     // `log.channel.level` hides channel errors: the client receives them anyway, and logging them would double the cost

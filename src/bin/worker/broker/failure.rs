@@ -61,6 +61,8 @@ pub(super) struct Explanation {
     pub may_be_damage: bool,
 }
 
+/// Explains a failed start from the broker's output in `directory` and from the machine's limits. `password` is
+/// redacted from that output.
 pub(super) fn explain(
     directory: &Path,
     installation: &Installation,
@@ -72,9 +74,9 @@ pub(super) fn explain(
     });
     let cause = cause.as_deref().unwrap_or("it printed nothing");
 
-    let mut parts = vec![shorten(cause)];
+    let mut hints = Vec::new();
     if installation.has_space() {
-        parts.push(format!(
+        hints.push(format!(
             "its scripts cannot run from a path with a space, so replace {} with an installation \
              elsewhere on PATH",
             installation.prefix.display()
@@ -82,18 +84,21 @@ pub(super) fn explain(
     }
     if let Some(bytes) = getrlimit(Resource::As).current {
         let kib = bytes / 1024;
-        parts.push(format!(
+        hints.push(format!(
             "`ulimit -v` is {kib}, and Erlang reserves several GB of virtual memory"
         ));
     }
-    parts.extend(lack_of_memory());
-    parts.extend(lack_of_space(directory));
+    hints.extend(lack_of_memory());
+    hints.extend(lack_of_space(directory));
 
     // Suspect damaged data only if nothing else explains the failure.
-    let has_hint = parts.len() > 1;
     let has_other_cause = OTHER_CAUSES.iter().any(|sign| output.contains(sign));
+    let may_be_damage = hints.is_empty() && !has_other_cause;
+
+    let mut parts = vec![shorten(cause)];
+    parts.extend(hints);
     Explanation {
-        may_be_damage: !has_hint && !has_other_cause,
+        may_be_damage,
         text: parts.join("; "),
     }
 }

@@ -141,6 +141,8 @@ pub(super) struct Location {
 }
 
 impl Location {
+    /// Chooses the broker directory of this machine, whose name is `host`, and prepares a warning for each other broker
+    /// directory. Fails if the directory that this machine would use belongs to another machine.
     pub fn find(host: &str) -> Result<Self, Fault> {
         let machine = Machine::this(host);
         let default_path = state_home()?.join("broker").join(host);
@@ -179,26 +181,25 @@ impl Location {
         }
 
         // Describe the brokers that were not chosen.
+        let describe = |whose: &str, other_path: &Path| {
+            let other_path = other_path.display();
+            format!("a broker of {whose} exists in {other_path}; its tasks are not available here")
+        };
         let remedy = format!(
             "; to use that broker, stop the current broker and move {} away",
             path.display()
         );
-        let groups = [
-            (foreign, "another machine", ""),
-            (own, "an earlier host name", &remedy),
-        ];
-        let others = groups.iter().flat_map(|(paths, whose, remedy)| {
-            paths.iter().map(move |path| {
-                let path = path.display();
-                format!(
-                    "a broker of {whose} exists in {path}; its tasks are not available here{remedy}"
-                )
-            })
-        });
+        let mut others = Vec::new();
+        for foreign_path in &foreign {
+            others.push(describe("another machine", foreign_path));
+        }
+        for unused_path in &own {
+            others.push(describe("an earlier host name", unused_path) + &remedy);
+        }
 
         Ok(Self {
             path,
-            others: others.collect(),
+            others,
             machine,
         })
     }

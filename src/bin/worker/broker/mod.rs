@@ -32,17 +32,18 @@ pub use files::OpenFiles;
 pub use queues::{delete_stream, queue_names};
 pub use watch::Watch;
 
-use address::Listen;
+use address::{Address, Listen};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use damage::{Unusable, has_data, with_remedy};
 use directory::Directory;
 use flags::Flag;
 use idle_stop::IdleStop;
-use installation::Installation;
+use installation::{Installation, Version};
 use names::STATE_FILE;
 use state::State;
 use std::io::{self, Write as _};
+use std::path::Path;
 use work_queue::base::private_broker::is_running;
 use work_queue::base::{ExitCode, Fault, Kind};
 use work_queue::output::{Report, stdout_fault};
@@ -182,44 +183,48 @@ pub fn saved_url(report: &Report) -> Option<String> {
     Some(state.url())
 }
 
+/// Starts the broker unless it is running, waits until it accepts connections, and returns its state.
 fn ensure_running(
     directory: &Directory,
     listen: Option<&Listen>,
     lifetime: Lifetime,
     report: &Report,
 ) -> Result<State> {
-    // The broker is wanted again, so withdraw an earlier `worker broker stop`, and any permission to stop when idle if
-    // the broker is to run until it is stopped.
-    Flag::Stopped.clear(directory.path());
+    let path = directory.path();
+    // The broker is wanted again, so withdraw an earlier `worker broker stop`.
+    Flag::Stopped.clear(path);
     if lifetime == Lifetime::UntilStopped {
-        Flag::MayStop.clear(directory.path());
+        Flag::MayStop.clear(path);
     }
 
-    let path = directory.path().display();
     report.detail(&format!(
-        "waiting until the private broker in {path} accepts connections"
+        "waiting until the private broker in {} accepts connections",
+        path.display()
     ));
-    match directory.load()? {
-        Some(state) if node::wait_until_ready(directory, &state, report)? => {
-            check_running_broker(&state, listen, report)?;
-            Ok(state)
-        }
-        // The broker has never been started, or is not running now.
-        saved => {
-            directory.warn_about_others(report);
-            let path = directory.path();
-            if saved.is_none() && has_data(path) {
-                let text = format!(
-                    "{} lacks {STATE_FILE}, which has the password for its data; to start anew",
-                    path.display()
-                );
-                return Err(with_remedy(Kind::InputOutput, &text, path, Unusable::Data).into());
+    let saved = match directory.load()? {
+        Some(state) => {
+            let is_ready = node::wait_until_ready(directory, &state, report)?;
+            if is_ready {
+                check_running_broker(&state, listen, report)?;
+                return Ok(state);
             }
-
-            let installation = Installation::find(saved.as_ref().map(|state| &state.installation))?;
-            start(directory, saved, installation, listen, lifetime, report)
+            Some(state)
         }
+        None => None,
+    };
+
+    // The broker has never been started, or is not running now.
+    directory.warn_about_others(report);
+    if saved.is_none() && has_data(path) {
+        let text = format!(
+            "{} lacks {STATE_FILE}, which has the password for its data; to start anew",
+            path.display()
+        );
+        return Err(with_remedy(Kind::InputOutput, &text, path, Unusable::Data).into());
     }
+
+    let installation = Installation::find(saved.as_ref().map(|state| &state.installation))?;
+    start(directory, saved, installation, listen, lifetime, report)
 }
 
 /// Fails if `listen` differs from the address of the running broker. Warns if RabbitMQ was replaced or removed since
@@ -249,6 +254,8 @@ fn check_running_broker(
     Ok(())
 }
 
+/// Starts the broker from `installation`, waits until it accepts connections, and returns its new state. `saved` is the
+/// state of its previous start, if any.
 fn start(
     directory: &Directory,
     saved: Option<State>,
@@ -258,13 +265,7 @@ fn start(
     report: &Report,
 ) -> Result<State> {
     let previous_address = saved.as_ref().map(|state| &state.address);
-    let address = match (listen, previous_address) {
-        (None, Some(address)) => address.clone(),
-        (listen, _) => listen
-            .cloned()
-            .unwrap_or_default()
-            .resolve(previous_address, report.host())?,
-    };
+    let address = choose_address(listen, previous_address, report.host())?;
     address.check_free()?;
 
     let mut state = match saved {
@@ -276,28 +277,15 @@ fn start(
     let new_version = &installation.version;
     let path = directory.path();
     let had_data = has_data(path);
-    let version_fault = |cause: &str| {
-        let text = format!(
-            "RabbitMQ {new_version} cannot open the data of {old_version}{cause}; to finish the tasks, run `{}` and \
-             repeat this command. To start without the tasks",
-            old_version.install_line()
-        );
-        with_remedy(Kind::Unreachable, &text, path, Unusable::DataAndState)
-    };
+
     // Refuse a downgrade at once. An upgrade is tried, and blamed below if the start fails.
     if new_version.series() < old_version.series() {
-        return Err(version_fault("").into());
+        return Err(version_fault(path, &old_version, new_version, "").into());
     }
 
     directory.save(&state)?;
     Flag::clear_all(path);
-    let may_stop = lifetime == Lifetime::UntilIdle && state.address.is_loopback();
-    let stops_when_idle = may_stop && Flag::MayStop.set(path).is_ok();
-    let how_it_stops = if stops_when_idle {
-        format!("it {}", IdleStop::load(path).describe())
-    } else {
-        "`worker broker stop` stops it".to_owned()
-    };
+    let how_it_stops = apply_lifetime(path, lifetime, &state.address);
 
     report.note(&format!(
         "starting RabbitMQ {new_version} in {}; {how_it_stops}",
@@ -310,7 +298,7 @@ fn start(
         let output = path.join(node::OUTPUT_FILE);
         let cause = format!("{}; see {}", explanation.text, output.display());
         let fault = if new_version.series() != old_version.series() {
-            version_fault(&format!(" ({cause})"))
+            version_fault(path, &old_version, new_version, &format!(" ({cause})"))
         } else if had_data && explanation.may_be_damage {
             let text = format!(
                 "RabbitMQ has exited: {cause}. If the next start fails in the same way, its data may be damaged, as by a power cut. To start anew"
@@ -327,4 +315,40 @@ fn start(
     state.installation = installation;
     directory.save(&state)?;
     Ok(state)
+}
+
+/// Returns the address that `listen` names, or else the `previous` address, or else the default address.
+fn choose_address(
+    listen: Option<&Listen>,
+    previous: Option<&Address>,
+    host: &str,
+) -> Result<Address, Fault> {
+    match (listen, previous) {
+        (Some(listen), _) => listen.resolve(previous, host),
+        (None, Some(previous)) => Ok(previous.clone()),
+        (None, None) => Listen::default().resolve(None, host),
+    }
+}
+
+/// Permits the broker in `path` to stop when it is idle, if `lifetime` asks for that and the broker listens only on
+/// loopback. Returns a clause that tells the user how the broker stops.
+fn apply_lifetime(path: &Path, lifetime: Lifetime, address: &Address) -> String {
+    if lifetime == Lifetime::UntilIdle && address.is_loopback() {
+        let permitted = Flag::MayStop.set(path);
+        if permitted.is_ok() {
+            return format!("it {}", IdleStop::load(path).describe());
+        }
+    }
+    "`worker broker stop` stops it".to_owned()
+}
+
+/// Builds the error for data in `path` that `old_version` wrote and `new_version` cannot open. `cause` is empty, or a
+/// remark in parentheses with a leading space.
+fn version_fault(path: &Path, old_version: &Version, new_version: &Version, cause: &str) -> Fault {
+    let text = format!(
+        "RabbitMQ {new_version} cannot open the data of {old_version}{cause}; to finish the tasks, run `{}` and \
+         repeat this command. To start without the tasks",
+        old_version.install_line()
+    );
+    with_remedy(Kind::Unreachable, &text, path, Unusable::DataAndState)
 }

@@ -19,6 +19,7 @@ use crate::login::try_login;
 use anyhow::{Context as _, Result};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process_group};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
@@ -82,6 +83,26 @@ pub(super) fn start(
     locked.map_err(|error| cannot_use(directory.path(), &error.into()))?;
     remove_stray_indexes(directory.path());
 
+    let mut command = broker_command(directory, state, installation)?;
+    // The broker inherits the locked PID file as its stdin, and so holds the lock for as long as it runs.
+    command
+        .stdin(lock)
+        .stdout(output.try_clone()?)
+        .stderr(output);
+    let mut child = command.spawn().context("cannot start RabbitMQ")?;
+
+    // Reap the broker when it exits. This process may outlive the broker, which would otherwise remain as a zombie.
+    let _ = spawn("broker exit", move || drop(child.wait()));
+    Ok(())
+}
+
+/// Builds the command that runs RabbitMQ as a daemon in `directory`. Chooses free ports for Erlang, and writes the port
+/// of its port mapper to [`EPMD_PORT_FILE`].
+fn broker_command(
+    directory: &Directory,
+    state: &State,
+    installation: &Installation,
+) -> Result<Command> {
     let mut command = Role::Daemon.command()?;
     let raise_file_limit = raised_limit().map(|limit| format!("ulimit -S -n {limit}; "));
     let shell_line = raise_file_limit.unwrap_or_default() + SUPERVISE;
@@ -102,15 +123,7 @@ pub(super) fn start(
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
 
     command.current_dir(directory.path());
-    // The broker inherits the locked PID file as its stdin, and so holds the lock for as long as it runs.
-    command
-        .stdin(lock)
-        .stdout(output.try_clone()?)
-        .stderr(output);
-    let mut child = command.spawn().context("cannot start RabbitMQ")?;
-    // Reap the broker when it exits. This process may outlive the broker, which would otherwise remain as a zombie.
-    let _ = spawn("broker exit", move || drop(child.wait()));
-    Ok(())
+    Ok(command)
 }
 
 /// Replaces the environment of `command` with that of the private broker, so that no setting and no file of another
@@ -187,29 +200,33 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
         match try_login(&endpoint) {
             Ok(()) => return Ok(true),
             Err(fault) if !fault.is_transient() => return Err(fault),
-            Err(_) if Instant::now() < deadline => {
-                if tried_at.elapsed() >= SLOW_LOGIN && !has_warned {
-                    has_warned = true;
-                    let limit = rounded(START_TIMEOUT);
-                    report.warn(&format!(
-                        "the private broker does not respond; waiting for up to {limit}"
-                    ));
-                }
-                thread::sleep(POLL_INTERVAL);
-            }
-            Err(_) => {
-                let text = format!(
-                    "RabbitMQ runs but does not respond (see {}); try again, or run `worker broker stop`",
-                    directory.path().join(OUTPUT_FILE).display()
-                );
-                return Err(Fault::new(Kind::Unreachable, text));
-            }
+            // The broker may still be starting.
+            Err(_) => {}
         }
+
+        if Instant::now() >= deadline {
+            let text = format!(
+                "RabbitMQ runs but does not respond (see {}); try again, or run `worker broker stop`",
+                directory.path().join(OUTPUT_FILE).display()
+            );
+            return Err(Fault::new(Kind::Unreachable, text));
+        }
+
+        // A broker that is starting refuses a login at once, so a slow failure means that it is frozen or overloaded.
+        if tried_at.elapsed() >= SLOW_LOGIN && !has_warned {
+            has_warned = true;
+            let limit = rounded(START_TIMEOUT);
+            report.warn(&format!(
+                "the private broker does not respond; waiting for up to {limit}"
+            ));
+        }
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(false)
 }
 
-/// Stops RabbitMQ's processes, and waits until they have exited.
+/// Stops RabbitMQ's processes, and waits until they have exited. Sends TERM first, and KILL if they are still running
+/// after [`STOP_TIMEOUT`].
 pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> {
     // Ignore a failure to create the flag file, so that the broker can be stopped even on a full disk.
     let _ = Flag::Stopped.set(directory.path());
@@ -224,13 +241,10 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
         let deadline = Instant::now() + STOP_TIMEOUT;
         let mut is_signal_sent = false;
         while Instant::now() < deadline {
-            // Read the file in each iteration, because a broker that is just starting may not have written its process
-            // ID yet.
-            let text = fs::read_to_string(&pid_file).unwrap_or_default();
-            // Never accept 1: a signal to process group 1 would go to every process of the user.
-            let pid = text.trim().parse().ok().filter(|pid| *pid > 1);
+            // Keep trying until the signal is sent, because a broker that is just starting may not have written its
+            // process ID yet.
             if !is_signal_sent {
-                if let Some(group) = pid.and_then(Pid::from_raw) {
+                if let Some(group) = read_process_group(&pid_file) {
                     is_signal_sent = kill_process_group(group, signal).is_ok();
                 }
             }
@@ -245,4 +259,12 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
 
     let text = format!("cannot stop the process group in {}", pid_file.display());
     Err(Fault::new(Kind::Other, text))
+}
+
+/// Returns the broker's process group, or `None` if `pid_file` holds no usable ID.
+fn read_process_group(pid_file: &Path) -> Option<Pid> {
+    let text = fs::read_to_string(pid_file).unwrap_or_default();
+    // Never accept 1: a signal to process group 1 would go to every process of the user.
+    let pid = text.trim().parse().ok().filter(|pid| *pid > 1)?;
+    Pid::from_raw(pid)
 }

@@ -10,28 +10,29 @@ use work_queue::base::private_broker::is_running;
 use work_queue::base::{ExitCode, Fault, escape};
 use work_queue::output::Report;
 
+/// Prints the broker's state, version, address, directory and size. Returns [`ExitCode::UNAVAILABLE`] if the broker is
+/// not running.
 pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
     let location = Location::find(report.host())?;
     location.warn_about_others(report);
 
     let path = &location.path;
     let is_running = is_running(path).map_err(|error| cannot_use(path, &error))?;
-    let (version, address) = load(path, report.host())?
-        .map(|state| {
-            let address = format!("{}:{}", state.address.host, state.address.socket.port());
-            (state.installation.version, address)
-        })
-        .unzip();
+    let saved = load(path, report.host())?;
+    let version = saved.as_ref().map(|state| &state.installation.version);
+    let address = saved
+        .as_ref()
+        .map(|state| format!("{}:{}", state.address.host, state.address.socket.port()));
     let directory = path.to_string_lossy();
     let bytes = disk_usage(path);
 
-    let mut lines = match version.as_ref().zip(address.as_ref()) {
-        Some((version, address)) => vec![
+    let mut lines = match (version, &address) {
+        (Some(version), Some(address)) => vec![
             format!("state: {}", if is_running { "running" } else { "stopped" }),
             format!("version: RabbitMQ {version}"),
             format!("address: {address}"),
         ],
-        None => vec!["state: never started".to_owned()],
+        _ => vec!["state: never started".to_owned()],
     };
     lines.push(format!("directory: {directory}"));
     lines.push(format!("size: {:.1} MB", bytes as f64 / 1e6));

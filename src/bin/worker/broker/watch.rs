@@ -126,7 +126,7 @@ impl Alarms {
 fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
     let mut restarts = 0;
     let mut restarted_at = Instant::now();
-    let mut restart_error = None;
+    let mut restart_error: Option<anyhow::Error> = None;
     let mut alarms = Alarms {
         explained: None,
         seen_at: Instant::now(),
@@ -151,29 +151,38 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         }
 
         // The cause is the error of the last restart if that failed, and otherwise the exit of the broker.
-        let error: Option<anyhow::Error> = restart_error.take();
-        let cause = error.as_ref().map_or_else(
-            || failure::explain_exit(path, report.host()),
-            |error| format!("{error:#}"),
-        );
+        let cause = match &restart_error {
+            Some(error) => format!("{error:#}"),
+            None => failure::explain_exit(path, report.host()),
+        };
         if restarts == MAX_RESTARTS {
-            let text = format!("the private broker failed after {MAX_RESTARTS} restarts: {cause}");
-            let restart_fault = error.as_ref().and_then(|error| error.downcast_ref());
-            let remedy = restart_fault.map_or(&[][..], Fault::commands).to_vec();
-            let fault = Fault::new(Kind::Unreachable, text).with_commands(remedy);
-            return Some(Loss::Failed(fault));
+            return Some(Loss::Failed(final_fault(&cause, restart_error.as_ref())));
         }
 
-        if restarts == 0 && !was_idle {
+        let is_new_crash = restarts == 0 && !was_idle;
+        if is_new_crash {
             report.warn_always(&format!("{cause}; starting it again"));
         }
+
         restart_error = restart(report).err();
         restarts += 1;
         restarted_at = Instant::now();
-        if restart_error.is_some() && restarts < MAX_RESTARTS {
+
+        // Back off before the next attempt, so that memory or a port can become free.
+        let will_retry = restart_error.is_some() && restarts < MAX_RESTARTS;
+        if will_retry {
             sleep_until(restarted_at + RESTART_DELAY * restarts, interrupt).ok()?;
         }
     }
+}
+
+/// Builds the error with which the restarts are given up. It keeps any commands that `restart_error` suggests as a
+/// remedy.
+fn final_fault(cause: &str, restart_error: Option<&anyhow::Error>) -> Fault {
+    let text = format!("the private broker failed after {MAX_RESTARTS} restarts: {cause}");
+    let restart_fault = restart_error.and_then(anyhow::Error::downcast_ref::<Fault>);
+    let remedy = restart_fault.map_or(&[][..], Fault::commands).to_vec();
+    Fault::new(Kind::Unreachable, text).with_commands(remedy)
 }
 
 /// Starts the broker again, unless another command has started it or `worker broker stop` was called meanwhile. The new

@@ -49,18 +49,23 @@ fn on_queue(
 ) -> Result<ExitCode, Fault> {
     let common = &args.worker.common;
     let config = prepare_config(args, common, &action, report)?;
-    let may_mean_job = || !has_hint && run::has_jobs();
+    let should_suggest_job = || !has_hint && run::has_jobs();
 
     // The note that suggests `--job` normally follows a connection error. A subcommand that retries for ever never
-    // returns that error, so print the note in advance if no broker is reachable.
+    // returns that error, so print the note in advance if the default broker is unreachable.
     let retries_forever = matches!(config.connector.retry_for, RetryFor::Forever);
-    let lacks_broker = || Presence::of(&config.queue.name, &config.connector) == Presence::NoBroker;
-    if retries_forever && !common.has_url() && may_mean_job() && lacks_broker() {
-        report.note(JOBS_NOTE);
+    let uses_default_broker = !common.has_url();
+    if retries_forever && uses_default_broker && should_suggest_job() {
+        let presence = Presence::of(&config.queue.name, &config.connector);
+        if presence == Presence::NoBroker {
+            report.note(JOBS_NOTE);
+        }
     }
 
+    let is_not_found = |fault: &Fault| fault.is_outage() || fault.kind == Kind::Queue;
     match carry_out(action, &config, common, report) {
-        Err(fault) if (fault.is_outage() || fault.kind == Kind::Queue) && may_mean_job() => {
+        Err(fault) if is_not_found(&fault) && should_suggest_job() => {
+            // Print the error here rather than in the caller, so that the note comes after it.
             let code = fault.exit_code();
             report.error(&fault.into());
             report.note(JOBS_NOTE);
@@ -70,7 +75,8 @@ fn on_queue(
     }
 }
 
-/// Runs `action` on `job`. `common` holds the job's queue and broker.
+/// Runs `action` on `job`, and for `status` and `wait` also advises the user on the job's next step. `common` holds the
+/// job's queue and broker.
 fn on_job(
     action: AdminAction,
     job: &Job,
@@ -102,10 +108,13 @@ fn on_job(
     let is_status = matches!(action, AdminAction::Status(Refresh::Once));
     let is_wait = matches!(action, AdminAction::Wait(_));
     // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
-    if is_wait && run::note_if_done(job, &config.connector, report) {
-        report.json_event("idle", || json!({ "queue": job.name.as_str(), "dead": 0 }));
-        report.flush();
-        return report.result().map(|()| ExitCode::DONE);
+    if is_wait {
+        let is_done = run::note_if_done(job, &config.connector, report);
+        if is_done {
+            report.json_event("idle", || json!({ "queue": job.name.as_str(), "dead": 0 }));
+            report.flush();
+            return report.result().map(|()| ExitCode::DONE);
+        }
     }
 
     let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
@@ -153,14 +162,16 @@ fn prepare_config(
         }
         _ => None,
     };
-    let retry_for = args.worker.retry_for.unwrap_or(match action {
+
+    let default_retry_for = match action {
         AdminAction::Wait(_) | AdminAction::Status(Refresh::Watch) => RetryFor::Forever,
         _ => admin::RETRY_FOR,
-    });
+    };
+    let retry_for = args.worker.retry_for.unwrap_or(default_retry_for);
 
-    let name = format!("worker {}", report.worker_id());
-    let scheme = management.as_ref().map(Address::scheme);
-    let connector = common.connector(name, retry_for, interrupt, scheme)?;
+    let connection_name = format!("worker {}", report.worker_id());
+    let management_scheme = management.as_ref().map(Address::scheme);
+    let connector = common.connector(connection_name, retry_for, interrupt, management_scheme)?;
     if matches!(action, AdminAction::Status(_) | AdminAction::Wait(_)) {
         connector.prefer_responsive_node();
     }

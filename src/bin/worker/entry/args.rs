@@ -149,34 +149,21 @@ impl CommandLine for EntryArgs {
         })
     }
 
+    /// Returns advice on what to write instead of `word`, which clap did not expect among `arguments`.
     fn tip(word: &str, subcommand: Option<&str>, arguments: &[OsString]) -> Option<String> {
-        // Detect `-S HOST1 HOST2`, where the unexpected `word` is `HOST2`. This requires a `--` in the line: the
-        // command then comes after the `--`, so `word` cannot be the command and is probably meant as a host.
-        let mut options = arguments
-            .split(|argument| argument == "--")
-            .next()?
-            .windows(3);
-        let follows_hosts =
-            options.any(|words| (words[0] == "-S" || words[0] == "--sshlogin") && words[2] == word);
-        let is_host = follows_hosts
-            && !word.starts_with('-')
-            && arguments.iter().any(|argument| argument == "--");
+        let names_job = || word == "last" || word.parse().is_ok_and(|name| run::is_job(&name));
 
-        let is_job = || word == "last" || word.parse().is_ok_and(|name| run::is_job(&name));
-        let tip = match subcommand {
-            Some("run") => run::tip(word, arguments),
+        match subcommand {
+            Some("run") => run::tip(word, arguments).map(str::to_owned),
             // clap would suggest the similar `--job`, but a user who writes `--jobs` wants `-j`.
-            None if word == "--jobs" => Some("for N tasks at once, write -j N"),
-            Some("resume") if is_job() => {
-                return Some(format!(
-                    "to end a pause, write --job {word}; to continue a job that has stopped: worker run --resume {word}"
-                ));
-            }
-            Some(_) if is_job() => return Some(format!("for this job, write --job {word}")),
-            _ if is_host => Some(HOST_LIST_TIP),
+            None if word == "--jobs" => Some("for N tasks at once, write -j N".to_owned()),
+            Some("resume") if names_job() => Some(format!(
+                "to end a pause, write --job {word}; to continue a job that has stopped: worker run --resume {word}"
+            )),
+            Some(_) if names_job() => Some(format!("for this job, write --job {word}")),
+            _ if is_second_host(word, arguments) => Some(HOST_LIST_TIP.to_owned()),
             _ => None,
-        };
-        tip.map(str::to_owned)
+        }
     }
 
     fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
@@ -197,6 +184,19 @@ impl CommandLine for EntryArgs {
             self.job.is_some() && self.subcommand.is_none() && self.admin_action().is_none();
         joins || self.worker.has_command() || matches!(self.subcommand, Some(WorkerCommand::Run(_)))
     }
+}
+
+/// Whether `word` is `HOST2` in `-S HOST1 HOST2 -- COMMAND`. Without the `--`, `word` could be the command instead.
+fn is_second_host(word: &str, arguments: &[OsString]) -> bool {
+    let Some(separator) = arguments.iter().position(|argument| argument == "--") else {
+        return false;
+    };
+
+    let follows_first_host = arguments[..separator].windows(3).any(|words| {
+        let is_host_option = words[0] == "-S" || words[0] == "--sshlogin";
+        is_host_option && words[2] == word
+    });
+    follows_first_host && !word.starts_with('-')
 }
 
 impl EntryArgs {

@@ -74,8 +74,9 @@ pub(super) fn guess(action: &AdminAction, args: &EntryArgs, report: &Report) -> 
     // Do not guess a job for `worker status` if its stdout is a pipe: a script may be checking the default queue, and
     // must not get the status of a job instead.
     let may_be_script_check = matches!(action, AdminAction::Status(_));
-    if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !may_be_script_check))
-    {
+    let may_be_read_by_person =
+        || report.is_terminal() || (is_stdout_piped() && !may_be_script_check);
+    if action.only_shows() && may_be_read_by_person() {
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);
     }

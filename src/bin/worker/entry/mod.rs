@@ -43,15 +43,14 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     match &args.subcommand {
         Some(WorkerCommand::Jobs(jobs_args)) => {
             let common = &args.worker.common;
-            let locate = |name| run::locate_job(name, common, &args.given, report);
-            match args.job.as_ref().map(locate).transpose()? {
-                Some((job, _, common)) => {
-                    run::list_jobs(jobs_args, Some(&job.name), &common, report)
-                }
-                None => run::list_jobs(jobs_args, None, common, report),
-            }
+            let Some(name) = &args.job else {
+                return run::list_jobs(jobs_args, None, common, report);
+            };
+            let (job, _, job_common) = run::locate_job(name, common, &args.given, report)?;
+            run::list_jobs(jobs_args, Some(&job.name), &job_common, report)
         }
         Some(WorkerCommand::Broker(args)) => broker::run(args, report),
+        // Without a subcommand, this process is a worker.
         _ => {
             if let Some(name) = &args.job {
                 return run::join(name, &args.given, &args.worker.common, report);

@@ -78,58 +78,53 @@ impl Counter {
     /// If that list turns out to name a new delay queue, the tasks are counted again.
     pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let scope = plan.scope;
-        let knows_index = self.has_counted && self.delays.index.content.indexed().is_some();
+        let knows_delay_queues = self.has_counted && self.delays.index.content.indexed().is_some();
         self.has_counted = true;
-        let counts_early = knows_index && connection.hide_latency();
+        let counts_tasks_early = knows_delay_queues && connection.hide_latency();
 
-        let work = self.work.clone();
         // `count_tasks` borrows all of `self`, so the steps that run beside it work on locals, which are stored
         // afterwards.
+        let work = self.work.clone();
         let mut worker_lists = take(&mut self.worker_lists);
-        let mut index = self.delays.index.clone();
-        let mut worker_counts = Snapshot::default();
-        let ((workers_result, ()), early_tasks) = connection.overlap(
-            |connection| {
-                connection.overlap(
-                    |connection| {
-                        count_workers(
-                            connection,
-                            &work,
-                            &mut worker_lists,
-                            scope,
-                            &mut worker_counts,
-                        )
-                    },
-                    |connection| index.update(connection, scope),
-                )
-            },
-            |connection| {
-                if counts_early {
-                    Some(self.count_tasks(connection, plan))
-                } else {
-                    None
-                }
-            },
-        );
+        let mut delay_index = self.delays.index.clone();
 
-        let has_no_new_queue = index.adds_nothing_to(&self.delays.index.content);
-        self.delays.index = index;
+        let count_workers_and_reread_index = |connection: &mut Connection| {
+            let (workers, ()) = connection.overlap(
+                |connection| count_workers(connection, &work, &mut worker_lists, scope),
+                |connection| delay_index.update(connection, scope),
+            );
+            workers
+        };
+        let count_tasks_if_early = |connection: &mut Connection| {
+            if counts_tasks_early {
+                Some(self.count_tasks(connection, plan))
+            } else {
+                None
+            }
+        };
+        let (workers, early_tasks) =
+            connection.overlap(count_workers_and_reread_index, count_tasks_if_early);
+
+        let early_count_is_complete = delay_index.adds_nothing_to(&self.delays.index.content);
+        self.delays.index = delay_index;
         self.worker_lists = worker_lists;
-        workers_result?;
+        let workers = workers?;
 
         let tasks = match early_tasks {
-            Some(tasks) if has_no_new_queue => tasks?,
+            Some(tasks) if early_count_is_complete => tasks?,
             _ => self.count_tasks(connection, plan)?,
         };
         Ok(Snapshot {
-            roster: worker_counts.roster,
-            paused: worker_counts.paused,
-            unlisted: worker_counts.unlisted,
+            roster: workers.roster,
+            paused: workers.paused,
+            unlisted: workers.unlisted,
             delays: tasks.delays.with_index(&self.delays.index.content),
             ..tasks
         })
     }
 
+    /// Returns a snapshot with only the counts of the delay queues, the work queue and the dead-letter queues. If the
+    /// work queue is unavailable, that is recorded in the snapshot rather than returned as an error.
     fn count_tasks(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let scope = plan.scope;
         let mut snapshot = Snapshot {
@@ -142,9 +137,8 @@ impl Counter {
         let (work_counts, dead_result) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
-                // Do not check whether counts of zero are false, as they can be while the queue elects a leader node. A
-                // count without the workers' replies never decides that a job is finished: if it is zero, a full
-                // observation follows, which does check.
+                // A queue that is electing a leader node reports false zeros. They need no check here, because a zero
+                // without the workers' replies only triggers a full observation, which does check.
                 Workers::Omitted => unverified_work_queue(connection, work),
             },
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
@@ -156,23 +150,32 @@ impl Counter {
             Err(fault) => return Err(fault),
         }
 
+        // While tasks remain, new delay queues may appear.
         if snapshot.remaining() > 0 {
             self.delays.on_tasks();
         }
-        dead_result.map(|()| snapshot)
+        dead_result?;
+        Ok(snapshot)
     }
 }
 
-/// Stores three numbers of workers in `snapshot`: those that listen for requests, those that are paused, and those that
-/// lack the permission to reply. Each kind registers as a consumer of a separate queue. A count that the broker refuses
-/// or cannot provide is left out.
+/// The numbers of workers that have registered on the broker. See the fields of the same names in [`Snapshot`].
+#[derive(Default)]
+struct WorkerCounts {
+    roster: Option<u32>,
+    paused: u64,
+    unlisted: u64,
+}
+
+/// Counts three kinds of workers: those that listen for requests (the roster), those that are paused, and those that
+/// lack the permission to reply (unlisted). Each kind registers as a consumer of a separate queue. A count that the
+/// broker refuses or cannot provide is left out.
 fn count_workers(
     connection: &Connection,
     work: &QueueName,
     presence: &mut Presence,
     mut scope: Scope,
-    snapshot: &mut Snapshot,
-) -> Result<(), Fault> {
+) -> Result<WorkerCounts, Fault> {
     // An error on a live connection concerns only that queue, whose count is then unknown (`None`).
     let consumers = |counted: Result<Option<Declared>, Fault>| match counted {
         Ok(found) => Ok(Some(found.unwrap_or_default().consumers)),
@@ -180,25 +183,30 @@ fn count_workers(
         Err(fault) => Err(fault),
     };
 
+    let mut workers = WorkerCounts::default();
     let roster = Auxiliary::Roster.name(work);
     if scope == Scope::Known && presence.is_due(&roster, scope) {
-        snapshot.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
-        // If no worker is registered as listening for requests, also look for the queues on which paused workers and
-        // workers without the permission to reply register. Only these queues can then show that a worker exists.
-        if snapshot.roster.is_none_or(|workers| workers == 0) {
+        workers.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
+
+        // If the roster shows no worker, only the other two queues can show that a worker exists. So widen the scope,
+        // to look for them even if they were missing before.
+        let is_roster_empty = workers.roster.unwrap_or(0) == 0;
+        if is_roster_empty {
             scope = Scope::Listed;
         }
     }
 
     let names = [Auxiliary::Paused, Auxiliary::Unlisted].map(|queue| queue.name(work));
     let results = presence.count_all(connection, names.iter().map(String::as_str), scope);
-    let totals = [&mut snapshot.paused, &mut snapshot.unlisted];
+    let totals = [&mut workers.paused, &mut workers.unlisted];
     for (total, counted) in totals.into_iter().zip(results) {
         *total = consumers(counted)?.unwrap_or(0).into();
     }
-    Ok(())
+    Ok(workers)
 }
 
+/// Stores the total of the dead-letter `queues` in `snapshot`. The total is a lower bound if a queue cannot be counted
+/// or another client is reading it. Fails only if the connection is lost.
 fn count_dead(
     connection: &Connection,
     queues: &BTreeSet<String>,

@@ -72,13 +72,17 @@ impl DelayIndex {
         }
 
         let Some(counts) = self.presence.count(connection, &name, Scope::Listed)? else {
+            // The index queue does not exist.
             self.content = DelayQueues::default();
             self.last_message_count = None;
             return Ok(());
         };
 
-        let is_unchanged = self.last_message_count == Some(counts.ready) && counts.consumers == 0;
-        if is_unchanged && scope < Scope::Guessed {
+        // The message count omits the entries that another reader holds.
+        let has_other_reader = counts.consumers > 0;
+        let is_unchanged = !has_other_reader && self.last_message_count == Some(counts.ready);
+        let always_rereads = scope == Scope::Guessed;
+        if is_unchanged && !always_rereads {
             return Ok(());
         }
 
@@ -98,10 +102,9 @@ impl DelayIndex {
             ..DelayQueues::default()
         };
 
-        // Remember the message count, so that the next read can be skipped if the count is unchanged. Do not while
-        // another client is reading the queue or a `HOLD_NOTICE` is in it: that notice expires, which could cancel out
-        // an added entry in the count.
-        let is_stable = counts.consumers == 0 && !self.content.has_hold_notice;
+        // Remember the message count for the next read, but only if it is reliable. A hold notice expires, which could
+        // cancel out an added entry in the count.
+        let is_stable = !has_other_reader && !self.content.has_hold_notice;
         self.last_message_count = if is_stable { Some(counts.ready) } else { None };
         Ok(())
     }

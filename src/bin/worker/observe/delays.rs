@@ -114,6 +114,7 @@ impl DelayFinder {
         queues.broker_hold_time = Some(hold_time(connection));
         self.known.extend(&queues.listed);
 
+        // Collect the delays, in milliseconds, whose queues are looked for. A wider scope adds less likely delays.
         let mut candidates = self.known.clone();
         if scope >= Scope::Listed {
             candidates.extend(&self.hints);
@@ -124,19 +125,21 @@ impl DelayFinder {
             candidates.extend(self.known.iter().copied().flat_map(successors));
         }
 
-        // If the list of delay queues is lost, sweep: try all round delays, once.
-        let is_sweeping =
-            is_guessing && self.may_sweep && !self.has_swept && queues.has_lost_index();
+        // If the list of delay queues is lost, sweep: try all round delays. That is slow, so it is done only once.
+        let is_sweep_due = self.may_sweep && !self.has_swept;
+        let is_sweeping = is_guessing && is_sweep_due && queues.has_lost_index();
         if is_sweeping {
             candidates.extend(round_delays());
         }
 
-        // Count in batches, because each queue that is found may suggest further delays. A delay of 0 is never tried.
+        // There is no queue for a delay of 0, so that delay counts as tried.
         let mut tried = BTreeSet::from([0]);
         while !candidates.is_subset(&tried) {
-            let batch = &candidates - &tried;
-            self.count_batch(connection, &batch, &mut queues)?;
-            tried.extend(batch);
+            let untried = &candidates - &tried;
+            self.count_batch(connection, &untried, &mut queues)?;
+            tried.extend(untried);
+
+            // The queues that were just found are now in `known`, and suggest further delays.
             if is_guessing {
                 candidates.extend(self.known.iter().copied().flat_map(successors));
             }
@@ -145,7 +148,9 @@ impl DelayFinder {
         if is_guessing {
             self.guessed_at = Some(Instant::now());
         }
-        self.has_swept |= is_sweeping && queues.count_fault.is_none();
+        if is_sweeping && queues.count_fault.is_none() {
+            self.has_swept = true;
+        }
         Ok(queues)
     }
 

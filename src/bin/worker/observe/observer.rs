@@ -31,6 +31,57 @@ pub struct Observer {
     pub feeds: fn(&str) -> bool,
 }
 
+/// The steps of an observation that use the client's connection: looking for senders, and asking the workers.
+struct ClientSteps<'a> {
+    client: &'a mut Client,
+    work: &'a QueueName,
+    feeds: fn(&str) -> bool,
+    reads_senders: bool,
+    workers: Workers,
+    is_concurrent: bool,
+}
+
+/// The results of [`ClientSteps`]. A step that was not required has `None`.
+struct ClientResults {
+    senders: Option<Result<RecentSenders, Fault>>,
+    survey: Option<Result<Survey, Fault>>,
+}
+
+impl ClientSteps<'_> {
+    /// Reads the recent senders from the history, and asks the workers for their status, each only if required.
+    fn run(&mut self) -> ClientResults {
+        // Read the history stream over the connection for worker requests, so as not to risk the main connection:
+        // RabbitMQ 4.3 closes a connection that reads a stream too soon after a restart.
+        let history_connection = if self.reads_senders {
+            Some(
+                self.client
+                    .connection()
+                    .map(|connection| connection.share()),
+            )
+        } else {
+            None
+        };
+
+        let list_senders = || {
+            history_connection
+                .map(|connection| recent_senders(&mut connection?, self.work, self.feeds))
+        };
+        let mut survey_workers = || match self.workers {
+            Workers::Surveyed(timeout) => {
+                Some(self.client.broadcast(&WorkerRequest::Status, timeout))
+            }
+            Workers::Omitted => None,
+        };
+
+        let (senders, survey) = if self.is_concurrent {
+            concurrently(list_senders, survey_workers)
+        } else {
+            (list_senders(), survey_workers())
+        };
+        ClientResults { senders, survey }
+    }
+}
+
 impl Observer {
     pub fn new(queues: &JobQueues, connector: &Connector) -> Self {
         let mut client = Client::new(connector.without_retries(), queues.work.clone());
@@ -79,70 +130,52 @@ impl Observer {
     /// concurrently.
     pub fn observe(&mut self, connection: &mut Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let is_concurrent = connection.hide_latency();
-        let reads_senders = plan.reads_senders && self.may_read_history;
-        let Self {
-            work,
-            client,
-            counter,
-            feeds,
-            ..
-        } = self;
-
-        let mut read_senders_and_survey = || {
-            // Read the history stream over the connection for worker requests, so as not to risk the main connection:
-            // RabbitMQ 4.3 closes a connection that reads a stream too soon after a restart.
-            let history_connection = if reads_senders {
-                Some(client.connection().map(|connection| connection.share()))
-            } else {
-                None
-            };
-            let list_senders = || {
-                history_connection.map(|connection| recent_senders(&mut connection?, work, *feeds))
-            };
-            let mut survey_workers = || match plan.workers {
-                Workers::Surveyed(timeout) => {
-                    Some(client.broadcast(&WorkerRequest::Status, timeout))
-                }
-                Workers::Omitted => None,
-            };
-
-            if is_concurrent {
-                concurrently(list_senders, survey_workers)
-            } else {
-                (list_senders(), survey_workers())
-            }
+        let mut client_steps = ClientSteps {
+            client: &mut self.client,
+            work: &self.work,
+            feeds: self.feeds,
+            reads_senders: plan.reads_senders && self.may_read_history,
+            workers: plan.workers,
+            is_concurrent,
         };
 
-        let mut count = || counter.count(connection, plan);
-        let ((senders, survey), mut count_result) = if is_concurrent {
+        let mut read_senders_and_survey = || client_steps.run();
+        let mut count = || self.counter.count(connection, plan);
+        let (ClientResults { senders, survey }, mut count_result) = if is_concurrent {
             concurrently(read_senders_and_survey, count)
         } else {
             (read_senders_and_survey(), count())
         };
 
+        // Count again if a worker's reply has named a queue that the counts should have covered.
         let named_before = self.counter.named_queues();
-        for worker in survey.iter().flatten().flat_map(Survey::workers) {
-            self.counter.remember_queues(worker);
+        if let Some(Ok(survey)) = &survey {
+            for worker in survey.workers() {
+                self.counter.remember_queues(worker);
+            }
         }
-        // Count again if a worker's reply has named a queue that the counts did not cover.
-        if count_result.is_ok()
-            && plan.scope > Scope::Known
-            && self.counter.named_queues() > named_before
-        {
+        let has_new_queue = self.counter.named_queues() > named_before;
+        let covers_named_queues = plan.scope > Scope::Known;
+        if count_result.is_ok() && has_new_queue && covers_named_queues {
             count_result = self.counter.count(connection, plan);
         }
 
+        // After a failure, the next count may use another connection, and must reread the list of delay queues.
         if count_result.is_err() {
             self.counter.delays.index.forget();
         }
         let mut snapshot = count_result?;
+
         match survey {
             Some(Err(fault)) if fault.kind == Kind::Interrupted => return Err(fault),
             Some(survey) => snapshot.add_survey(survey, &self.work),
             None => {}
         }
 
-        snapshot.senders = senders.map_or_else(Senders::default, |read| self.update_senders(read));
+        snapshot.senders = match senders {
+            Some(read) => self.update_senders(read),
+            None => Senders::default(),
+        };
         snapshot.lost_sender = self.lost_sender.take();
         Ok(snapshot)
     }

@@ -33,47 +33,51 @@ impl<'a> Poller<'a> {
         std::mem::take(&mut self.disruption)
     }
 
-    /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed.
+    /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed. Reconnects after a transient
+    /// error, and reports that to `warn`.
     pub fn poll<T>(
         &mut self,
         warn: &dyn Fn(&str),
         mut observe: impl FnMut(&mut Connection) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let route = &self.connector.options.route;
-        // Discard the observation if any connection of this process hits the broker's channel limit meanwhile, because
-        // it may then be incomplete.
-        let mut observe = |connection: &mut Connection| {
+        // This returns `None` if any connection of this process hits the broker's channel limit meanwhile, because the
+        // observation may then be incomplete.
+        let mut observe_within_limit = |connection: &mut Connection| {
             connection.hide_latency();
             route.within_channel_limit(|| observe(connection))
         };
 
-        // Try the existing connection first. `None` means that the channel limit was hit.
+        // Try the existing connection first.
         if let Some(connection) = self.connection.current() {
-            match observe(connection) {
+            match observe_within_limit(connection) {
                 Some(Err(_)) if is_interrupted(&self.connector.options.when_interrupted) => {
                     return Err(Fault::interrupted());
                 }
                 Some(Err(fault)) if fault.is_transient() => {
                     warn(&format!("{fault}; reconnecting"));
                     self.disruption.was_lost = true;
+                    self.connection.discard();
                 }
                 Some(result) => return result,
-                None => {}
+                // The channel limit was hit. A new connection will use fewer channels.
+                None => self.connection.discard(),
             }
-            // Only a transient fault or the channel limit leads here.
-            self.connection.discard();
         }
 
         // Observe on a new connection, and keep that connection if the observation succeeds.
-        let first_step = |mut connection| {
-            let at_limit = || Fault::new(Kind::Lost, "the broker has refused a channel");
-            let observation = observe(&mut connection).ok_or_else(at_limit)??;
+        let observe_and_keep = |mut connection| {
+            let Some(result) = observe_within_limit(&mut connection) else {
+                return Err(Fault::new(Kind::Lost, "the broker has refused a channel"));
+            };
+            let observation = result?;
             self.connection = OptionalConnection::new(connection);
             Ok(observation)
         };
-        self.connector.connect_with(None, first_step, |fault| {
-            self.disruption.was_unreachable |= fault.is_outage();
-            warn(&format!("{fault}; retrying"));
-        })
+        self.connector
+            .connect_with(None, observe_and_keep, |fault| {
+                self.disruption.was_unreachable |= fault.is_outage();
+                warn(&format!("{fault}; retrying"));
+            })
     }
 }

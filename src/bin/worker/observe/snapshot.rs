@@ -148,11 +148,13 @@ impl Snapshot {
             Err(fault) => self.survey_fault = Some(fault),
         }
 
-        // Add to `silent` the workers that are registered as paused but did not reply. A worker of an earlier release
-        // that pauses because of its host's load would otherwise be missed: it shows only as a consumer of
-        // `QUEUE.paused`.
+        // Workers that are registered as paused but did not reply are silent too. A worker of an earlier release that
+        // pauses because of its host's load would otherwise be missed: it shows only as a consumer of `QUEUE.paused`.
         let inactive = self.total(|worker| u64::from(worker.state != WorkerState::Active));
-        self.silent = self.silent.max(self.paused.saturating_sub(inactive));
+        let paused_without_reply = self.paused.saturating_sub(inactive);
+        self.silent = self.silent.max(paused_without_reply);
+
+        // If the request could not be sent, none of the work queue's consumers has replied.
         if self.survey_fault.is_some() {
             self.silent += u64::from(self.work.consumers);
         }
@@ -245,8 +247,9 @@ impl Snapshot {
         // If the list of delay queues, a delay queue or a dead-letter queue is unreachable, report that as a lost
         // cluster node. The wait for a lost node has a time limit, which is needed because the queue may never return.
         let delayed = self.in_delay_queues();
+        let is_delayed_inexact = delayed.exact().is_none();
         let has_lost_delays =
-            delayed.exact().is_none() && self.delays.fault().is_some_and(Fault::is_unavailable);
+            is_delayed_inexact && self.delays.fault().is_some_and(Fault::is_unavailable);
         let has_lost_dead = self.dead_fault.as_ref().is_some_and(Fault::is_unavailable);
         let lost_queue_node = if has_lost_delays || has_lost_dead {
             Some(LostNode {
@@ -257,12 +260,21 @@ impl Snapshot {
             None
         };
 
+        // A consumer that the broker counts, but that the status request did not cover, may hold tasks.
         let lost_consumers = self.lost_node.map_or(0, |node| node.consumers);
         let connected_consumers = u64::from(self.work.consumers).saturating_sub(lost_consumers);
         let surveyed_consumers = self
             .total(|worker| worker.consumers)
             .saturating_add(self.silent);
+        let has_unsurveyed_consumers =
+            self.saw_movement || connected_consumers > surveyed_consumers;
+
+        // A suspected leader election also sets `work_fault`, but is reported separately.
+        let is_work_queue_uncounted = self.work_fault.is_some() && !self.may_lack_leader;
         let delay_fault = self.delays.count_fault.as_ref();
+        let is_delay_queue_uncounted = delay_fault.is_some_and(Fault::is_unavailable);
+        let has_unknown_count =
+            is_work_queue_uncounted || is_delay_queue_uncounted || self.has_uncounted_consumers;
 
         Observation {
             workers: &self.workers,
@@ -270,14 +282,12 @@ impl Snapshot {
             lost_node: self.lost_node.or(lost_queue_node),
             delayed: delayed.minimum(),
             delay_queues: self.delays.found.len(),
-            misses_delay_queues: delayed.exact().is_none() && !has_lost_delays,
+            misses_delay_queues: is_delayed_inexact && !has_lost_delays,
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,
-            has_unsurveyed_consumers: self.saw_movement || connected_consumers > surveyed_consumers,
-            has_unknown_count: (self.work_fault.is_some() && !self.may_lack_leader)
-                || self.has_uncounted_consumers
-                || delay_fault.is_some_and(Fault::is_unavailable),
+            has_unsurveyed_consumers,
+            has_unknown_count,
             dead: self.dead.exact(),
             has_dead_reader: self.has_dead_reader,
             unacknowledged: self.stats.map(|stats| stats.unacknowledged),
@@ -321,11 +331,13 @@ impl Snapshot {
         }
 
         if let PauseState::Paused(Pause { at, host }) = &self.pause {
-            let at = UNIX_EPOCH.checked_add(Duration::from_secs(*at));
-            let at = at
-                .filter(|at| *at <= SystemTime::now())
-                .map(humantime::format_rfc3339_seconds);
-            let since = at.map(|at| format!(" at {at}")).unwrap_or_default();
+            // The time comes from another host, and is left out if it is out of range or in the future.
+            let since = match UNIX_EPOCH.checked_add(Duration::from_secs(*at)) {
+                Some(time) if time <= SystemTime::now() => {
+                    format!(" at {}", humantime::format_rfc3339_seconds(time))
+                }
+                _ => String::new(),
+            };
             let resume = queue.hint("worker", "resume");
             obstacles.push(format!("paused from {host}{since}, until `{resume}`"));
         }
@@ -339,7 +351,9 @@ impl Snapshot {
         }
 
         obstacles.extend(self.senders.describe());
-        if self.workers.is_empty() && self.is_complete() && self.remaining() > 0 {
+
+        let surely_has_no_workers = self.workers.is_empty() && self.is_complete();
+        if surely_has_no_workers && self.remaining() > 0 {
             obstacles.push("no worker is connected".to_owned());
         }
         obstacles

@@ -181,14 +181,16 @@ impl<'a> Broadcast<'a> {
         loop {
             self.publish(channel)?;
             let confirm_timeout = self.confirm_timeout(connection);
-            if let Some(outcome) = self.await_confirm_and_replies(&mut confirms, confirm_timeout)? {
-                if matches!(outcome, BroadcastOutcome::Alarm(_)) {
+            match self.await_confirm_and_replies(&mut confirms, confirm_timeout)? {
+                Some(BroadcastOutcome::Finished) => return Ok(BroadcastOutcome::Finished),
+                Some(alarm @ BroadcastOutcome::Alarm(_)) => {
                     self.headcount.set_routing(Routing::Nowhere);
                     // Drop the connection, because during an alarm it can neither cancel its
                     // consumer nor close its channel.
                     connection.abort();
+                    return Ok(alarm);
                 }
-                return Ok(outcome);
+                None => {}
             }
 
             // A confirm or a reply is missing. Workers may have exited, so count them again before repeating.
@@ -264,15 +266,21 @@ impl<'a> Broadcast<'a> {
                         continue;
                     };
                     // A reply to an earlier round is kept, but does not count towards completing this round.
-                    if delivery.properties.correlation_id() == Some(&self.round.id) {
+                    let is_for_this_round =
+                        delivery.properties.correlation_id() == Some(&self.round.id);
+                    if is_for_this_round {
                         self.count_reply(&reply.status);
                     }
-                    if self.store_reply(reply).is_break() {
+                    let has_enough_replies = self.store_reply(reply).is_break();
+                    if has_enough_replies {
                         break;
                     }
-                    // While the confirm is missing, its deadline stays in force, unless the request is hurried.
+
+                    // The next reply is now due within the repeat interval. But a missing confirm keeps its own
+                    // deadline, unless the request is hurried.
                     let awaits_confirm = self.headcount.routing() == Routing::Unconfirmed;
-                    if self.timing.is_hurried || !awaits_confirm {
+                    let keeps_confirm_deadline = awaits_confirm && !self.timing.is_hurried;
+                    if !keeps_confirm_deadline {
                         deadline = self.last_reply + self.repeat_interval();
                     }
                 }
@@ -289,6 +297,7 @@ impl<'a> Broadcast<'a> {
                 ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
                     return Ok(Some(BroadcastOutcome::Alarm(reason)));
                 }
+                // The broker has returned the request as unroutable, so no worker is listening.
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
                     self.headcount.set_routing(Routing::Nowhere);
                 }

@@ -146,6 +146,8 @@ impl Client {
         self.send(request, Replies::First, timeout)
     }
 
+    /// Sends `request` to all workers, waits for the wanted `replies`, and returns them with what is known about the
+    /// missing ones. `timeout` limits the wait for each further reply.
     fn send(
         &mut self,
         request: &WorkerRequest,
@@ -166,13 +168,7 @@ impl Client {
         };
         let mut broadcast = Broadcast::new(&queue, request, timing, headcount, &interrupt);
 
-        let is_alarm_stale = self
-            .alarm
-            .as_ref()
-            .is_some_and(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
-        if is_alarm_stale {
-            self.alarm = None;
-        }
+        self.forget_stale_alarm();
 
         // The request can reach workers unless the broker has an alarm, or the queue's name is too long to derive a
         // valid exchange name. If it cannot, the consumers are merely counted.
@@ -193,6 +189,22 @@ impl Client {
             broadcast.headcount.update(self.connection()?, &queue)?;
         }
 
+        Ok(self.survey_of(broadcast))
+    }
+
+    /// Forgets the broker's alarm after [`ALARM_RECHECK`], so that the next request shows whether it has ended.
+    fn forget_stale_alarm(&mut self) {
+        let is_stale = self
+            .alarm
+            .as_ref()
+            .is_some_and(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
+        if is_stale {
+            self.alarm = None;
+        }
+    }
+
+    /// Summarizes a finished `broadcast`.
+    fn survey_of(&self, broadcast: Broadcast<'_>) -> Survey {
         let lost_node = broadcast.lost_node();
         let silent = broadcast.missing() - lost_node.map_or(0, |node| node.consumers);
         let is_uncounted = !broadcast.headcount.has_counted_consumers();
@@ -201,13 +213,13 @@ impl Client {
         let mut replies: Vec<Reply> = broadcast.replies.into_values().collect();
         replies.sort_by_cached_key(|reply| (reply.status.host.clone(), reply.status.pid));
         let alarm = self.alarm.as_ref().map(|(reason, _)| reason.clone());
-        Ok(Survey {
+        Survey {
             replies,
             silent,
             lost_node,
             is_uncounted,
             saw_movement,
             alarm,
-        })
+        }
     }
 }

@@ -166,6 +166,8 @@ impl Reply {
         decode(body, MAX_REPLY_BYTES).map(Self::bounded)
     }
 
+    /// Shortens the reply's texts and lists and caps its numbers, so that the reply fits in a message and sums over all
+    /// workers cannot overflow.
     fn bounded(mut self) -> Self {
         let status = &mut self.status;
         for text in [

@@ -27,6 +27,27 @@ struct WriterState {
     failed: u64,
 }
 
+impl WriterState {
+    /// Updates this state for a new message with `header`. Returns how many records at the start of that message are
+    /// repeats of earlier records, and must be skipped.
+    fn begin_message(&mut self, header: &Header) -> usize {
+        // Until a sender has published a task, its start time moves forward with each of its messages.
+        let batch = self.header.batch.as_ref();
+        let is_idle_sender = batch.is_some_and(|batch| batch.published == 0);
+        if is_idle_sender {
+            self.first_ms = header.time_ms;
+        }
+
+        // A writer numbers its records. If the message starts after the expected number, the records in between were
+        // lost. If it starts before that number, it repeats records.
+        let lost_records = header.first.saturating_sub(self.next);
+        let repeated_records = self.next.saturating_sub(header.first);
+        self.lost += lost_records;
+        self.next = self.next.max(header.first);
+        usize::try_from(repeated_records).unwrap_or(usize::MAX)
+    }
+}
+
 #[derive(Clone, Copy)]
 struct TaskState {
     /// The outcome under which the task is counted in the totals. The next field, `replays`, is how often the task had
@@ -106,31 +127,9 @@ impl Accounts {
         self.oldest_ms.get_or_insert(header.time_ms);
 
         // The state of the writer (a worker or a sender) is taken out of the map, and put back at the end.
-        let mut writer = self.writers.remove(&header.writer).unwrap_or(WriterState {
-            header: header.clone(),
-            first_ms: header.time_ms,
-            // If the broker has trimmed the oldest messages, do not count this writer's earlier records as lost.
-            // `Gap::Trimmed` already reports them.
-            next: if self.is_trimmed { header.first } else { 0 },
-            lost: 0,
-            done: 0,
-            failed: 0,
-        });
-        // Until a sender has published a task, its start time moves forward with each of its messages.
-        let is_idle_sender = writer
-            .header
-            .batch
-            .as_ref()
-            .is_some_and(|batch| batch.published == 0);
-        if is_idle_sender {
-            writer.first_ms = header.time_ms;
-        }
+        let mut writer = self.take_writer(&header);
+        let repeated_records = writer.begin_message(&header);
 
-        // A writer numbers its records. `header.first` is the number of this message's first record, and `writer.next`
-        // the number that is expected. Records between the two were lost, or are repeated and must be skipped.
-        writer.lost += header.first.saturating_sub(writer.next);
-        writer.next = writer.next.max(header.first);
-        let repeated_records = usize::try_from(writer.next - header.first).unwrap_or(usize::MAX);
         let flow = lines.skip(repeated_records).try_for_each(|line| {
             writer.next += 1;
             let Some(attempt) = Attempt::decode(line) else {
@@ -157,6 +156,24 @@ impl Accounts {
         flow
     }
 
+    /// Removes and returns the state of the process that wrote `header`, or returns a new state if this is the first
+    /// message of that process.
+    fn take_writer(&mut self, header: &Header) -> WriterState {
+        self.writers
+            .remove(&header.writer)
+            .unwrap_or_else(|| WriterState {
+                header: header.clone(),
+                first_ms: header.time_ms,
+                // If the broker has trimmed the oldest messages, do not count this writer's earlier records as lost.
+                // `Gap::Trimmed` already reports them.
+                next: if self.is_trimmed { header.first } else { 0 },
+                lost: 0,
+                done: 0,
+                failed: 0,
+            })
+    }
+
+    /// Merges `attempt` into the state of its task. Of several outcomes of one task, the highest in rank is kept.
     fn add_attempt(&mut self, attempt: &Attempt<'_>) {
         let number = attempt.task_number();
         let new = TaskState {
@@ -177,10 +194,13 @@ impl Accounts {
             }
             Entry::Occupied(mut entry) => {
                 let old = *entry.get();
-                let is_repeat = old.is_final() && new.is_final() && old.replays == new.replays;
+                let is_second_final_outcome =
+                    old.is_final() && new.is_final() && old.replays == new.replays;
                 // Without a batch, a second final outcome may instead belong to another, equal task.
                 let has_no_batch = batch_of(number) == 0;
-                self.ambiguous += u64::from(is_repeat && new.is_in_scope && has_no_batch);
+                if is_second_final_outcome && has_no_batch && new.is_in_scope {
+                    self.ambiguous += 1;
+                }
 
                 let prevailing = if new.rank() > old.rank() { new } else { old };
                 entry.insert(TaskState {

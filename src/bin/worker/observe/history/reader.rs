@@ -97,35 +97,36 @@ impl Reader {
         on_attempt: &mut impl FnMut(&Header, &Attempt<'_>) -> ControlFlow<()>,
     ) -> Result<bool, Fault> {
         let last_offset = self.position.as_ref().map(|position| position.offset);
-        let mut is_continuous = last_offset.is_none();
-        read_from(
-            connection,
-            &self.stream,
-            last_offset.or(first),
-            |offset, message| {
-                let first_line = message.split(|byte| *byte == b'\n').next();
-                let first_line = first_line.unwrap_or_default();
-                match &self.position {
-                    // The first message must be the one that was read last. It is only compared, not added again.
-                    Some(last) if !is_continuous => {
-                        is_continuous = last.offset == offset && last.first_line == first_line;
-                        return if is_continuous {
-                            ControlFlow::Continue(())
-                        } else {
-                            ControlFlow::Break(())
-                        };
-                    }
-                    // The first read does not start at the stream's first message, so older records are missing.
-                    None if offset > 0 => self.accounts.mark_trimmed(),
-                    _ => {}
-                }
+        let start_offset = last_offset.or(first);
+        // A first read has nothing to continue from. Any other read must begin with the message that was read last.
+        let mut is_continuous = self.position.is_none();
 
-                // The message has not been read before.
-                let first_line = first_line.to_vec();
-                self.position = Some(Position { offset, first_line });
-                self.accounts.add(message, &mut *on_attempt)
-            },
-        )?;
+        let on_message = |offset: u64, message: &[u8]| {
+            let first_line = message.split(|byte| *byte == b'\n').next();
+            let first_line = first_line.unwrap_or_default();
+
+            // The message that was read last is only compared, not added again.
+            if !is_continuous {
+                let is_last_read =
+                    |last: &Position| last.offset == offset && last.first_line == first_line;
+                is_continuous = self.position.as_ref().is_some_and(is_last_read);
+                return if is_continuous {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                };
+            }
+
+            let lacks_older_messages = self.position.is_none() && offset > 0;
+            if lacks_older_messages {
+                self.accounts.mark_trimmed();
+            }
+
+            let first_line = first_line.to_vec();
+            self.position = Some(Position { offset, first_line });
+            self.accounts.add(message, &mut *on_attempt)
+        };
+        read_from(connection, &self.stream, start_offset, on_message)?;
         Ok(is_continuous)
     }
 }

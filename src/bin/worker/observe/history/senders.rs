@@ -24,6 +24,13 @@ pub struct RecentSenders {
     pub finished: Vec<String>,
 }
 
+/// A sender whose final message has not been seen.
+struct UnfinishedSender {
+    name: String,
+    /// The name of the pipe from which the sender reads its tasks, if any.
+    input_pipe: Option<String>,
+}
+
 /// Returns the senders (such as `new_task`) that have recently written to the job's history, or none if there is no
 /// history. `is_fed` returns whether this process writes into a given pipe. A sender that reads such a pipe is listed
 /// as finished, because it cannot end before this process does and so must not be waited for.
@@ -37,40 +44,41 @@ pub fn recent_senders(
         return Ok(RecentSenders::default());
     }
 
-    let mut active = BTreeMap::new();
+    let mut unfinished: BTreeMap<String, UnfinishedSender> = BTreeMap::new();
     let mut finished = Vec::new();
     read_recent(connection, &stream, SENDER_TIMEOUT, |message| {
         let first_line = message.split(|byte| *byte == b'\n').next();
-        let header = first_line.and_then(Header::decode);
+        let Some(header) = first_line.and_then(Header::decode) else {
+            return;
+        };
         // Only a sender's header has a batch.
-        let Some(header) = header.filter(|header| header.batch.is_some()) else {
+        let Some(batch) = header.batch else {
             return;
         };
 
-        if header.last {
-            let name = active.remove(&header.writer).map(|(name, _)| name);
+        let is_final_message = header.last;
+        if is_final_message {
+            let sender = unfinished.remove(&header.writer);
             if finished.len() < MAX_SENDERS {
-                finished.extend(name);
+                finished.extend(sender.map(|sender| sender.name));
             }
-        } else if active.len() < MAX_SENDERS {
-            let name = format!("{}:{}", header.host, header.pid);
-            active.insert(
-                header.writer,
-                (name, header.batch.and_then(|batch| batch.pipe)),
-            );
+        } else if unfinished.len() < MAX_SENDERS {
+            let sender = UnfinishedSender {
+                name: format!("{}:{}", header.host, header.pid),
+                input_pipe: batch.pipe,
+            };
+            unfinished.insert(header.writer, sender);
         }
     })?;
 
-    let mut awaited = Vec::new();
-    for (name, pipe) in active.into_values() {
-        if pipe.as_deref().is_some_and(is_fed) {
-            finished.push(name);
+    let mut active = Vec::new();
+    for sender in unfinished.into_values() {
+        let waits_for_this_process = sender.input_pipe.as_deref().is_some_and(is_fed);
+        if waits_for_this_process {
+            finished.push(sender.name);
         } else {
-            awaited.push(name);
+            active.push(sender.name);
         }
     }
-    Ok(RecentSenders {
-        active: awaited,
-        finished,
-    })
+    Ok(RecentSenders { active, finished })
 }

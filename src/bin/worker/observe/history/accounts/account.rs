@@ -50,36 +50,18 @@ impl Accounts {
         // Add up the sent tasks batch by batch. Afterwards, `tasks_per_batch` has only the batches without a sender.
         let mut unconfirmed = 0_u64;
         for (sender, batch) in self.senders() {
-            let header = &sender.header;
             let attempted = batch_number(batch).and_then(|id| tasks_per_batch.remove(&id));
             let mut sent = attempted.unwrap_or(0);
             if self.covers_batch_of(sender) {
                 sent = sent.max(batch.confirmed);
                 // Only a sender's last message has its final counts.
-                if header.last {
+                if sender.header.last {
                     unconfirmed = unconfirmed.saturating_add(batch.published.saturating_sub(sent));
-                } else {
-                    gaps.push(Gap::SenderUnfinished(process_name(
-                        &header.host,
-                        header.pid,
-                    )));
                 }
-            } else if self.scope.has_time(header.time_ms) {
-                gaps.push(Gap::SenderBeganEarlier(process_name(
-                    &header.host,
-                    header.pid,
-                )));
             }
 
-            if batch.cut_short && self.scope.has_time(header.time_ms) {
-                let sender = process_name(&header.host, header.pid);
-                gaps.push(Gap::CutShort(CutShort::new(
-                    header.time_ms,
-                    batch.confirmed,
-                    sender,
-                )));
-            }
             totals.sent = totals.sent.saturating_add(sent);
+            gaps.extend(self.sender_gaps(sender, batch));
         }
 
         let without_sender: u64 = tasks_per_batch.into_values().sum();
@@ -103,17 +85,35 @@ impl Accounts {
         }
         gaps.sort();
 
-        // A gap concerns either the outcomes or the sent tasks. A list that was cut short still has an exact count.
-        let leaves_sent_exact = |gap: &Gap| gap.hides_outcomes() || matches!(gap, Gap::CutShort(_));
-        totals.knows_all_sent = totals.sent > 0
-            && !is_trimmed
-            && self.unreadable == 0
-            && gaps.iter().all(leaves_sent_exact);
+        totals.knows_all_sent = totals.sent > 0 && !gaps.iter().any(may_hide_sent_tasks);
         (totals, gaps)
+    }
+
+    /// Returns the reasons why the records of `sender` do not account for its whole `batch`.
+    fn sender_gaps(&self, sender: &WriterState, batch: &Batch) -> Vec<Gap> {
+        let header = &sender.header;
+        let name = || process_name(&header.host, header.pid);
+        let wrote_in_period = self.scope.has_time(header.time_ms);
+
+        let mut gaps = Vec::new();
+        if self.covers_batch_of(sender) {
+            if !header.last {
+                gaps.push(Gap::SenderUnfinished(name()));
+            }
+        } else if wrote_in_period {
+            gaps.push(Gap::SenderBeganEarlier(name()));
+        }
+
+        if batch.cut_short && wrote_in_period {
+            let list = CutShort::new(header.time_ms, batch.confirmed, name());
+            gaps.push(Gap::CutShort(list));
+        }
+        gaps
     }
 
     /// Returns the totals of the tasks that the user has asked about, and the number of these tasks in each batch.
     fn count_tasks(&self) -> (Totals, HashMap<u64, u64>) {
+        // All tasks of a batch that began within the selected period count, whenever their attempts were made.
         let covered_batches: HashSet<u64> = self
             .senders()
             .filter(|(sender, _)| self.covers_batch_of(sender))
@@ -123,11 +123,13 @@ impl Accounts {
         let mut totals = Totals::default();
         let mut tasks_per_batch: HashMap<u64, u64> = HashMap::new();
         for (number, task) in &self.tasks {
-            if !task.is_in_scope && !covered_batches.contains(&batch_of(*number)) {
+            let batch = batch_of(*number);
+            let is_selected = task.is_in_scope || covered_batches.contains(&batch);
+            if !is_selected {
                 continue;
             }
 
-            *tasks_per_batch.entry(batch_of(*number)).or_default() += 1;
+            *tasks_per_batch.entry(batch).or_default() += 1;
             totals.retried += u64::from(task.was_retried);
             match task.outcome {
                 Outcome::Done => totals.done += 1,
@@ -185,7 +187,8 @@ impl Accounts {
 
             // Only a sender's header has a batch.
             let is_unfinished_worker = !header.last && header.batch.is_none();
-            if is_unfinished_worker && !workers.iter().any(|worker| worker.id == *id) {
+            let is_running = || workers.iter().any(|worker| worker.id == *id);
+            if is_unfinished_worker && !is_running() {
                 gaps.push(Gap::WorkerGone(process_name(&header.host, header.pid)));
             }
             if *lost > 0 {
@@ -244,6 +247,18 @@ impl Accounts {
             worker.failed.saturating_sub(stored)
         });
         stored.chain(unstored).fold(0, u64::saturating_add)
+    }
+}
+
+/// Whether more tasks may have been sent than the history shows, because of `gap`.
+fn may_hide_sent_tasks(gap: &Gap) -> bool {
+    match gap {
+        // The missing records may be those of a sender.
+        Gap::Trimmed | Gap::Unreadable(_) => true,
+        // A list that was cut short still has an exact count.
+        Gap::CutShort(_) => false,
+        // Any other gap concerns either the outcomes or the sent tasks.
+        _ => !gap.hides_outcomes(),
     }
 }
 
