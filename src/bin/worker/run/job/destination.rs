@@ -53,7 +53,8 @@ pub fn note_size() {
     LazyLock::force(&WAS_EMPTY);
 }
 
-/// Warns once if the output that earlier runs of `job` printed is lost or may be lost.
+/// Warns if the output that earlier runs of `job` printed is lost or may be lost. That warning is printed only once.
+/// Also warns if an unfinished job that wrote to a file now prints to the terminal.
 pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let has_lost_redirection = job.record.stdout.is_some() && io::stdout().is_terminal();
     if has_lost_redirection && job.record.end.is_none() {
@@ -76,16 +77,17 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     let inputs = counted(count, "finished input");
     match &output.to {
         Destination::File(path) => {
-            let is_stdout = output.to == Destination::of_stdout();
+            let is_current_stdout = output.to == Destination::of_stdout();
+            let is_empty_now = is_empty(path.to_path().metadata());
             // This run may already have written to its own stdout, so for that file the size at startup counts too.
-            let was_emptied = is_empty(path.to_path().metadata()) || (*WAS_EMPTY && is_stdout);
+            let was_emptied = is_empty_now || (*WAS_EMPTY && is_current_stdout);
             if !was_emptied {
                 return;
             }
 
             // Do not warn if the output file was opened with `>>`. That never truncates a file, so the file is empty
             // because something else, such as log rotation, has emptied it.
-            let is_appended = if is_stdout {
+            let is_appended = if is_current_stdout {
                 is_stdout_appended()
             } else {
                 output.is_appended

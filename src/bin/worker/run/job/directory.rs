@@ -25,26 +25,10 @@ pub fn exec_in_directory(
     common: &Common,
 ) -> Fault {
     let directory = job.record.list_directory();
-    let mut work = job.record.work();
-    work.override_with(given);
-    let is_local_path = |option: &GivenOption| {
-        // With `--workdir`, a relative `--log-dir` starts at that directory, so it must not be made absolute here.
-        (Name::LogDir.matches(option) && !work.has(Name::Workdir))
-            || is_one_of(option, &[Name::Sshloginfile, Name::Joblog])
-            || Scope::Credentials.has(&option.name)
-    };
 
     let exec = || -> io::Result<io::Error> {
         let mut command = Command::new(env::current_exe()?);
-        command.args(call);
-        for option in given {
-            if is_local_path(option) {
-                let path = path::absolute(option.value())?;
-                command.arg(GivenOption::with_value(&option.name, path).word);
-            } else if !is_one_of(option, &[Name::Resume, Name::Queue, Name::Url]) {
-                command.arg(&option.word);
-            }
-        }
+        command.args(call).args(options_to_pass_on(job, given)?);
         if !words.is_empty() {
             command.arg("--").args(words);
         }
@@ -66,6 +50,30 @@ pub fn exec_in_directory(
     Fault::new(Kind::Config, text)
 }
 
+/// Returns the `given` options as arguments for a process in the directory of `job`. Makes local paths absolute, and
+/// leaves out the options that select the job and its broker, because the caller passes those in another way.
+fn options_to_pass_on(job: &Job, given: &[GivenOption]) -> io::Result<Vec<OsString>> {
+    let mut work = job.record.work();
+    work.override_with(given);
+    let is_local_path = |option: &GivenOption| {
+        // With `--workdir`, a relative `--log-dir` starts at that directory, so it must not be made absolute here.
+        (Name::LogDir.matches(option) && !work.has(Name::Workdir))
+            || is_one_of(option, &[Name::Sshloginfile, Name::Joblog])
+            || Scope::Credentials.has(&option.name)
+    };
+
+    let mut arguments = Vec::new();
+    for option in given {
+        if is_local_path(option) {
+            let path = path::absolute(option.value())?;
+            arguments.push(GivenOption::with_value(&option.name, path).word);
+        } else if !is_one_of(option, &[Name::Resume, Name::Queue, Name::Url]) {
+            arguments.push(option.word.clone());
+        }
+    }
+    Ok(arguments)
+}
+
 /// Records the job's new working directory, if `--workdir` names one. Returns the `given` options that are left to
 /// apply.
 ///
@@ -84,9 +92,11 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
         return Ok(given);
     }
 
+    // The host `:` is this machine.
+    let runs_only_here = hosts.iter().all(|option| option.value() == ":");
     let mut recorded = job.record.work();
-    // `:` is this machine. If the commands run only here, `--workdir` is used up as the new local directory.
-    let directory = if hosts.iter().all(|option| option.value() == ":") {
+    let directory = if runs_only_here {
+        // `--workdir` becomes the job's new directory, so it is no longer an option to apply.
         Name::Workdir.remove_from(&mut given);
         let directory = canonical_directory(&workdir)?;
         move_workdir(&mut recorded, &job.record.directory(), &directory);
@@ -95,6 +105,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
         // `--workdir` still applies to the hosts. It also exists on this machine, so it replaces the lost directory.
         workdir
     } else {
+        // `--workdir` applies only to the hosts, so the current directory replaces the lost directory.
         working_directory()?
     };
 

@@ -9,7 +9,10 @@ use work_queue::base::working_directory;
 /// includes `access_options` (the broker's URL and credentials, each after a space), and ends in `redirection`.
 pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
     let record = &job.record;
-    let source = record.source.as_ref().filter(|_| job.has_digests())?;
+    let source = record.source.as_ref()?;
+    if !job.has_digests() {
+        return None;
+    }
 
     let mut options = record.typed_options();
     // Append the options of the list, without repeating any.
@@ -30,6 +33,7 @@ pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<
     parts.retain(|part| !part.is_empty());
     let line = parts.join(" ");
 
+    // From another directory, the line first changes to the job's directory, in a subshell.
     if working_directory().is_ok_and(|directory| record.continues_in(&directory)) {
         return Some(line + redirection);
     }

@@ -85,12 +85,15 @@ fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
     }
 }
 
+/// Deletes the queues of `job` and, for [`Extent::WholeJob`], its files too. Fails if the job has been started again
+/// meanwhile, or if tasks from outside its input list would be lost unexpectedly.
 fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> Result<(), Fault> {
     let lock = job.lock()?;
     // Read the job's record again now that the job is locked. Since the first read, a new job may have taken the name,
     // or the job may have been resumed with a new input list.
     let has_same_start = |reloaded: &Job| reloaded.record.started_ms == job.record.started_ms;
-    let (Some(lock), Some(mut current)) = (lock, job.reload()?.filter(has_same_start)) else {
+    let reloaded = job.reload()?.filter(has_same_start);
+    let (Some(lock), Some(mut current)) = (lock, reloaded) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
 
@@ -107,11 +110,17 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
 
     let config = deletion_config(connector, job, report)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
-    // Delete the queues, which may be gone already. Then either record that, or remove the job's files too.
-    match admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent) {
-        Err(fault) if !has_no_queue(&fault) => return Err(fault),
-        _ if extent == Extent::Queues => current.advance(Transition::QueuesDeleted)?,
-        _ => job.remove(lock),
+    let deleted = admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent);
+    if let Err(fault) = deleted {
+        let was_already_gone = has_no_queue(&fault);
+        if !was_already_gone {
+            return Err(fault);
+        }
+    }
+
+    match extent {
+        Extent::Queues => current.advance(Transition::QueuesDeleted)?,
+        Extent::WholeJob => job.remove(lock),
     }
     Ok(())
 }

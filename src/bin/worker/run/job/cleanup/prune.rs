@@ -77,6 +77,8 @@ fn is_small_rerun(job: &Job, earlier: &[Job]) -> bool {
     })
 }
 
+/// Deletes the queues of `job` and, for [`Extent::WholeJob`], its files too. Does nothing if the job is locked, has
+/// been started again meanwhile, or has queues that are not empty.
 fn delete(
     job: &Job,
     extent: Extent,

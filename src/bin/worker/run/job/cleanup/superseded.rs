@@ -12,12 +12,15 @@ use work_queue::new_task::joblog::has_content;
 pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
     let is_of_line = |job: &&Job| job.record.kinship(line) == Some(Kinship::SameLine);
     let jobs: Vec<&Job> = jobs.iter().filter(is_of_line).collect();
+
+    // Only a lasting job can supersede another job or be superseded, so this takes at least two.
     let lasting: Vec<&Job> = jobs.iter().copied().filter(|job| is_lasting(job)).collect();
     if lasting.len() < 2 {
         return Vec::new();
     }
 
-    // Only the presence of an input matters, because the latest job that has an input decides it either way.
+    // Collect the inputs of the jobs in `merger`, from the latest job to the oldest. Their outcomes are left out,
+    // because the latest job that has an input decides that input, whether it has succeeded or not.
     let no_outcomes = Ledger::new(Order::AsFinished);
     let mut merger = Merger::default();
     let mut superseded = Vec::new();
@@ -30,9 +33,11 @@ pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
         }
 
         // The merger grows only if this job has an input that no newer job has.
-        let decides_inputs = index == 0 || merger.inputs() > inputs_before;
+        let has_own_inputs = merger.inputs() > inputs_before;
+        let is_latest = index == 0;
         let newer = &lasting[..index];
-        let is_needed = decides_inputs || hides_jobs(job, &jobs) || has_own_joblog(job, newer);
+        let is_needed =
+            is_latest || has_own_inputs || hides_jobs(job, &jobs) || has_own_joblog(job, newer);
         if !is_needed {
             superseded.push(job);
         }

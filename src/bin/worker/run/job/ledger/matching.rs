@@ -121,34 +121,31 @@ impl Matcher {
         observe: &mut impl FnMut(&ListRecord, Match),
     ) -> Result<(), Mismatch> {
         for mut record in mem::take(records) {
-            let mut known_groups = Vec::new();
-            // This is `None` if the whole record consists of lines of known groups.
+            // Handle what the job had before: the whole record or, with `-n`, the groups of lines at its start.
             let new_digest = match &mut self.known {
                 Known::Values(values) => {
                     let digest = digest_of(&record.body);
                     if let Some(number) = values.claim_position(&digest) {
-                        records
-                            .extend(self.observe_known(ListRecord { number, ..record }, observe));
+                        let known = ListRecord { number, ..record };
+                        records.extend(self.observe_known(known, observe));
                         continue;
                     }
-                    Some(digest)
+                    digest
                 }
                 Known::Groups(groups) => {
-                    known_groups = groups.drain_matching(&mut record.body)?;
-                    if record.body.is_empty() {
-                        None
-                    } else {
-                        Some(digest_of(&record.body))
+                    let known_groups = groups.drain_matching(&mut record.body)?;
+                    for group in known_groups {
+                        records.extend(self.observe_known(group, observe));
                     }
+                    if record.body.is_empty() {
+                        continue;
+                    }
+                    digest_of(&record.body)
                 }
             };
 
-            for group in known_groups {
-                records.extend(self.observe_known(group, observe));
-            }
-            if let Some(digest) = new_digest {
-                records.extend(self.register_new(record, digest, observe));
-            }
+            // What is left of the record is an input that is new to the job.
+            records.extend(self.register_new(record, new_digest, observe));
         }
         Ok(())
     }

@@ -299,6 +299,7 @@ impl Ledger {
         })
     }
 
+    /// Updates the states of the inputs that `entry` concerns, and then whose turn it is to print. Writes no file.
     pub fn apply(&mut self, entry: &Entry) {
         let ended = |ending, is_held| State {
             ending,
@@ -387,6 +388,7 @@ impl Ledger {
 
     /// Returns the fewest entries that restore this ledger.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        // If the job has had several input lists, the latest list comes first: its start, and which inputs it has.
         let list_entries = self.before_list.into_iter().flat_map(|inputs| {
             let listed = self.turns.all().map(Entry::Listed);
             std::iter::once(Entry::NewList(inputs)).chain(listed)

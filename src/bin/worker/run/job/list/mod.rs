@@ -53,7 +53,8 @@ struct Row {
     has_queue: bool,
 }
 
-/// Runs `worker jobs`. If `--job` has selected a job, `only` is its name.
+/// Runs `worker jobs`: prints a table of the jobs and of the broker's other work queues, followed by advice. With
+/// `--delete-older-than`, prints the old jobs and deletes them. If `--job` has selected a job, `only` is its name.
 pub fn list_jobs(
     args: &JobsArgs,
     only: Option<&QueueName>,
@@ -86,13 +87,18 @@ pub fn list_jobs(
     let (jobs, queues, listed_names) = with_connection(&connector, report, |connection| {
         // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
         // private local broker might stop itself as idle in that time.
-        let listed_names = match (only, args.delete_older_than) {
-            (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
-            _ => Ok(Vec::new()),
+        let lists_other_queues = only.is_none() && args.delete_older_than.is_none();
+        let listed_names = if lists_other_queues {
+            queue_names(&broker, api.as_ref(), &connector, report)
+        } else {
+            Ok(Vec::new())
         };
+
         let jobs = selected_jobs(args, only, &broker);
         let jobs = with_figures(jobs, &connector, connection, report)?;
-        let queues = other_queues(listed_names.iter().flatten(), &jobs, connection)?;
+        // If the listing has failed, go on without other queues. The failure is reported after the table.
+        let names = listed_names.iter().flatten();
+        let queues = other_queues(names, &jobs, connection)?;
         Ok((jobs, queues, listed_names))
     })?;
 
@@ -113,6 +119,7 @@ pub fn list_jobs(
     note_other_jobs(jobs.len(), common, report)?;
     note_stopped_jobs(&jobs, &broker, &connector, report);
     note_old_jobs(&jobs, &broker, report);
+
     // A failure to list the other queues is an error only if the management API was given, or after a signal.
     match listed_names {
         Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
@@ -276,10 +283,12 @@ fn figures(
         others.add_to_ledger(&mut ledger, &mut |_| {});
     }
 
-    let progress = match leftovers {
-        _ if is_running => Progress::Running,
-        _ if leftovers.has_no_tasks() => Progress::Exhausted,
-        _ => Progress::Stopped,
+    let progress = if is_running {
+        Progress::Running
+    } else if leftovers.has_no_tasks() {
+        Progress::Exhausted
+    } else {
+        Progress::Stopped
     };
     let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
     let has_queue = true;
@@ -343,6 +352,7 @@ fn other_queues<'a>(
     Ok(queues)
 }
 
+/// Prints the other work `queues` and then the `jobs`, each as a JSON event or as a row of one table.
 fn print(jobs: &[Row], queues: &[(QueueName, Leftovers)], report: &mut Report) {
     let mut rows = Vec::new();
     for (name, Leftovers { tasks, dead, .. }) in queues {

@@ -59,14 +59,16 @@ pub fn check_store(
         (None, Some(job)) if job.is_running() => Err(broker.already_running_fault(&job)),
         (None, Some(job)) => Err(on_other_machine(&job, Kind::Queue)),
         (None, None) => Err(no_job(name)),
-        (Some(job_here), Some(job))
-            if job.record.end.is_none() && job.record.started_ms > job_here.record.started_ms =>
-        {
-            let fault = on_other_machine(&job, Kind::Queue);
-            report.warn_always(&format!("the newer {fault} {}", fault.commands().concat()));
+        (Some(job_here), Some(job)) => {
+            let is_newer = job.record.started_ms > job_here.record.started_ms;
+            if is_newer && job.record.end.is_none() {
+                // The warning reuses the text of the fault, which starts with "job NAME".
+                let fault = on_other_machine(&job, Kind::Queue);
+                report.warn_always(&format!("the newer {fault} {}", fault.commands().concat()));
+            }
             Ok(())
         }
-        (Some(_), _) => Ok(()),
+        (Some(_), None) => Ok(()),
     }
 }
 
@@ -111,6 +113,7 @@ pub fn latest(
     let mut fallback = None;
     // The latest job that has finished and is newer than the chosen job.
     let mut finished_since = None;
+    // The newer jobs that have not finished but cannot be resumed, each with the reason.
     let mut skipped = Vec::new();
 
     for job in broker.store.jobs() {
@@ -122,7 +125,8 @@ pub fn latest(
 
         let leftovers = wait_and_count_leftovers(&job, broker, connection, report)?;
         let has_tasks = leftovers.is_some_and(|leftovers| !leftovers.is_empty());
-        if !has_ended && (has_tasks || job.read_ledger()?.totals().held > 0) {
+        let can_resume = !has_ended && (has_tasks || job.read_ledger()?.totals().held > 0);
+        if can_resume {
             for (name, reason) in skipped {
                 report.warn_always(&format!(
                     "skipping the newer job {name}, which has no inputs left: {reason}"
@@ -136,19 +140,23 @@ pub fn latest(
         }
 
         // This job has nothing to resume. Remember why, in case an older job is chosen.
-        // Only a job whose whole list was sent (`sent`) can have finished.
-        match job.record.sent {
-            _ if leftovers.is_none() && !has_ended => {
-                skipped.push((job.name.clone(), "its queue is gone"));
-            }
-            Some(_) => finished_since = finished_since.or(Some(job.name.clone())),
-            None => skipped.push((job.name.clone(), INCOMPLETE)),
+        let is_queue_lost = leftovers.is_none() && !has_ended;
+        let is_list_incomplete = job.record.sent.is_none();
+        if is_queue_lost {
+            skipped.push((job.name.clone(), "its queue is gone"));
+        } else if is_list_incomplete {
+            skipped.push((job.name.clone(), INCOMPLETE));
+        } else if finished_since.is_none() {
+            finished_since = Some(job.name.clone());
         }
-        fallback = fallback.or(Some(Choice {
-            job,
-            leftovers,
-            finished_since: None,
-        }));
+
+        if fallback.is_none() {
+            fallback = Some(Choice {
+                job,
+                leftovers,
+                finished_since: None,
+            });
+        }
     }
 
     fallback.ok_or_else(|| no_job(None))

@@ -168,7 +168,8 @@ impl Owners {
             return Vec::new();
         }
 
-        // Reserve the parent directories too, so that no other input makes a file with a directory's name.
+        // Reserve the parent directories too, so that no other input makes a file with a directory's name. A directory
+        // that is already reserved needs no second claim, but the claim to the output itself is always stored.
         let mut claims = Vec::new();
         for digest in parents(&name).map(as_parent).chain([output]) {
             let is_free = self.is_free(digest);

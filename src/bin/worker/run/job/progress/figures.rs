@@ -81,9 +81,10 @@ impl Figures {
         // If no task in the broker can belong to an input, any task there was added from outside the list.
         let has_no_input_tasks = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
         let may_have_other_tasks = totals.is_shared || record.sent.is_none() || has_no_input_tasks;
-        // Count the broker's tasks separately only if the job may have tasks from outside its input list. Otherwise
+
+        // Use the broker's counts as they are only if the job may have tasks from outside its input list. Otherwise
         // each task in the broker belongs to an input that is already counted in `unfinished`.
-        let (other_tasks, dead) = if may_have_other_tasks {
+        let (queued, dead) = if may_have_other_tasks {
             (leftovers.tasks, leftovers.dead)
         } else {
             (0, leftovers.dead.min(unfinished))
@@ -91,21 +92,27 @@ impl Figures {
 
         // An input without an outcome is left to do. If the broker has no task for it, it counts as discarded.
         let without_outcome = unfinished.saturating_sub(dead);
-        let (left, gone) = match progress {
+        let (inputs_left, inputs_gone) = match progress {
             Progress::Exhausted => (0, without_outcome),
             Progress::Running | Progress::Stopped => (without_outcome, 0),
         };
-        let left = left.max(other_tasks);
-        let discarded = gone + inputs.discarded + added.discarded;
+        let left = inputs_left.max(queued);
+        let discarded = inputs_gone + inputs.discarded + added.discarded;
 
-        let state = match record.end {
-            _ if progress == Progress::Running => JobStatus::Running,
-            _ if record.sent.is_none() => JobStatus::Incomplete,
-            _ if left > 0 || totals.held > 0 => JobStatus::Unfinished,
-            _ if dead > 0 || discarded > 0 => JobStatus::Failed,
-            Some(End::Failed) => JobStatus::Failed,
-            _ if has_ended => JobStatus::Done,
-            _ => JobStatus::Unfinished,
+        let has_work_left = left > 0 || totals.held > 0;
+        let has_failed = dead > 0 || discarded > 0 || record.end == Some(End::Failed);
+        let state = if progress == Progress::Running {
+            JobStatus::Running
+        } else if record.sent.is_none() {
+            JobStatus::Incomplete
+        } else if has_work_left {
+            JobStatus::Unfinished
+        } else if has_failed {
+            JobStatus::Failed
+        } else if has_ended {
+            JobStatus::Done
+        } else {
+            JobStatus::Unfinished
         };
 
         Self {

@@ -81,43 +81,32 @@ impl Others {
         let mut notes = report.for_thread(Verbosity::Normal);
         let batches = record.batches();
         let command = record.work().command_args();
-        let has_arguments =
+        let takes_input_as_argument =
             command.is_ok_and(|command| command.display().is_ok_and(|line| line.contains_body()));
         let has_replaced_list = record.keeps_ledger && record.queues.later_lists > 0;
         let lists = has_replaced_list.then(|| batches.clone());
 
         let read = admin::attempts(config, lists, &mut notes, |header, attempt| {
-            let ending = match attempt.outcome {
-                Outcome::Done => Ending::Done,
-                Outcome::Dropped | Outcome::Cancelled => Ending::Discarded,
-                Outcome::Dead | Outcome::Failed | Outcome::Interrupted => return,
+            let Some(ending) = ending_of(attempt) else {
+                return;
             };
-            // A success is final: no other attempt of the same task replaces it.
-            let updated_ending =
-                |old: Option<Ending>| old.filter(|old| *old == Ending::Done).unwrap_or(ending);
 
             if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
                 // Skip attempts by the workers that `worker run` started itself, because it records their outcomes
                 // directly. If it has missed such an outcome, it has also lost the output, so the input must run again.
-                if header.run {
+                let is_own_worker = header.run;
+                if is_own_worker {
                     return;
                 }
-                // This worker has passed the input on stdin, although the job's command takes it as an argument.
-                if header.stdin && has_arguments && ending == Ending::Done {
+
+                let has_wrongly_used_stdin = header.stdin && takes_input_as_argument;
+                if has_wrongly_used_stdin && ending == Ending::Done {
                     others.stdin_hosts.insert(header.host.clone());
                 }
-                if ending == Ending::Done && !attempt.silent {
-                    others.printed.set(position, true);
-                }
-
-                let old = others.inputs.get(position);
-                others.inputs.set(position, Some(updated_ending(old)));
+                others.note_input(position, ending, attempt);
             } else if !record.keeps_ledger || is_added_since(attempt, record) {
                 // The task is not an input of the latest list, and counts as added from outside.
-                let old = others.added.get(&attempt.task_number()).copied();
-                others
-                    .added
-                    .insert(attempt.task_number(), updated_ending(old));
+                others.note_added_task(attempt.task_number(), ending);
             }
         });
 
@@ -140,6 +129,24 @@ impl Others {
         }
     }
 
+    /// Notes that `attempt` has ended the input at `position` with `ending`, and whether it has printed stdout.
+    fn note_input(&mut self, position: u64, ending: Ending, attempt: &Attempt<'_>) {
+        if ending == Ending::Done && !attempt.silent {
+            self.printed.set(position, true);
+        }
+
+        let earlier = self.inputs.get(position);
+        self.inputs
+            .set(position, Some(prefer_success(earlier, ending)));
+    }
+
+    /// Notes the `ending` of a task that was added from outside the input list.
+    fn note_added_task(&mut self, task_number: u128, ending: Ending) {
+        let earlier = self.added.get(&task_number).copied();
+        self.added
+            .insert(task_number, prefer_success(earlier, ending));
+    }
+
     /// Warns if other workers have printed the stdout of `successes`, which this run therefore cannot print. Also warns
     /// if such a worker passed inputs on stdin instead of as arguments, which makes its results doubtful.
     pub fn warn_about_output(&self, successes: Successes, report: &Report) {
@@ -159,7 +166,8 @@ impl Others {
         }
     }
 
-    /// Adds the other workers' outcomes that `ledger` lacks to it, and passes each new entry to `store`.
+    /// Adds the other workers' outcomes that `ledger` lacks to it, and passes each new entry to `store`. Returns how
+    /// many successful inputs were added.
     pub fn add_to_ledger(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) -> Successes {
         let mut add = |ledger: &mut Ledger, position, ending| {
             let entry = Entry::settled(position, ending);
@@ -169,8 +177,11 @@ impl Others {
 
         let mut successes = Successes::default();
         for (position, ending) in self.inputs.iter_from(0) {
+            let Some(ending) = ending else {
+                continue;
+            };
             let is_new = ledger.is_in_list(position) && !ledger.is_finished(position);
-            if let Some(ending) = ending.filter(|_| is_new) {
+            if is_new {
                 add(ledger, position, ending);
                 successes.all += u64::from(ending == Ending::Done);
                 successes.printed += u64::from(self.printed.get(position));
@@ -194,6 +205,23 @@ impl Others {
             }
         }
         successes
+    }
+}
+
+/// Returns how `attempt` has ended its task, or `None` if the task may still run again.
+fn ending_of(attempt: &Attempt<'_>) -> Option<Ending> {
+    match attempt.outcome {
+        Outcome::Done => Some(Ending::Done),
+        Outcome::Dropped | Outcome::Cancelled => Some(Ending::Discarded),
+        Outcome::Dead | Outcome::Failed | Outcome::Interrupted => None,
+    }
+}
+
+/// Returns the `later` ending of a task, unless its `earlier` ending is a success, which is final.
+fn prefer_success(earlier: Option<Ending>, later: Ending) -> Ending {
+    match earlier {
+        Some(Ending::Done) => Ending::Done,
+        _ => later,
     }
 }
 

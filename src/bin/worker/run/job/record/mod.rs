@@ -247,25 +247,30 @@ impl Record {
             return None;
         }
         let is_same_command = self.command == line.command;
-        if !is_same_command && as_one_word(&self.command) != as_one_word(&line.command) {
+        let is_same_apart_from_quotes =
+            is_same_command || as_one_word(&self.command) == as_one_word(&line.command);
+        if !is_same_apart_from_quotes {
             return None;
         }
 
+        // With the same directory and `--workdir`, what is left to compare is how the inputs reach the command.
         let has_same_workdir = match (&self.workdir_place(), &line.workdir_place()) {
             (Some(own), Some(other)) => own.relation_to(other) == Relation::Own,
-            (own, other) => own.is_none() && other.is_none(),
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
         };
         if has_same_workdir && self.runs_in(&line.directory()) {
             let sources = self.source.as_ref().zip(line.source.as_ref());
             let reads_alike = sources.is_none_or(|(own, other)| own.reading() == other.reading());
-            let is_same = is_same_command && reads_alike && self.format() == line.format();
-            return Some(if is_same {
+            let is_same_line = is_same_command && reads_alike && self.format() == line.format();
+            return Some(if is_same_line {
                 Kinship::SameLine
             } else {
                 Kinship::OtherReading
             });
         }
 
+        // Otherwise the commands may still run in the same real directory, or that directory may have moved.
         match self.commands_place().relation_to(&line.commands_place()) {
             Relation::Own | Relation::Visited => Some(Kinship::SameDirectory),
             Relation::Moved => Some(Kinship::Moved),

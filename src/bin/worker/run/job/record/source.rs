@@ -6,6 +6,7 @@ use crate::run::line::request::RunRequest;
 use crate::run::line::request::is_separator;
 use crate::run::line::scope::{Scope, within};
 use serde::{Deserialize, Serialize};
+use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -44,6 +45,29 @@ impl Stamp {
     }
 }
 
+/// Describes the lists that follow the command in `words`. Returns them as words for a shell, with `<INPUTS>` in place
+/// of literal inputs, and the paths of the files that they name.
+fn describe_lists(words: &[OsString]) -> (Vec<String>, Vec<PathBuf>) {
+    let mut description = Vec::new();
+    let mut files = Vec::new();
+
+    // `::::` is followed by file names, and `:::` by the inputs themselves.
+    let mut are_files = false;
+    for word in words.iter().skip_while(|word| !is_separator(word)) {
+        if is_separator(word) {
+            description.push(word.to_string_lossy().into_owned());
+            are_files = word.as_encoded_bytes().starts_with(b"::::");
+            if !are_files {
+                description.push("<INPUTS>".to_owned());
+            }
+        } else if are_files {
+            description.push(display(&[word.clone().into()]));
+            files.push(word.into());
+        }
+    }
+    (description, files)
+}
+
 impl Source {
     /// Describes the list of `request`. Relative paths are resolved against `directory`, the working directory.
     pub fn new(request: &RunRequest, directory: &Path) -> Self {
@@ -51,34 +75,23 @@ impl Source {
         let combines_lists =
             |option: &&GivenOption| is_one_of(option, &[Name::ArgFile, Name::Link]);
         options.extend(request.given.iter().filter(combines_lists).cloned());
+
+        // `paths` collects every file from which inputs are read, so that a later change to one can be detected.
         let file_options = options
             .iter()
             .filter(|option| is_one_of(option, &FILE_OPTIONS));
         let mut paths: Vec<PathBuf> = file_options.map(|option| option.value().into()).collect();
 
-        // Describe the lists after the command: `::::` is followed by file names, and `:::` by the inputs themselves.
-        let mut lists = Vec::new();
-        let mut are_files = false;
-        for word in request.words.iter().skip_while(|word| !is_separator(word)) {
-            if is_separator(word) {
-                lists.push(word.to_string_lossy().into_owned());
-                are_files = word.as_encoded_bytes().starts_with(b"::::");
-                if !are_files {
-                    lists.push("<INPUTS>".to_owned());
-                }
-            } else if are_files {
-                lists.push(display(&[word.clone().into()]));
-                paths.push(word.into());
-            }
-        }
+        let (mut lists, list_files) = describe_lists(&request.words);
+        paths.extend(list_files);
 
         let reads_stdin = (lists.is_empty() && paths.is_empty()) || paths.contains(&"-".into());
         if reads_stdin {
             let path = stdin_file(directory);
-            let name = path
-                .as_ref()
-                .map(|path| quoted(path.as_os_str().as_encoded_bytes()));
-            lists.push(name.map_or("< <LIST>".to_owned(), |name| format!("< {name}")));
+            lists.push(match &path {
+                Some(path) => format!("< {}", quoted(path.as_os_str().as_encoded_bytes())),
+                None => "< <LIST>".to_owned(),
+            });
             paths.extend(path);
         }
 

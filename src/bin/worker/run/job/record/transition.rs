@@ -87,6 +87,7 @@ pub struct Outcome {
 }
 
 impl Record {
+    /// Changes the fields that `transition` affects. This does not save the record.
     pub fn apply(&mut self, transition: Transition) {
         match transition {
             Transition::Started { stdout } => {
