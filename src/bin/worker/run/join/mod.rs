@@ -102,6 +102,8 @@ fn not_running_fault(job: &Job, broker: &Broker) -> Fault {
     Fault::new(Kind::NotAccepted, text).with_commands(vec![line])
 }
 
+/// Runs this process as an added worker of `job`, until the job ends or the worker must leave. Then prints the worker's
+/// totals, and returns its exit code.
 fn work_on(
     job: &Job,
     broker: &Broker,
@@ -175,6 +177,7 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
         return Err(Fault::new(Kind::Config, text));
     }
 
+    // These options suit only the workers that `worker run` starts itself.
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
 
@@ -183,27 +186,30 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
         work.override_with(&[Name::Concurrency.with_value(slots.to_string())]);
     }
 
-    let hosts = within(given, &[Scope::Hosts]);
-    let has_remote_hosts = hosts.iter().any(|host| host.value() != ":");
+    // The host `:` is this machine.
+    let given_hosts = within(given, &[Scope::Hosts]);
+    let has_remote_hosts = given_hosts.iter().any(|host| host.value() != ":");
     if has_remote_hosts {
         work.override_with(given);
         return CallOptions::new(&work, &broker.options, &job.name);
     }
 
-    // The commands run on this machine, so the job's hosts do not apply.
-    let workdir = work
+    // The commands run on this machine, so drop the job's hosts and the options that are meant for those hosts.
+    let job_workdir = work
         .local_workdir()
         .map_err(|text| Fault::new(Kind::Config, text))?;
     work.options
         .retain(|option| !Scope::Hosts.has(&option.name) && !Name::Workdir.matches(option));
-    if hosts.is_empty() {
+    if given_hosts.is_empty() {
         Name::Env.remove_from(&mut work.options);
     }
     work.override_with(given);
 
-    // Under `--transfer`, the job's `--workdir` is only a place for scratch directories on its hosts.
-    match workdir {
-        Some(directory) if !work.has(Name::Workdir) && !work.transfers() => {
+    // Use the job's `--workdir` unless another was given. Under `--transfer`, the job's `--workdir` is only a place for
+    // scratch directories on its hosts.
+    let uses_job_workdir = !work.has(Name::Workdir) && !work.transfers();
+    match job_workdir {
+        Some(directory) if uses_job_workdir => {
             CallOptions::in_directory(&work, &broker.options, &job.name, directory)
         }
         _ => CallOptions::new(&work, &broker.options, &job.name),

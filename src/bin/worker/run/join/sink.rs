@@ -82,6 +82,8 @@ impl Results {
 }
 
 impl<'a> PrintingSink<'a> {
+    /// Creates the sink for one round of an added worker of `job`. `resume_line` is the command to suggest if the job's
+    /// run stops before its list is sent, and `results` collects the outcomes of all rounds.
     pub fn new(
         job: &Job,
         options: &RunOptions,

@@ -133,6 +133,8 @@ fn reason_to_leave(
                 .to_owned(),
         ));
     }
+
+    // The job has `--output`.
     reason_to_yield(current, lists)
 }
 

@@ -26,17 +26,20 @@ impl Work {
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
         let mut command = self.command_args()?;
 
+        // Enable `{1}`, `{2}` and `{%}` if an input has several values, or if the command seems to use them.
         let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
         if lists > 1 || appends_columns || unfilled_placeholder(&command).is_some() {
             command.number_values(lists);
         }
 
+        // A shell command line always gets those placeholders.
         let uses_shell = self.command.is_empty() || needs_shell(&command, self.has_hosts());
         if uses_shell {
             command.number_values(lists);
             command.use_shell();
         }
 
+        // Refuse text that looks like a placeholder, and that would still be passed literally.
         if has_perl(&command) {
             return Err(PERL_TIP.to_owned());
         }

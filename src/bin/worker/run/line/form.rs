@@ -31,24 +31,24 @@ pub fn disambiguate(
     };
 
     let names_job = word.parse().is_ok_and(|name| is_job(&name));
-    let starts_command = RunRequest::new(&options).name.is_some()
-        || after.iter().any(|word| is_separator(word))
-        || (!names_job && looks_like_command(&word, after));
+    let is_named_by_option = RunRequest::new(&options).name.is_some();
+    let has_separator = after.iter().any(|word| is_separator(word));
+    let starts_command =
+        is_named_by_option || has_separator || (!names_job && looks_like_command(&word, after));
     if starts_command {
         arguments.insert(before.len(), "--".into());
         return Ok(arguments);
     }
 
     // The word is taken as a job's name. Check that the rest of the line fits that reading.
-    let request = parse(&arguments).map(|args| RunRequest::new(&args));
-    let has_list = request
-        .as_ref()
-        .is_ok_and(|request| request.form == Form::Long);
-    // A usage error counts as a command, because the words after the name may be options of that command.
-    let has_command = request.map_or_else(
-        |is_usage_error| is_usage_error,
-        |request| request.has_command(),
-    );
+    let (has_command, has_list) = match parse(&arguments) {
+        Ok(args) => {
+            let request = RunRequest::new(&args);
+            (request.has_command(), request.form == Form::Long)
+        }
+        // A usage error counts as a command, because the words after the name may be options of that command.
+        Err(is_usage_error) => (is_usage_error, false),
+    };
 
     let shown = escape(word.as_bytes());
     if !names_job && (has_command || has_list) {

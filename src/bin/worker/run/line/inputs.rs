@@ -12,31 +12,46 @@ pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), S
     let mut parts = request.words.split(|word| is_separator(word));
     let command = parts.next().unwrap_or_default();
 
-    let link_for = |is_paired| match (request.list.is_linked, is_paired) {
-        (true, _) => Link::Longest,
-        (false, true) => Link::Shortest,
-        (false, false) => Link::Product,
+    // `--link` applies to all lists. Without it, only a separator that ends in `+` pairs a list with the one before.
+    let (plain_link, paired_link) = if request.list.is_linked {
+        (Link::Longest, Link::Longest)
+    } else {
+        (Link::Product, Link::Shortest)
     };
-    let files = request.list.files.iter().cloned().map(ValueSource::File);
-    let mut lists: Vec<_> = files.map(|source| (source, link_for(false))).collect();
+
+    // The files of `-a` come first.
+    let mut lists = Vec::new();
+    for file in &request.list.files {
+        let source = ValueSource::File(file.clone());
+        lists.push(CombinedList {
+            source,
+            link: plain_link,
+        });
+    }
 
     let separators = request.words.iter().filter(|word| is_separator(word));
     for (separator, words) in separators.zip(parts) {
         let separator = separator.to_string_lossy();
-        let link = link_for(separator.ends_with('+'));
-        if !separator.starts_with("::::") {
-            lists.push((ValueSource::Words(words.to_vec()), link));
-        } else if words.is_empty() {
-            return Err(format!("the name of a file must follow `{separator}`"));
+        let link = if separator.ends_with('+') {
+            paired_link
         } else {
+            plain_link
+        };
+
+        let are_file_names = separator.starts_with("::::");
+        if are_file_names {
+            if words.is_empty() {
+                return Err(format!("the name of a file must follow `{separator}`"));
+            }
             let files = words.iter().map(|name| ValueSource::File(name.into()));
-            lists.extend(files.map(|source| (source, link)));
+            lists.extend(files.map(|source| CombinedList { source, link }));
+        } else {
+            let source = ValueSource::Words(words.to_vec());
+            lists.push(CombinedList { source, link });
         }
     }
 
-    let lists = lists.into_iter();
-    let lists = lists.map(|(source, link)| CombinedList { source, link });
-    Ok((command, lists.collect()))
+    Ok((command, lists))
 }
 
 /// Builds the `new_task` arguments that send the inputs, without the broker and the queue. Returns `None` if a `:::`
@@ -52,16 +67,17 @@ pub fn sender(
     let is_empty =
         |list: &CombinedList| matches!(&list.source, ValueSource::Words(words) if words.is_empty());
 
-    match (lists, file_option) {
-        ([], Some(_)) => {}
-        (_, Some(file_option)) => {
+    if let Some(file_option) = file_option {
+        if !lists.is_empty() {
             return Err(format!(
                 "the inputs come from `:::`, `::::` and -a, or from --{}, not both",
                 file_option.as_str()
             ));
         }
-        _ if lists.iter().any(is_empty) => return Ok(None),
-        (_, None) => options.push(list_option(lists)),
+    } else if lists.iter().any(is_empty) {
+        return Ok(None);
+    } else {
+        options.push(list_option(lists));
     }
 
     let mut args: NewTaskArgs = parse_options(&options, &[])?;

@@ -137,6 +137,8 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
         options: within(&request.given, &Scope::RECORDED),
     };
 
+    // Add the worker's options that follow from the list's options: `--csv` implies `--fields` unless another option
+    // sets the placeholders, and `-0` also applies to the persistent command of `--lines`.
     let format = within(&request.given, &[Scope::Format]);
     let has_standard_placeholders = format
         .iter()

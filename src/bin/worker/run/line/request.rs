@@ -59,11 +59,12 @@ pub struct OutputRequest {
 }
 
 impl RunRequest {
+    /// Interprets the parsed `args`: which job they name, where the inputs come from, and which [`Form`] the call has.
     pub fn new(args: &RunArgs) -> Self {
         let text = |name: Name| name.value(&args.given)?.to_str();
 
-        let resumed = args.resume.clone().flatten();
-        let name = resumed.clone().or(args.selected_job.clone());
+        let resumed_name = args.resume.clone().flatten();
+        let name = resumed_name.clone().or(args.selected_job.clone());
         let name = name.or_else(|| text(Name::Queue)?.parse().ok());
 
         let has_list = args.words.iter().any(|word| is_separator(word))
@@ -71,14 +72,19 @@ impl RunRequest {
                 .iter()
                 .any(|name| name.is_in(&args.given));
         // After `--resume NAME`, a device on stdin, such as the /dev/null of `nohup`, does not count as a list.
-        let lacks_stdin = io::stdin().is_terminal() || (resumed.is_some() && is_stdin_device());
+        let lacks_stdin =
+            io::stdin().is_terminal() || (resumed_name.is_some() && is_stdin_device());
+
+        // A list without a command counts only for a named job, because that job supplies the command.
+        let has_command_line = !args.words.is_empty() || (has_list && name.is_some());
+        let form = match args.resume {
+            None => Form::New,
+            Some(_) if has_command_line => Form::Long,
+            Some(_) => Form::Short,
+        };
 
         Self {
-            form: match args.resume {
-                None => Form::New,
-                Some(_) if !args.words.is_empty() || (has_list && name.is_some()) => Form::Long,
-                Some(_) => Form::Short,
-            },
+            form,
             name,
             selected_job: args.selected_job.clone(),
             words: args.words.clone(),

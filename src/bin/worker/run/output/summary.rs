@@ -159,6 +159,8 @@ impl Summary<'_> {
         lines
     }
 
+    /// Returns the summary of a job that is unfinished or has failed: its totals, what went wrong, and what to do next.
+    /// `resume` is the command line that continues the job, if there is one.
     fn lines_with_work_left(
         &self,
         resume: Option<String>,
@@ -284,6 +286,7 @@ impl Summary<'_> {
         figures.done.saturating_sub(self.counts_before_list().done)
     }
 
+    /// Returns a line for each notable fact that the totals do not show, such as a halt, retries or unprinted output.
     fn remarks(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if let Some(reason) = &self.halt_reason {

@@ -64,6 +64,7 @@ impl Conclusion<'_> {
         }
 
         let saved = self.job.advance(Transition::Concluded(outcome));
+        // A failure to write the outcomes or the record is reported first, and decides the exit code.
         if let Some(fault) = facts.errors.of_sink.or(saved.err()) {
             code = fault.exit_code();
             self.errors.insert(0, fault.into());
@@ -99,6 +100,8 @@ impl Conclusion<'_> {
         }
     }
 
+    /// Returns the job's state and counts at the end of this run, counting its queues if necessary. If the job is
+    /// finished, this may also store the outcomes of other workers in the ledger.
     fn figures(&self, stop: &Stop, report: &Report) -> Result<Figures, Fault> {
         // Without `config`, the run has not used the broker, because every input had already succeeded.
         let Some(config) = &self.config else {
@@ -108,25 +111,29 @@ impl Conclusion<'_> {
         // Reuse the verdict's counts only if they include all dead letters of this run. If some are missing, a user may
         // have replayed them and another worker may have run them, so count the queues again.
         let dead = self.sink.totals().inputs.dead;
-        let confirmed = stop.verdict.and_then(|verdict| verdict.leftovers);
-        if let Some(leftovers) = confirmed.filter(|leftovers| leftovers.dead >= dead) {
+        let verdict_counts = stop.verdict.and_then(|verdict| verdict.leftovers);
+        if let Some(leftovers) = verdict_counts.filter(|leftovers| leftovers.dead >= dead) {
             return Ok(self.figures_with(leftovers, Progress::Exhausted));
         }
 
+        let has_stopped_early = stop.verdict.is_none();
         let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
         let leftovers = match with_connection(&config.connector, report, count) {
-            // The run has stopped early and the queues cannot be counted, so use the ledger's count of dead letters.
-            Err(_) if stop.verdict.is_none() => {
+            Ok(Some(leftovers)) => leftovers,
+            Ok(None) => return Err(Fault::new(Kind::Queue, "its queue is gone")),
+            // The queues cannot be counted, so use the ledger's count of dead letters.
+            Err(_) if has_stopped_early => {
                 let leftovers = Leftovers {
                     dead,
                     ..Leftovers::default()
                 };
                 return Ok(self.figures_with(leftovers, Progress::Stopped));
             }
-            counted => counted?.ok_or_else(|| Fault::new(Kind::Queue, "its queue is gone"))?,
+            Err(fault) => return Err(fault),
         };
 
-        if stop.verdict.is_some() && leftovers.tasks == 0 {
+        let is_finished = !has_stopped_early && leftovers.tasks == 0;
+        if is_finished {
             self.store_other_outcomes(config, report)?;
             Ok(self.figures_with(leftovers, Progress::Exhausted))
         } else {

@@ -131,18 +131,23 @@ impl Facts {
         }
     }
 
+    /// Returns what the job's record is to keep of this run. `end` is how the job has ended, or `None` if it has not.
     fn outcome(&self, end: Option<End>) -> Outcome {
         // The record must not claim results that may not be on disk.
         let successes = match self.errors.of_sink {
             None => Some(self.successes),
             Some(_) => None,
         };
+
+        // Tasks that are still in the queue of a finished job are stale.
         let stale_tasks = match self.stop.verdict {
             Some(verdict) if self.has_used_broker => {
                 Some(verdict.leftovers.unwrap_or_default().tasks)
             }
             _ => None,
         };
+
+        // If no worker could start with the options of `--resume`, the job gets its earlier options back.
         let earlier_options = match &self.origin {
             Origin::Resumed { earlier_options } if self.stop.cannot_start => {
                 Some(earlier_options.clone())

@@ -261,31 +261,22 @@ impl Feed {
             // outputs are claimed together.
             if let Some(outputs) = &mut outputs {
                 let may_replace_input = |record| outputs.may_replace_later_input(record);
-                is_holding = lookahead == Lookahead::Allowed
-                    && (is_holding || records.iter().any(may_replace_input));
+                let may_hold = lookahead == Lookahead::Allowed;
+                is_holding = may_hold && (is_holding || records.iter().any(may_replace_input));
                 if is_holding {
                     ahead = mem::take(records);
                     return Ok(Filtered::Held);
                 }
                 outputs.claim(records)?;
             }
+
             let recorded = digests.append(&matcher.take_new());
             recorded.map_err(|error| job.cannot_write(&error))?;
 
             let previous_count = shared_count.swap(matcher.inputs(), Ordering::SeqCst);
             let has_just_passed_limit = (previous_count..matcher.inputs()).contains(&MAX_DIGESTS);
-            if has_just_passed_limit && job.record.work().transfers() {
-                let text = format!(
-                    "{}, and --transfer sends files only for remembered inputs; split the list",
-                    too_long(&job)
-                );
-                return Err(Fault::new(Kind::Config, text));
-            }
-            if job.record.keeps_ledger && has_just_passed_limit {
-                report.warn_always(&format!(
-                    "{}; the job keeps running, but you cannot resume it by repeating this command line",
-                    too_long(&job)
-                ));
+            if has_just_passed_limit {
+                refuse_or_warn_too_long(&job, &report)?;
             }
 
             if let Some(sink) = &sink {
@@ -296,6 +287,26 @@ impl Feed {
 
         Ok((list, Box::new(filter), inputs))
     }
+}
+
+/// Handles a list that has just grown beyond [`MAX_DIGESTS`] inputs. Fails if `job` has `--transfer`, and otherwise
+/// warns if the job was meant to be resumed with its command line.
+fn refuse_or_warn_too_long(job: &Job, report: &Report) -> Result<(), Fault> {
+    if job.record.work().transfers() {
+        let text = format!(
+            "{}, and --transfer sends files only for remembered inputs; split the list",
+            too_long(job)
+        );
+        return Err(Fault::new(Kind::Config, text));
+    }
+
+    if job.record.keeps_ledger {
+        report.warn_always(&format!(
+            "{}; the job keeps running, but you cannot resume it by repeating this command line",
+            too_long(job)
+        ));
+    }
+    Ok(())
 }
 
 pub fn too_long(job: &Job) -> String {

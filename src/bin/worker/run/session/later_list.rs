@@ -87,7 +87,8 @@ impl LaterList {
         let has_leftovers = !leftovers.is_empty();
         self.job.advance(Transition::BatchBegun { has_leftovers })?;
 
-        // The running tasks can be recorded only once the added workers have seen the new list.
+        // Deal with what the previous list has left in the broker: clear its dead letters, and record the running tasks
+        // that carry over. Those can be recorded only once the added workers have seen the new list, so wait first.
         if carries_over {
             sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
         }
@@ -290,12 +291,15 @@ fn check_name_is_free(
         .earlier_stores
         .contains(&broker.store.0.as_path().into());
 
-    let delete_command = if broker.store.find(name)?.is_some() {
+    let has_other_job = broker.store.find(name)?.is_some();
+    let delete_command = if has_other_job {
         broker.job_hint("delete --yes", name)
-    } else if has_queue && !was_here && !is_in_history(record, config, report)? {
-        broker.hint(&format!("delete --yes {}", name.as_option("-q")))
     } else {
-        return Ok(());
+        let has_other_queue = has_queue && !was_here && !is_in_history(record, config, report)?;
+        if !has_other_queue {
+            return Ok(());
+        }
+        broker.hint(&format!("delete --yes {}", name.as_option("-q")))
     };
 
     let text = format!(

@@ -155,8 +155,8 @@ impl<'a> Session<'a> {
     ) -> Result<LedgerSink, Fault> {
         let sink = LedgerSink::open(&self.job, options, joblog, &self.signals.first, report)?;
 
-        // The first use of `--resume COMMAND` on a job suggests that the line will be repeated. For a new job,
-        // `keeps_ledger` shows that it has this form.
+        // The first `--resume COMMAND` on a job suggests that the user will repeat the line, which may overwrite its
+        // output file. A new job has `keeps_ledger` only if it was started in that form.
         let is_first_call = match origin {
             Origin::New => self.job.record.keeps_ledger,
             Origin::Later { is_first_call } => *is_first_call,
@@ -258,20 +258,24 @@ impl<'a> Session<'a> {
                 Err(fault) => return Err(fault.into()),
             }
 
-            match workers::run(
+            let end = workers::run(
                 worker,
                 sink,
                 &self.job,
                 &connector,
                 &self.signals.first,
                 report,
-            )? {
+            )?;
+            match end {
                 JobEnd::Stopped => break,
-                end => verdict.is_doubtful |= end == JobEnd::Doubtful,
+                JobEnd::Doubtful => verdict.is_doubtful = true,
+                JobEnd::Finished => {}
             }
-            // The workers have themselves found the job finished, unless they were told to exit because every input has
-            // an outcome. The next iteration relies on that verdict, or else counts the queue.
-            has_workers_verdict = !sink.was_complete();
+
+            // Workers that were told to exit, because every input has an outcome, have not checked the queue. The next
+            // iteration then counts the queue. Otherwise it relies on the workers, which have found the job finished.
+            let were_told_to_exit = sink.was_complete();
+            has_workers_verdict = !were_told_to_exit;
         }
         Ok(None)
     }

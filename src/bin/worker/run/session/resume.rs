@@ -186,8 +186,10 @@ fn apply_options(
     work.check_transfer().map_err(unusable)?;
     let worker = CallOptions::recorded(&work).map_err(unusable)?.worker;
     announce(job, &work, report);
-    if let (Some(warning), Some(_)) = (worker.command.unreplaced_out_warning(), &correction) {
-        report.warn_always(warning);
+    if request.has_command() {
+        if let Some(warning) = worker.command.unreplaced_out_warning() {
+            report.warn_always(warning);
+        }
     }
 
     // Check the program before dead letters are replayed, so that they keep their causes if it cannot run.

@@ -58,6 +58,7 @@ impl Sending {
         review.begin(job);
         sink.report_successes_to(review.clone());
 
+        // A signal, or the caller through `stop`, requests that the sending is interrupted.
         let may_stall = list.may_stall();
         let (stop, requests) = unbounded();
         let stop_at_signal = stop.clone();
@@ -75,6 +76,7 @@ impl Sending {
 
         spawn("list", move || {
             let target = (work_queue(&job.name), job.record.batches().latest_number());
+            // `send` calls this at the end of the list.
             let on_end = || {
                 review.warn_about_changes();
                 let count = inputs.load(Ordering::SeqCst);
@@ -84,6 +86,7 @@ impl Sending {
                 }
                 record_end(&mut job, count, &sink, &progress)
             };
+
             let (published, result) = list.send(target, filter, &connector, &mut report, on_end);
             review.finish(&job);
             if result.is_ok() {

@@ -369,6 +369,8 @@ impl OutcomeSink for LedgerSink {
         notices
     }
 
+    /// Records the `outcome` of a task with its `output`, and then checks whether the job must halt or is complete. The
+    /// receipt tells the worker whether it may acknowledge the task.
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
         // The review comes first, or a crash could leave a success with the fingerprints of an earlier success.
         if let (Some(review), Some(position)) = (self.review.get(), outcome.position) {
@@ -378,17 +380,20 @@ impl OutcomeSink for LedgerSink {
         }
 
         let mut state = self.state();
-        // An output file from a remote host must be visible here. If it is, the directory is shared, so the files that
-        // other hosts have failed to deliver are misplaced, and their successes are revoked.
+        // Reject the outcome if its output file is misplaced: the file is not visible here, although the files of other
+        // hosts are.
         let arrival = state.check_file(outcome);
         if arrival == Some(Arrival::Misplaced) {
             return Receipt::Rejected;
         }
 
         state.update(|state| state.record(outcome, output));
+        // An output file that is visible here shows that the directory is shared. The files that other hosts have
+        // failed to deliver are then misplaced, so their successes are revoked.
         if arrival == Some(Arrival::Here) {
             state.update(State::revoke_misplaced);
         }
+
         // If the outcome could not be stored, the worker must not acknowledge the task.
         if state.is_closed {
             return Receipt::Pending;

@@ -49,6 +49,7 @@ pub struct NewJob<'a> {
     pub line_lock: Option<LineLock>,
 }
 
+/// Runs `worker run` without `--resume`: starts a new job for `request`, or only prints its commands in a dry run.
 pub fn start(
     request: &RunRequest,
     common: &Common,
@@ -135,6 +136,7 @@ impl NewJob<'_> {
         }
         job.name.hint_as_job();
 
+        // Delete old jobs while the new job runs.
         let session = Session::new(job, lock, &broker, &signals);
         let mut silent = report.for_thread(Verbosity::Quiet);
         let ((), code) = concurrently(
@@ -226,13 +228,12 @@ fn note_unfinished(
 ) {
     let directory = new.directory();
     let is_same = |job: &&Job| job.record.command == new.command && job.record.runs_in(&directory);
-    let Some(job) = earlier
-        .iter()
-        .find(is_same)
-        .filter(|job| job.record.end.is_none())
-    else {
+    let Some(job) = earlier.iter().find(is_same) else {
         return;
     };
+    if job.record.end.is_some() {
+        return;
+    }
 
     let name = &job.name;
     if job.is_running() {

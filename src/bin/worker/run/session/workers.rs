@@ -33,7 +33,7 @@ pub fn run(
 
     report.detail("starting the workers");
     let end = if worker.has_hosts() {
-        // The forwarding thread runs until this handle is dropped.
+        // Pass the verdicts of added workers on to the sink. The thread that does so runs until this handle is dropped.
         let _forwarding = forward_verdicts(added.clone(), added.verdict(), sink.clone())?;
         consumer::run_job(worker, sink, report)
     } else {

@@ -11,8 +11,7 @@ use crate::run::job::broker::{Broker, with_connection};
 use crate::run::job::destination;
 use crate::run::job::progress::other_jobs::merge;
 use crate::run::job::record::End;
-use crate::run::job::store::Job;
-
+use crate::run::job::store::{Job, Lock};
 use crate::run::line::dry_run::print_commands;
 use crate::run::output::joblog;
 use crate::run::session::feed::Content;
@@ -34,20 +33,17 @@ impl Call<'_> {
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         // From here on, a missing lock means a dry run.
-        let lock = if self.request.is_dry_run {
-            None
-        } else {
-            let taken = gathered.lock_and_reload(index, report)?;
-            Some(taken.ok_or_else(|| messages::already_running(&gathered.jobs[index], &self))?)
-        };
-        self.line.consults_others = consulted.len() > 1;
+        let lock = self.lock_unless_dry_run(&mut gathered, index, report)?;
+
         // The line lock keeps out other calls with this command line. If only one job counts, that job's lock suffices.
+        self.line.consults_others = consulted.len() > 1;
         if !self.line.consults_others {
             if let Some(line_lock) = self.line_lock.take() {
                 line_lock.release();
             }
         }
 
+        // Read the job's outcomes, and warn about any output or successes that it has lost.
         let job = gathered.jobs[index].clone();
         let mut ledger = job.read_ledger()?;
         let totals = ledger.totals();
@@ -60,9 +56,9 @@ impl Call<'_> {
 
         // Merge the outcomes of the consulted jobs, and match the new list against them.
         let list = gathered.take_or_open_list(&self, report)?;
-        let jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
-        let index_in_jobs = consulted.iter().position(|job| *job == index).unwrap_or(0);
-        let verdicts = merge(&jobs, index_in_jobs, &ledger)?;
+        let consulted_jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
+        let own_index = consulted.iter().position(|job| *job == index).unwrap_or(0);
+        let verdicts = merge(&consulted_jobs, own_index, &ledger)?;
         for entry in &verdicts.entries {
             ledger.apply(entry);
         }
@@ -71,26 +67,27 @@ impl Call<'_> {
         matcher.inherit(verdicts.inherited);
 
         // The review warns about skipped inputs whose files have changed, and about inputs that run again.
-        let fingerprints = Fingerprints::load_for(&job, &jobs);
+        let fingerprints = Fingerprints::load_for(&job, &consulted_jobs);
         let changes = Changes::since(fingerprints, &self.line, &job, self.broker);
         let review = Review::new(repeats, changes, report);
 
         let mut feed = list.into_feed(matcher, review);
         let Some(lock) = lock else {
+            // A dry run only prints the commands that would run.
             return print_commands(&self.plan, feed.into_work(&ledger, report));
         };
-        let content = feed.read_ahead(&ledger, report)?;
-        drop(ledger);
 
         // Decide from the start of the list whether anything must be sent.
+        let content = feed.read_ahead(&ledger, report)?;
+        drop(ledger);
         let has_ended = job.record.end.is_some();
+        // Leftovers take a request to the broker, and matter only if an unfinished job has no input left to run.
+        let do_leftovers_matter = content == Content::Done && !has_ended;
         let step = decision::next_step(ListFacts {
             content,
             has_ended,
             is_shared: totals.is_shared || self.plan.worker.passes_url(),
-            has_leftovers: content == Content::Done
-                && !has_ended
-                && self.has_leftovers(&job, report),
+            has_leftovers: do_leftovers_matter && self.has_leftovers(&job, report),
         });
         if step == Step::Nothing {
             report.note(&messages::empty_list(&job, feed.inputs_before(), totals));
@@ -98,8 +95,13 @@ impl Call<'_> {
         }
 
         self.check_line_and_choose_joblog(&job, step, report)?;
-        self.warn_about_changed_variables(&job, &jobs, feed.skipped(), report);
-        self.warn_about_older_jobs(&jobs, verdicts.has_latest_repeated, feed.skipped(), report);
+        self.warn_about_changed_variables(&job, &consulted_jobs, feed.skipped(), report);
+        self.warn_about_older_jobs(
+            &consulted_jobs,
+            verdicts.has_latest_repeated,
+            feed.skipped(),
+            report,
+        );
 
         let later = LaterList {
             job,
@@ -113,6 +115,24 @@ impl Call<'_> {
             later.send(self.request, self.common, report)
         } else {
             later.conclude(self.broker, report)
+        }
+    }
+
+    /// Locks `gathered.jobs[index]` and reads its record again. Returns `None` in a dry run, which takes no locks.
+    /// Fails if the job is running.
+    fn lock_unless_dry_run(
+        &self,
+        gathered: &mut Gathered,
+        index: usize,
+        report: &Report,
+    ) -> Result<Option<Lock>, Fault> {
+        if self.request.is_dry_run {
+            return Ok(None);
+        }
+
+        match gathered.lock_and_reload(index, report)? {
+            Some(lock) => Ok(Some(lock)),
+            None => Err(messages::already_running(&gathered.jobs[index], self)),
         }
     }
 

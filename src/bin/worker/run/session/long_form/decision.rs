@@ -163,32 +163,42 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
         });
     }
 
-    let latest = facts.latest_index(|job| job.is_here);
     // A list without a command is probably meant for the directory's latest job, if that job has a command.
-    let with_other_command = latest.filter(|index| !facts.jobs[*index].has_same_command);
-    if let Some(index) = with_other_command.filter(|_| facts.line.lacks_command) {
-        return Err(Refusal::MissingCommand(index));
+    if let Some(latest) = facts.latest_index(|job| job.is_here) {
+        if facts.line.lacks_command && !facts.jobs[latest].has_same_command {
+            return Err(Refusal::MissingCommand(latest));
+        }
     }
 
-    let is_open = |job: &JobFacts| !job.has_ended && !job.is_running;
-    let obsolete = obsolete.map(|index| (index, Similarity::EarlierRelease));
-    // Only a new job is compared with an edited command, so two steps of one script do not warn every night. A step
-    // with a date in its command is a new job every night, but differs from an earlier one only in that word.
+    // Find an unfinished job whose command the user may have meant to correct.
+    let is_stopped = |job: &JobFacts| !job.has_ended && !job.is_running;
+    let unfinished =
+        facts.latest_index(|job| job.is_here && is_stopped(job) && job.memory == Memory::Digests);
+
+    // Find a job of which this command is an edited version. Only a new job is compared in this way, so that two steps
+    // of one script do not warn every night. A step with a date in its command is a new job every night, so it is
+    // exempt too. It is recognized by an earlier job that differs in only one word.
     let is_recurring = facts.jobs.iter().any(|job| job.is_here && job.is_variant);
-    let edited = facts.latest_index(|job| job.is_here && job.is_edited && !is_recurring);
-    let edited = edited.map(|index| (index, Similarity::Edited));
+    let edited = if is_recurring {
+        None
+    } else {
+        facts.latest_index(|job| job.is_here && job.is_edited)
+    };
+
+    // List the jobs whose finished inputs the new job may repeat.
+    let mut similar = Vec::new();
+    similar.extend(obsolete.map(|index| (index, Similarity::EarlierRelease)));
+    similar.extend(of_other_lines(facts));
+    similar.extend(edited.map(|index| (index, Similarity::Edited)));
 
     Ok(Action::Start {
-        unfinished: facts
-            .latest_index(|job| job.is_here && is_open(job) && job.memory == Memory::Digests),
-        similar: obsolete
-            .into_iter()
-            .chain(of_other_lines(facts))
-            .chain(edited)
-            .collect(),
+        unfinished,
+        similar,
     })
 }
 
+/// Decides which job of this command line to continue, and which other jobs' finished inputs may run again. `latest` is
+/// the index of the line's latest job. Fails if the line cannot be continued now.
 fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     check_can_continue(facts, latest)?;
     let (consulted, hidden) = jobs_of_line(facts);
@@ -209,26 +219,28 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     // the same job name and input numbers.
     let rank = |index: &usize| {
         let job = &facts.jobs[*index];
-        (
-            job.holds_output && job.listed > 0,
-            job.listed,
-            Reverse(*index),
-        )
+        let has_output_to_print = job.holds_output && job.listed > 0;
+        let recency = Reverse(*index);
+        (has_output_to_print, job.listed, recency)
     };
-    let job = consulted.iter().copied().max_by_key(rank).unwrap_or(latest);
+    let chosen = consulted.iter().copied().max_by_key(rank).unwrap_or(latest);
 
     // For each related job, give the reason why an input that it has done may run again.
-    let similarity = |index: usize| match index {
-        _ if index != job && facts.jobs[index].holds_output => Similarity::HeldOutput,
-        _ if index != latest => Similarity::StartedOver,
-        _ => Similarity::Spelling,
+    let similarity = |index: usize| {
+        if index != chosen && facts.jobs[index].holds_output {
+            Similarity::HeldOutput
+        } else if index == latest {
+            Similarity::Spelling
+        } else {
+            Similarity::StartedOver
+        }
     };
     let indexes = consulted.iter().chain(hidden.iter().take(MAX_SIMILAR));
     let of_this_line = indexes.map(|index| (*index, similarity(*index)));
     let similar = of_this_line.chain(of_other_lines(facts)).collect();
 
     Ok(Action::Continue {
-        job,
+        job: chosen,
         consulted,
         similar,
     })

@@ -33,6 +33,8 @@ pub struct Gathered {
 }
 
 impl Gathered {
+    /// Collects the facts about the command line of `call` and about the stored jobs that may be related to it. Unless
+    /// this is a dry run, also locks the latest job with the same command line, or notes that this job is running.
     pub fn new(call: &Call, report: &Report) -> Result<Self, Fault> {
         let joblog = call.request.output.joblog.as_deref();
         let joblog = joblog.filter(|path| has_content(path));
@@ -52,7 +54,12 @@ impl Gathered {
         let jobs_of_line: Vec<usize> = jobs_of_line.map(|(index, _)| index).collect();
 
         // Lock the latest job of this command line. Locking reads its record again, so its facts are renewed.
-        if let Some(&latest) = jobs_of_line.first().filter(|_| !call.request.is_dry_run) {
+        let job_to_lock = if call.request.is_dry_run {
+            None
+        } else {
+            jobs_of_line.first()
+        };
+        if let Some(&latest) = job_to_lock {
             let Some(lock) = gathered.lock_and_reload(latest, report)? else {
                 gathered.facts.jobs[latest].is_running = true;
                 return Ok(gathered);
@@ -100,12 +107,13 @@ impl Gathered {
     /// Collects the stored jobs that may be related to the invocation `call`. If `call` names its job, other jobs are
     /// collected only if `joblog` (a non-empty `--joblog` file) is given, to find the job that has written that file.
     fn find_jobs(&mut self, call: &Call, joblog: Option<&Path>) -> Result<(), Fault> {
+        // Pair each candidate with its kinship to the command line.
         let mut found = Vec::new();
         if let Some(name) = call.name {
             let named = lookup::named_job(name, &call.line.directory(), &call.broker.store)?;
             found.extend(named.map(|job| (job, Some(Kinship::SameLine))));
             if joblog.is_some() {
-                let (others, _) = lookup::all_jobs();
+                let (others, _damaged) = lookup::all_jobs();
                 found.extend(others.into_iter().map(|job| (job, None)));
             }
         } else {
@@ -117,6 +125,7 @@ impl Gathered {
             }
         }
 
+        // Keep the candidates that are related to the command line, or that run in its directory.
         for (job, kinship) in found {
             if kinship.is_some() || job.record.runs_in(&call.line.directory()) {
                 self.facts.jobs.push(describe(&job, kinship, call, joblog));
@@ -149,6 +158,7 @@ impl Gathered {
                 continue;
             }
 
+            // Count the inputs that the job shares with the sample.
             facts.listed = if facts.group.is_some() {
                 count_groups(job, sample.clone())?
             } else {
@@ -158,12 +168,16 @@ impl Gathered {
             };
 
             // Held output and a running job matter only if the job is unfinished and may share inputs with the list.
-            if facts.has_ended || (facts.listed == 0 && is_whole) {
+            let may_share_inputs = facts.listed > 0 || !is_whole;
+            if facts.has_ended || !may_share_inputs {
                 continue;
             }
             facts.holds_output = job.read_ledger()?.totals().held_successes > 0;
-            // Try the lock of each job but the one that this process has locked. A dry run takes no locks.
-            if matches!(self.lock, Some((locked, _)) if locked != index) {
+
+            // A job is running if its lock cannot be taken. Skip that test for the job that this process has locked,
+            // and in a dry run, which takes no locks.
+            let has_locked_other_job = matches!(self.lock, Some((locked, _)) if locked != index);
+            if has_locked_other_job {
                 facts.is_running = job.lock_with_note(report)?.is_none();
             }
         }

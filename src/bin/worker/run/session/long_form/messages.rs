@@ -77,7 +77,8 @@ fn foreign_joblog(path: &Path, owner: Option<&Job>) -> String {
     }
 }
 
-/// Explains why an input that `job` has done runs again, and how to avoid that.
+/// Explains why an input that `job` has done runs again, and how to avoid that. `is_continued` says whether `job` is
+/// the job that this run continues.
 pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explanation {
     let name = &job.name;
     let add_name = format!("add {}", name.as_option("-q"));

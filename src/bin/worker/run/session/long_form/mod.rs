@@ -48,6 +48,8 @@ struct Call<'a> {
     line_lock: Option<LineLock>,
 }
 
+/// Runs `worker run --resume COMMAND`. Completes the command line from the job that it names, if any. Then continues a
+/// job that has this command line, starts a new job, or refuses the line.
 pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     let (name, common) = &line::select(request, common, report)?;
     let name = name.as_ref();
@@ -55,8 +57,12 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
 
     let directory = working_directory()?;
     // If the line names an existing job, that job supplies what the line leaves out.
-    let named = name.map(|name| lookup::named_job(name, &directory, &broker.store));
-    let request = &match named.transpose()?.flatten() {
+    let named_job = match name {
+        Some(name) => lookup::named_job(name, &directory, &broker.store)?,
+        None => None,
+    };
+    let request = &match named_job {
+        // Without a new list, the job is resumed as it is recorded.
         Some(_) if request.list.is_missing && !request.is_dry_run => {
             return resume::resume(request, common, report);
         }
@@ -68,6 +74,7 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
         first_word::reject_job_name(request)?;
     }
 
+    // Check the command line, and build the record that a new job would get from it.
     let (mut plan, mut line) =
         start::prepare(request, report).map_err(|fault| first_word::with_advice(fault, request))?;
     line.keeps_ledger = true;
@@ -155,7 +162,7 @@ impl Call<'_> {
     }
 
     /// Prepares the check that warns if an input runs again although a `similar` job, or a job with a damaged record,
-    /// has already done it.
+    /// has already done it. `continued` is the index of the job that this run continues, if any.
     fn repeats(
         &self,
         gathered: &Gathered,
@@ -163,8 +170,8 @@ impl Call<'_> {
         continued: Option<usize>,
     ) -> Repeats {
         // An input may name the same file as before through another path, such as the directory's name before a move.
-        let typed = self.line.workdir().unwrap_or(self.line.directory());
-        let mut spellings = Spellings::new(typed, self.line.commands_place().latest());
+        let typed_directory = self.line.workdir().unwrap_or(self.line.directory());
+        let mut spellings = Spellings::new(typed_directory, self.line.commands_place().latest());
         for &(index, similarity) in similar {
             if similarity == Similarity::Moved {
                 spellings.add_move(&gathered.jobs[index].record.commands_place().latest());

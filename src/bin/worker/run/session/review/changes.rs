@@ -135,25 +135,7 @@ impl Changes {
 
         let mut changed_files = Vec::new();
         for file in self.files.named_by(&record.body) {
-            let name = file.name;
-            let earlier = self.fingerprints.get(name);
-            if earlier.is_some() {
-                self.fingerprints.adopt(name);
-            }
-
-            // If an input of this run names the file too, use the comparison that was made before that input started.
-            let has_changed = match (self.changed_before_run.get(&name).copied(), earlier) {
-                (Some(has_changed), _) => has_changed,
-                (None, Some(earlier)) => self.files.fingerprint(&file.path).differs_from(earlier),
-                (None, None) => {
-                    // The input has succeeded in an earlier release, on an added worker, or in a run that had no list.
-                    if self.may_store(&file, record) {
-                        self.fingerprints
-                            .set(name, self.files.fingerprint(&file.path));
-                    }
-                    false
-                }
-            };
+            let has_changed = self.check_file(&file, record);
             if has_changed {
                 changed_files.push(file.path);
             }
@@ -167,6 +149,31 @@ impl Changes {
                 is_name,
             });
         }
+    }
+
+    /// Returns whether `file`, which the skipped input `record` names, has changed since that input succeeded. A file
+    /// without a fingerprint counts as unchanged, and gets a fingerprint for the next run.
+    fn check_file(&mut self, file: &NamedFile, record: &ListRecord) -> bool {
+        let earlier = self.fingerprints.get(file.name);
+        if earlier.is_some() {
+            self.fingerprints.adopt(file.name);
+        }
+
+        // If an input of this run names the file too, use the comparison that was made before that input started.
+        if let Some(&has_changed) = self.changed_before_run.get(&file.name) {
+            return has_changed;
+        }
+        if let Some(earlier) = earlier {
+            return self.files.fingerprint(&file.path).differs_from(earlier);
+        }
+
+        // There is no fingerprint if the input has succeeded in an earlier release, on an added worker, or in a run
+        // that had no list.
+        if self.may_store(file, record) {
+            let current = self.files.fingerprint(&file.path);
+            self.fingerprints.set(file.name, current);
+        }
+        false
     }
 
     fn await_success(&mut self, record: &ListRecord) {

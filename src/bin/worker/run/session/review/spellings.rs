@@ -65,6 +65,8 @@ impl Spellings {
             }
             None => vec![absolute.clone()],
         };
+
+        // If a directory has moved, the file also had a path below the old directory.
         for (new, old) in &self.moves {
             paths.extend(absolute.strip_prefix(new).map(|rest| old.join(rest)));
         }
