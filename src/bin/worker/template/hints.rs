@@ -30,18 +30,22 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
         hints.push(SLOT_HINT.to_owned());
     }
 
-    let column = candidates().find(|text| column_number(split_modifier(text).0).is_some());
-    if let (Syntax::Standard, Some(column)) = (syntax, column) {
-        hints.push(format!(
-            "`{{{column}}}` is passed as it is; add --colsep STR to split the body into columns, or write \
-             `{{}}` for the whole body"
-        ));
+    // `{1}` in a command that has neither columns nor lists.
+    let is_position = |text: &str| column_number(split_modifier(text).0).is_some();
+    if *syntax == Syntax::Standard {
+        if let Some(column) = candidates().find(|text| is_position(text)) {
+            hints.push(format!(
+                "`{{{column}}}` is passed as it is; add --colsep STR to split the body into columns, or write \
+                 `{{}}` for the whole body"
+            ));
+        }
     }
 
-    if matches!(syntax, Syntax::Lists { custom: None, .. }) {
+    // `{3}` in a command that has only two lists.
+    let has_numbered_lists = matches!(syntax, Syntax::Lists { custom: None, .. });
+    if has_numbered_lists {
         let is_unfilled = |text: &&str| {
-            column_number(split_modifier(text).0).is_some()
-                && !syntax.has_placeholder(format!("{{{text}}}").as_bytes())
+            is_position(text) && !syntax.has_placeholder(format!("{{{text}}}").as_bytes())
         };
         if let Some(text) = candidates().find(is_unfilled) {
             hints.push(format!(
@@ -50,16 +54,10 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
         }
     }
 
-    let is_negative = |text: &&str| {
-        text.strip_prefix('-')
-            .and_then(|position| column_number(split_modifier(position).0))
-            .is_some()
-    };
-    let has_positions = matches!(
-        syntax,
-        Syntax::Columns { .. } | Syntax::Lists { custom: None, .. }
-    );
+    // `{-1}` in a command that has columns or lists.
+    let has_positions = has_numbered_lists || matches!(syntax, Syntax::Columns { .. });
     if has_positions {
+        let is_negative = |text: &&str| text.strip_prefix('-').is_some_and(is_position);
         if let Some(text) = candidates().find(is_negative) {
             hints.push(format!(
                 "`{{{text}}}` is passed as it is, because negative positions are not supported"

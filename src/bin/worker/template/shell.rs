@@ -91,6 +91,7 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
 
     while let Some(word) = words.next() {
         match word {
+            // The `--command` of fish is like `-c`, and may hold the script itself, as in `--command=SCRIPT`.
             [b'-', b'-', long @ ..] if long.starts_with(b"command") => {
                 if syntax.has_placeholder(long) {
                     return Some(ScriptMistake::RunsTask);
@@ -115,6 +116,7 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
             }
             // Skip a shell's name before the script, as in `busybox sh -c ...`.
             name if !is_script_next && SHELLS.contains(&name) => {}
+            // Any other word before `-c` names a script file, so there is no script to check.
             _ if !is_script_next => return None,
             script if syntax.has_placeholder(script) => return Some(ScriptMistake::RunsTask),
             script => {

@@ -55,22 +55,10 @@ impl Surprises {
 
         // Check the values that another shell parses again, or that name the program.
         for (segment, reader) in self.line.readers() {
-            let has_any =
-                |value: &[u8], bytes: &[u8]| value.iter().any(|byte| bytes.contains(byte));
-            let warning = values_of(segment)
-                .into_iter()
-                .find_map(|value| match reader {
-                    Reader::Shell if has_any(&value, b" \t\n;&|<>()$`'\"\\*?[") => {
-                        Some(OTHER_SHELL)
-                    }
-                    Reader::ShellInQuotes if has_any(&value, b"$`'\"\\") => Some(OTHER_SHELL),
-                    Reader::Program if value.contains(&b' ') && !is_program(&value) => {
-                        Some(NO_PROGRAM)
-                    }
-                    _ => None,
-                });
-            if warning.is_some() {
-                return warning;
+            for value in values_of(segment) {
+                if let Some(warning) = warning_for_reader(reader, &value, &is_program) {
+                    return Some(warning);
+                }
             }
         }
 
@@ -92,5 +80,20 @@ impl Surprises {
             .flat_map(values_of)
             .any(is_padded)
             .then_some(PADDED)
+    }
+}
+
+/// Returns a warning if `reader` would take `value` as shell syntax, or as the name of a program that does not exist.
+fn warning_for_reader(
+    reader: Reader,
+    value: &[u8],
+    is_program: impl Fn(&[u8]) -> bool,
+) -> Option<&'static str> {
+    let has_any = |bytes: &[u8]| value.iter().any(|byte| bytes.contains(byte));
+    match reader {
+        Reader::Shell if has_any(b" \t\n;&|<>()$`'\"\\*?[") => Some(OTHER_SHELL),
+        Reader::ShellInQuotes if has_any(b"$`'\"\\") => Some(OTHER_SHELL),
+        Reader::Program if value.contains(&b' ') && !is_program(value) => Some(NO_PROGRAM),
+        _ => None,
     }
 }

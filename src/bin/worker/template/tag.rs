@@ -22,25 +22,24 @@ impl TagTemplate {
             other => other,
         };
 
-        Self(match (tag, syntax) {
-            // With several input lists, the task's body holds one quoted value from each list. Use the template `{}`,
-            // which expands to the unquoted values, so that the tag shows no quotes.
-            (
-                Tag::Input,
-                &Syntax::Lists {
-                    count: count @ 2.., ..
-                },
-            ) => {
-                let syntax = Syntax::Lists {
-                    count,
-                    separator: None,
-                    custom: None,
-                };
-                Some(Arguments::parse(&["{}".into()], &syntax))
-            }
-            (Tag::Input, _) => None,
-            (Tag::Template(text), _) => Some(Arguments::parse(&[unescaped(text).into()], syntax)),
-        })
+        let template = match tag {
+            Tag::Template(text) => Some(Arguments::parse(&[unescaped(text).into()], syntax)),
+            Tag::Input => match *syntax {
+                // With several input lists, the task's body holds one quoted value from each list. Use the template
+                // `{}`, which expands to the unquoted values, so that the tag shows no quotes.
+                Syntax::Lists { count, .. } if count > 1 => {
+                    let plain_lists = Syntax::Lists {
+                        count,
+                        separator: None,
+                        custom: None,
+                    };
+                    Some(Arguments::parse(&["{}".into()], &plain_lists))
+                }
+                // The tag is the task's body, which needs no template.
+                _ => None,
+            },
+        };
+        Self(template)
     }
 
     /// Returns the tag for `input`. Control characters are escaped in the input, but not in the template's own text.

@@ -48,14 +48,18 @@ impl Suspects {
         let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());
         let is_in_arguments =
             |text: &str| arguments().any(|word| memmem::find(word, text.as_bytes()).is_some());
-        if !matches!(syntax, Syntax::Standard | Syntax::Columns { .. })
-            || arguments().any(|word| syntax.has_placeholder(word))
-            || arguments().any(has_task_variable)
-            || ["{0}", "{{"].into_iter().any(is_in_arguments)
-        {
+
+        let has_other_syntax = !matches!(syntax, Syntax::Standard | Syntax::Columns { .. });
+        let gets_task = || {
+            arguments().any(|word| syntax.has_placeholder(word))
+                || arguments().any(has_task_variable)
+        };
+        let has_format_string = || ["{0}", "{{"].into_iter().any(is_in_arguments);
+        if has_other_syntax || gets_task() || has_format_string() {
             return Self::default();
         }
 
+        // Suggest an option only if the worker would accept the command with that option.
         let fields_option = match syntax {
             Syntax::Standard => "--fields",
             _ => "--fields instead of --colsep",

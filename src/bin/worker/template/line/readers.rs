@@ -13,6 +13,8 @@ const SSH_OPTIONS: &[u8] = b"BbcDEeFIiJLlmOoPpQRSWw";
 /// says whether the command passes a script with a placeholder to another shell.
 pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findings) {
     let is_lone_placeholder = |word: &Word| word.text == [MARK];
+
+    // Another shell parses the remote command of ssh, and the words of a command that passes a script.
     let parsed_again: Vec<&Word> = match remote_command(command) {
         // A placeholder that is the whole remote command of ssh is meant as code, so it needs no warning.
         Some([word]) if is_lone_placeholder(word) => Vec::new(),
@@ -25,14 +27,7 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
     };
 
     for word in parsed_again {
-        // An odd number of quotes before the first placeholder means that the other shell sees it within quotes.
-        let before = word
-            .text
-            .split(|byte| *byte == MARK)
-            .next()
-            .unwrap_or_default();
-        let is_open = |quote| memchr::memchr_iter(quote, before).count() % 2 == 1;
-        let reader = if is_open(b'\'') || is_open(b'"') {
+        let reader = if is_placeholder_in_quotes(word) {
             Reader::ShellInQuotes
         } else {
             Reader::Shell
@@ -42,12 +37,22 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
         }
     }
 
+    // A placeholder that is the whole first word names the program.
     let bare_program = command
         .first()
         .filter(|program| is_lone_placeholder(program));
     if let Some(index) = bare_program.and_then(|program| program.leading) {
         found.holes[index].reader = Some(Reader::Program);
     }
+}
+
+/// Whether a shell that parses `word` again sees its first placeholder within quotes. That is assumed if an odd number
+/// of single or double quotes precedes the placeholder.
+fn is_placeholder_in_quotes(word: &Word) -> bool {
+    let mut parts = word.text.split(|byte| *byte == MARK);
+    let before = parts.next().unwrap_or_default();
+    let is_open = |quote| memchr::memchr_iter(quote, before).count() % 2 == 1;
+    is_open(b'\'') || is_open(b'"')
 }
 
 /// Returns the words that ssh joins into a line for the remote shell, or `None` if `command` does not run ssh.

@@ -121,6 +121,7 @@ impl<'a> Scanner<'a> {
             let function = usage::defined_function(&words, self.rest);
             self.found.functions.extend(function.map(<[u8]>::to_vec));
 
+            // Consume the operator or newline that has ended the command.
             match self.next() {
                 None if end == End::OfText => return Ok(()),
                 None => return Err("a `$(` is not closed"),
@@ -129,10 +130,15 @@ impl<'a> Scanner<'a> {
                         self.here_document(&document)?;
                     }
                 }
-                Some(b'(') if !self.found.is_in_test && self.eat("(") => {
-                    self.double_parentheses()?;
+                Some(b'(') => {
+                    // `((` starts arithmetic, except between `[[` and `]]`.
+                    let is_arithmetic = !self.found.is_in_test && self.eat("(");
+                    if is_arithmetic {
+                        self.double_parentheses()?;
+                    } else {
+                        open.push(Open::Parenthesis);
+                    }
                 }
-                Some(b'(') => open.push(Open::Parenthesis),
                 Some(b')') => match open.last() {
                     Some(Open::Parenthesis) => drop(open.pop()),
                     None if end == End::Parenthesis => return Ok(()),
@@ -192,12 +198,14 @@ impl<'a> Scanner<'a> {
     /// Scans a redirection of the command that starts with `words`. If it is `<<`, returns the here-document that will
     /// follow.
     fn redirection(&mut self, words: &[Word]) -> Scan<Option<HereDocument>> {
+        // Consume the operator, with any file descriptor before it, as in `2>`.
         self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
         let is_here_string = self.eat("<<<");
         let is_document = !is_here_string && self.eat("<<");
         let strips_tabs = is_document && self.eat("-");
         let duplicates_descriptor = self.take_while(|byte| b"<>&|".contains(&byte)) == b">&";
 
+        // Scan the word after the operator. `typed` is that word with its quotes.
         self.skip_blanks();
         let start = self.rest;
         let target = self.word()?;
@@ -206,6 +214,7 @@ impl<'a> Scanner<'a> {
             return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
         }
 
+        // A here-string puts its word on stdin, where a shell would run the word as code.
         let is_script = usage::reads_script(words);
         self.found.has_input_on_stdin |= is_here_string && target.has_input();
         if is_here_string && is_script && target.has_input() {
@@ -232,7 +241,9 @@ impl<'a> Scanner<'a> {
         // `text` grows line by line, and ends before the line with the delimiter.
         let mut text = &start[..0];
         while !self.rest.is_empty() {
-            self.take_while(|byte| document.strips_tabs && byte == b'\t');
+            if document.strips_tabs {
+                self.take_while(|byte| byte == b'\t');
+            }
             let line = self.take_while(|byte| byte != b'\n');
             self.next();
             if line == document.delimiter {
@@ -247,6 +258,8 @@ impl<'a> Scanner<'a> {
                  literally, choose another placeholder, as with -I @@; otherwise remove the quotes",
             );
         }
+
+        // The shell expands the text only if the delimiter has no quotes.
         let mut word = Word::default();
         if !document.is_quoted {
             Scanner::new(text, self.found).expanded_text(&mut word, Quoting::Text)?;

@@ -49,6 +49,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
         found.program = Some((found.depth, program.text.clone()));
     }
 
+    // Examine the arguments as this program treats them. `evaluator` is set if it would run a value as code.
     let evaluator = match &program.text[..] {
         b"eval" | b"trap" if arguments.iter().any(Word::has_input) => Some(Evaluator::Eval),
         b"eval" | b"trap" => None,

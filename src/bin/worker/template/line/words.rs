@@ -149,8 +149,10 @@ impl<'a> Scanner<'a> {
             self.parameter(word, quoting)?;
         } else if self.rest.first() == Some(&MARK) {
             return Err(AFTER_DOLLAR);
-        } else if !self.eat("$") {
-            // This is a plain `$name`, and not the process ID `$$`.
+        } else if self.eat("$") {
+            // `$$` is the process ID, which holds no input.
+        } else {
+            // This is a plain `$name`.
             let name = self.name();
             // Treat `$SHELL` as the name of a shell, so that `$SHELL -c …` is checked like `sh -c …`.
             if name == b"SHELL" {
