@@ -34,29 +34,32 @@ impl Connection {
             return None;
         }
 
-        let timeout = if self.has_stalls() {
-            TIMEOUT_DURING_STALL
-        } else {
-            TIMEOUT
-        };
-        let timeout = timeout + self.round_trip() * ROUND_TRIPS;
-
+        let timeout = self.brief_timeout();
         let mut shared = self.share();
-        // The thread holds `running` until the request is answered, so the weak reference `thread` shows whether it
-        // is still unanswered.
-        let running = Arc::new(());
-        let thread = Arc::downgrade(&running);
+
+        // The thread keeps `unanswered` alive until the reply arrives. The stall is a weak reference, so it ends then.
+        let unanswered = Arc::new(());
+        let stall = Arc::downgrade(&unanswered);
         let result = run_with_timeout(timeout, &never(), move || {
             let result = request(&mut shared);
-            drop(running);
+            drop(unanswered);
             result
         });
 
         if result.is_none() {
-            self.stalls.pending().insert(subject.to_owned(), thread);
+            self.stalls.pending().insert(subject.to_owned(), stall);
         }
 
         result
+    }
+
+    fn brief_timeout(&self) -> Duration {
+        let time_for_broker = if self.has_stalls() {
+            TIMEOUT_DURING_STALL
+        } else {
+            TIMEOUT
+        };
+        time_for_broker + self.round_trip() * ROUND_TRIPS
     }
 
     /// Whether a request has timed out and is still unanswered.

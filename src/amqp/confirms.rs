@@ -67,6 +67,19 @@ pub enum ConfirmsEvent<T> {
     Timeout,
 }
 
+/// What became of a single published message.
+enum SingleOutcome {
+    Acked {
+        is_routed: bool,
+    },
+    /// The message has no ack, and the broker is blocking the connection for this reason.
+    Blocked(String),
+    /// The broker sent a nack, or no confirm before the deadline.
+    NotAccepted,
+    /// The channel or the connection is gone.
+    Closed,
+}
+
 /// The receiving end of a channel's publisher confirms.
 pub struct Confirms<'a> {
     channel: &'a Channel,
@@ -142,44 +155,62 @@ impl Connection {
             .burst(timeout)
             .publish_through(exchange, queue, properties, body)?;
 
-        let deadline = Instant::now() + timeout;
-        let mut is_routed = true;
-        let mut blocked_reason = None;
-        // Wait for the confirm. Only an ack returns from here; leaving the loop means that publishing has failed.
-        let failure_kind = loop {
-            match confirms.wait(&never::<()>(), &never(), deadline) {
-                ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => match confirm {
-                    Confirm::Ack => return Ok(is_routed),
-                    Confirm::Nack => break Kind::NotAccepted,
-                },
-                ConfirmsEvent::Event(PublishEvent::Returned { .. }) => is_routed = false,
-                ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
-                    blocked_reason = Some(reason);
-                }
-                ConfirmsEvent::Event(PublishEvent::Unblocked) => blocked_reason = None,
-                ConfirmsEvent::Closed => break Kind::Lost,
-                // The deadline has passed. There is no inbox, interrupt or consumer that could cause another event.
-                _ => break Kind::NotAccepted,
-            }
-        };
+        let outcome = confirms.wait_for_single(Instant::now() + timeout);
         drop(confirms);
 
-        if let Some(reason) = blocked_reason {
-            // While the broker blocks the connection, the channel cannot be closed, so abort the connection instead.
-            self.abort();
-            let text = format!("the broker accepts no messages for now ({reason})");
-            return Err(Fault::new(Kind::NotAccepted, text));
-        }
-
-        // If the channel was lost, prefer the broker's reason for closing it.
-        match channel.close_reason() {
-            Some(reason) if failure_kind == Kind::Lost => Err(reason),
-            _ => Err(unconfirmed(failure_kind, queue)),
+        match outcome {
+            SingleOutcome::Acked { is_routed } => Ok(is_routed),
+            SingleOutcome::Blocked(reason) => {
+                // While the broker blocks the connection, the channel cannot be closed, so abort the connection
+                // instead.
+                self.abort();
+                let text = format!("the broker accepts no messages for now ({reason})");
+                Err(Fault::new(Kind::NotAccepted, text))
+            }
+            SingleOutcome::NotAccepted => {
+                // This closes the channel. The reason does not matter, because the message has already failed.
+                let _ = channel.close_reason();
+                Err(unconfirmed(Kind::NotAccepted, queue))
+            }
+            SingleOutcome::Closed => {
+                let reason = channel.close_reason();
+                Err(reason.unwrap_or_else(|| unconfirmed(Kind::Lost, queue)))
+            }
         }
     }
 }
 
 impl Confirms<'_> {
+    /// Waits until `deadline` for the confirm of the only message that was published on the channel.
+    fn wait_for_single(&mut self, deadline: Instant) -> SingleOutcome {
+        let mut is_routed = true;
+        let mut blocked_reason = None;
+
+        let failure = loop {
+            let event = match self.wait(&never::<()>(), &never(), deadline) {
+                ConfirmsEvent::Event(event) => event,
+                ConfirmsEvent::Closed => break SingleOutcome::Closed,
+                // The deadline has passed. There is no inbox, interrupt or consumer that could cause another event.
+                _ => break SingleOutcome::NotAccepted,
+            };
+
+            match event {
+                PublishEvent::Settled { confirm, .. } => match confirm {
+                    Confirm::Ack => return SingleOutcome::Acked { is_routed },
+                    Confirm::Nack => break SingleOutcome::NotAccepted,
+                },
+                PublishEvent::Returned { .. } => is_routed = false,
+                PublishEvent::Blocked(reason) => blocked_reason = Some(reason),
+                PublishEvent::Unblocked => blocked_reason = None,
+            }
+        };
+
+        match blocked_reason {
+            Some(reason) => SingleOutcome::Blocked(reason),
+            None => failure,
+        }
+    }
+
     /// Makes later waits also return the deliveries of the consumer `consuming`, which must be on this
     /// channel and must outlive those waits.
     pub fn receive_replies_from(&mut self, consuming: &Consuming<'_>) {

@@ -202,35 +202,16 @@ impl Connector {
         let mut reported_kind = None;
 
         loop {
-            let mut may_retry_login = false;
-            let fault = match self.try_each_node(avoid) {
-                Ok(connection) => {
-                    let route = &self.options.route;
-                    let knew_channel_limit = route.lacks_channels();
-                    match operation(connection) {
-                        Ok(value) => return Ok(value),
-                        // The operation has just run into the broker's limit on channels. Retry immediately: the next
-                        // connection sends its requests one at a time, so it needs fewer channels.
-                        Err(_) if !knew_channel_limit && route.lacks_channels() => continue,
-                        Err(fault) => fault,
-                    }
-                }
-                Err(fault) => {
-                    // A refused login is retried only if an earlier login has succeeded.
-                    may_retry_login = self.has_connected.load(Ordering::Relaxed);
-                    fault
-                }
-            };
-
-            // Give up if the fault is permanent, or if the time for retries is used up.
-            let wait = if fault.is_transient() {
-                schedule.wait_after_transient_fault()
-            } else if may_retry_login && fault.kind != Kind::Interrupted {
-                schedule.wait_after_refused_login()
-            } else {
-                None
+            let (fault, wait) = match self.attempt(avoid, &mut operation) {
+                AttemptOutcome::Done(value) => return Ok(value),
+                AttemptOutcome::Permanent(fault) => return Err(fault),
+                // Retry immediately: the next connection sends its requests one at a time, so it needs fewer channels.
+                AttemptOutcome::FoundChannelLimit => continue,
+                AttemptOutcome::Transient(fault) => (fault, schedule.wait_after_transient_fault()),
+                AttemptOutcome::RefusedLogin(fault) => (fault, schedule.wait_after_refused_login()),
             };
             let Some(wait) = wait else {
+                // The time for retries is used up.
                 return Err(fault);
             };
 
@@ -247,6 +228,38 @@ impl Connector {
                 }
             }
         }
+    }
+
+    /// Connects once, and runs `operation` on the connection.
+    fn attempt<T>(
+        &self,
+        avoid: Option<&str>,
+        operation: impl FnOnce(Connection) -> Result<T, Fault>,
+    ) -> AttemptOutcome<T> {
+        let connection = match self.try_each_node(avoid) {
+            Ok(connection) => connection,
+            Err(fault) if fault.is_transient() => return AttemptOutcome::Transient(fault),
+            Err(fault) if self.may_retry_login(&fault) => {
+                return AttemptOutcome::RefusedLogin(fault);
+            }
+            Err(fault) => return AttemptOutcome::Permanent(fault),
+        };
+
+        let route = &self.options.route;
+        let knew_channel_limit = route.lacks_channels();
+        match operation(connection) {
+            Ok(value) => AttemptOutcome::Done(value),
+            Err(_) if !knew_channel_limit && route.lacks_channels() => {
+                AttemptOutcome::FoundChannelLimit
+            }
+            Err(fault) if fault.is_transient() => AttemptOutcome::Transient(fault),
+            Err(fault) => AttemptOutcome::Permanent(fault),
+        }
+    }
+
+    /// Whether to log in again after `fault`. A refused login is retried only if an earlier login has succeeded.
+    fn may_retry_login(&self, fault: &Fault) -> bool {
+        self.has_connected.load(Ordering::Relaxed) && fault.kind != Kind::Interrupted
     }
 
     /// Tries to connect to the broker's nodes in order, and makes later connections start with the first node that
@@ -332,6 +345,17 @@ impl Connector {
         }
         Password::read(path).ok()
     }
+}
+
+/// The outcome of one attempt to connect and to run an operation on the connection.
+enum AttemptOutcome<T> {
+    Done(T),
+    /// The operation has run into the broker's limit on channels, which was unknown until then.
+    FoundChannelLimit,
+    Transient(Fault),
+    /// The login has failed, although an earlier login succeeded.
+    RefusedLogin(Fault),
+    Permanent(Fault),
 }
 
 /// Combines the failures of all nodes into one fault.

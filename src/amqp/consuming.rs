@@ -167,49 +167,61 @@ impl Channel {
     ) -> Result<Consuming<'_>, Fault> {
         check_name(queue)?;
 
-        let prefetch_count = match options.prefetch {
-            Prefetch::Unlimited => 0,
-            Prefetch::AtMost(prefetch_count) => prefetch_count.get(),
-        };
-        let ack_mode = options.ack_mode;
-        let options = ConsumerOptions {
-            no_ack: ack_mode == AckMode::Automatic,
+        // RabbitMQ's direct reply-to pseudo-queue does not support a prefetch limit.
+        if queue != DIRECT_REPLY_TO {
+            self.set_prefetch(connection, options.prefetch)?;
+        }
+
+        self.ack_mode.set(options.ack_mode);
+        let client_options = ConsumerOptions {
+            no_ack: options.ack_mode == AckMode::Automatic,
             arguments: arguments.into_table(),
             ..ConsumerOptions::default()
         };
-
-        // Set the prefetch limit, except for RabbitMQ's direct reply-to pseudo-queue, which does not support a limit.
-        // The `global` flag (the last argument of `qos`) is off because quorum queues do not support it.
-        if queue != DIRECT_REPLY_TO {
-            let started = Instant::now();
-            self.request(|channel| channel.qos(0, prefetch_count, false))?;
-            // The request also measures the round-trip time, unless pipelining has answered it locally.
-            if !connection.is_pipelined() {
-                self.kill_switch.wire.round_trip.record(started.elapsed());
-            }
-        }
-
-        self.ack_mode.set(ack_mode);
-        let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
-
-        // With more unacknowledged deliveries than this, the broker is deemed to ignore the prefetch limit.
-        let max_unsettled = match (prefetch_count, ack_mode) {
-            // RabbitMQ applies the prefetch only with manual acknowledgement.
-            (0, _) | (_, AckMode::Automatic) => usize::MAX,
-            // Tolerate twice the prefetch limit. Add the deliveries that earlier consumers on this channel left
-            // unacknowledged, because the limit does not cover them. Add 1 for amiquip's notice that the consumer has
-            // ended, which is buffered among the deliveries.
-            _ => self.unsettled.borrow().len() + 2 * usize::from(prefetch_count) + 1,
-        };
+        let consumer = self.request(|channel| channel.basic_consume(queue, client_options))?;
 
         Ok(Consuming {
             channel: self,
             messages: consumer.receiver().clone(),
             consumer: Some(consumer),
             blocked: connection.blocked.clone(),
-            max_unsettled,
+            max_unsettled: self.max_unsettled(options),
             is_cancelled: false,
         })
+    }
+
+    /// Sets the prefetch limit for the channel's next consumer.
+    fn set_prefetch(&self, connection: &Connection, prefetch: Prefetch) -> Result<(), Fault> {
+        let prefetch_count = match prefetch {
+            Prefetch::Unlimited => 0,
+            Prefetch::AtMost(limit) => limit.get(),
+        };
+        // Quorum queues do not support a limit that all consumers of a channel share.
+        let is_global = false;
+
+        let started = Instant::now();
+        self.request(|channel| channel.qos(0, prefetch_count, is_global))?;
+
+        // The request also measures the round-trip time, unless pipelining has answered it locally.
+        if !connection.is_pipelined() {
+            self.kill_switch.wire.round_trip.record(started.elapsed());
+        }
+        Ok(())
+    }
+
+    /// Returns how many unacknowledged deliveries to tolerate on this channel while a new consumer with `options` runs.
+    fn max_unsettled(&self, options: ConsumeOptions) -> usize {
+        // RabbitMQ applies the prefetch limit only with manual acknowledgement.
+        let (Prefetch::AtMost(limit), AckMode::Manual) = (options.prefetch, options.ack_mode)
+        else {
+            return usize::MAX;
+        };
+
+        let of_earlier_consumers = self.unsettled.borrow().len();
+        let of_new_consumer = 2 * usize::from(limit.get());
+        // amiquip buffers its notice that the consumer has ended among the deliveries.
+        let end_notice = 1;
+        of_earlier_consumers + of_new_consumer + end_notice
     }
 
     /// Converts a consumer's message to a delivery. Returns `Err(None)` if the broker cancelled the
@@ -272,29 +284,31 @@ impl<'a> Consuming<'a> {
         self.is_cancelled = true;
         self.messages = never();
 
-        // Raise `max_unsettled`, the number of unacknowledged deliveries above which the broker is deemed to ignore the
-        // prefetch limit. The channel's count may include deliveries that other consumers received since this consumer
-        // started.
-        let unsettled = self.channel.unsettled.borrow().len();
-        self.max_unsettled = self.max_unsettled.saturating_add(unsettled);
-
-        // Cancel the consumer, then read its remaining messages until amiquip disconnects the receiver, which it does
-        // after the broker's reply. Dropping the consumer any earlier would race with amiquip's I/O thread.
         let cancel_result = self.channel.request(|_| consumer.cancel());
+        // Drain even after an error: dropping the consumer any earlier would race with amiquip's I/O thread.
+        let buffered = self.drain(consumer);
+        cancel_result.map(|()| buffered)
+    }
 
+    /// Receives the remaining deliveries of the cancelled `consumer`, until amiquip disconnects the receiver after the
+    /// broker's reply. Aborts the connection if the broker ignores the prefetch limit, because the deliveries might
+    /// never end.
+    fn drain(&self, consumer: &Consumer<'_>) -> Vec<Delivery> {
+        // The deliveries that the channel already holds may belong to other consumers, so they do not count here.
+        let held_before = self.channel.unsettled.borrow().len();
         let deadline = Instant::now() + RPC_TIMEOUT;
-        let mut buffered = Vec::new();
 
+        let mut deliveries = Vec::new();
         while let Ok(message) = consumer.receiver().recv_deadline(deadline) {
-            buffered.extend(self.channel.convert_message(Some(message)));
-            if self.exceeds_prefetch() {
-                // The broker ignores the prefetch limit, so `buffered` could grow without bounds.
+            deliveries.extend(self.channel.convert_message(Some(message)));
+
+            let added = self.unsettled().saturating_sub(held_before);
+            if added > self.max_unsettled {
                 self.channel.kill_switch.abort();
                 break;
             }
         }
-
-        cancel_result.map(|()| buffered)
+        deliveries
     }
 
     /// Cancels the consumer of a channel that is about to be closed. The caller must not use the channel for anything
@@ -324,11 +338,16 @@ impl<'a> Consuming<'a> {
     }
 
     fn exceeds_prefetch(&self) -> bool {
+        self.unsettled() > self.max_unsettled
+    }
+
+    /// Counts the channel's unacknowledged deliveries, including those that amiquip still buffers for this consumer.
+    fn unsettled(&self) -> usize {
         let buffered = self
             .consumer
             .as_ref()
             .map_or(0, |consumer| consumer.receiver().len());
-        self.channel.unsettled.borrow().len() + buffered > self.max_unsettled
+        self.channel.unsettled.borrow().len() + buffered
     }
 }
 

@@ -53,37 +53,47 @@ const CGROUP_V1: CgroupFiles = CgroupFiles {
 
 /// Returns the total and the available memory of the machine, reduced to the limits of this process's cgroups.
 pub fn memory(root: &Path) -> Result<Memory, Fault> {
-    let path = root.join("proc/meminfo");
-    let machine = std::fs::read_to_string(&path).ok().and_then(|text| {
-        Some(Memory {
-            total: field(&text, "MemTotal:")?.checked_mul(1024)?,
-            available: field(&text, "MemAvailable:")?.checked_mul(1024)?,
-        })
-    });
-    let mut memory = machine.ok_or_else(|| unreadable("the memory", "--min-memory", &path))?;
+    let mut memory = machine_memory(root)?;
 
-    let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    for line in groups.lines() {
-        // A line is `ID:CONTROLLERS:PATH`. In cgroup v2, the list of controllers is empty.
-        let mut parts = line.splitn(3, ':').skip(1);
-        let (files, path) = match (parts.next(), parts.next()) {
-            (Some(""), Some(path)) => (&CGROUP_V2, path),
-            (Some("memory"), Some(path)) => (&CGROUP_V1, path),
-            _ => continue,
-        };
-
-        // Apply the memory limits of the cgroup and all its ancestors. The last ancestor is the root of the cgroup
-        // mount. That is where a container finds its own limits if `path` is the host's name for the cgroup and does
-        // not exist inside.
-        for ancestor in Path::new(path.trim_start_matches('/')).ancestors() {
-            if let Some(group) = cgroup_memory(&root.join(files.mount).join(ancestor), files) {
-                memory.total = memory.total.min(group.total);
-                memory.available = memory.available.min(group.available);
+    let cgroups = std::fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    for (files, cgroup) in cgroups.lines().filter_map(parse_memory_cgroup) {
+        // The limits of a cgroup's ancestors apply too. The last ancestor is the root of the mount, where a container
+        // finds its own limits if `cgroup` is the host's name for it and does not exist inside.
+        for ancestor in cgroup.ancestors() {
+            if let Some(limit) = cgroup_memory(&root.join(files.mount).join(ancestor), files) {
+                memory.total = memory.total.min(limit.total);
+                memory.available = memory.available.min(limit.available);
             }
         }
     }
 
     Ok(memory)
+}
+
+/// Returns the memory of the whole machine, regardless of cgroups.
+fn machine_memory(root: &Path) -> Result<Memory, Fault> {
+    let path = root.join("proc/meminfo");
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let bytes = |name| field(&text, name)?.checked_mul(1024);
+
+    match (bytes("MemTotal:"), bytes("MemAvailable:")) {
+        (Some(total), Some(available)) => Ok(Memory { total, available }),
+        _ => Err(unreadable("the memory", "--min-memory", &path)),
+    }
+}
+
+/// Parses a line `ID:CONTROLLERS:PATH` of `/proc/self/cgroup`. Returns the cgroup's files, and its path below their
+/// mount. Returns `None` if the cgroup does not control memory.
+fn parse_memory_cgroup(line: &str) -> Option<(&'static CgroupFiles, &Path)> {
+    let (_id, rest) = line.split_once(':')?;
+    let (controllers, path) = rest.split_once(':')?;
+
+    let files = match controllers {
+        "" => &CGROUP_V2,
+        "memory" => &CGROUP_V1,
+        _ => return None,
+    };
+    Some((files, Path::new(path.trim_start_matches('/'))))
 }
 
 /// Returns the memory limit of the cgroup in `directory` and the amount that is still available, or

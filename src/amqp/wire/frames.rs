@@ -75,46 +75,57 @@ impl FrameScanner {
     pub(super) fn scan(&mut self, mut bytes: &mut [u8]) -> Result<Option<Reply>, Violation> {
         let mut close_reason = None;
         while !bytes.is_empty() {
-            // Skip the rest of a frame whose head has been validated.
             if self.remaining > 0 {
-                let count = self.remaining.min(bytes.len());
-                self.remaining -= count;
-                if self.remaining == 0 && bytes[count - 1] != FRAME_END {
-                    return Err(Violation::BadFrame);
-                }
-                bytes = &mut bytes[count..];
+                let skipped_len = self.skip_tail(bytes)?;
+                bytes = &mut bytes[skipped_len..];
                 continue;
             }
 
-            // Collect the next frame's head, which may arrive in pieces.
-            let count = (self.head_len() - self.head.len()).min(bytes.len());
-            let (taken, rest) = bytes.split_at_mut(count);
-            self.head.extend_from_slice(taken);
-            self.check_head()?;
+            // The head may arrive in pieces.
+            let missing_len = self.head_len() - self.head.len();
+            let (piece, rest) = bytes.split_at_mut(missing_len.min(bytes.len()));
             bytes = rest;
 
-            if self.head.len() < self.head_len() {
-                continue;
-            }
-            let Some(frame) = Frame::first(&self.head) else {
-                continue;
-            };
-            let unread_len = frame.len - self.head.len();
-
-            // The head is complete.
-            match self.inspect_head()? {
-                // The head ends with the heartbeat's low byte, so that is the last byte taken.
-                Finding::NoHeartbeat => taken[count - 1] = HEARTBEAT_SECONDS,
+            match self.extend_head(piece)? {
+                // The piece has completed the head, which ends with the heartbeat's low byte.
+                Finding::NoHeartbeat => piece[piece.len() - 1] = HEARTBEAT_SECONDS,
                 Finding::Close(reason) => close_reason = close_reason.or(Some(reason)),
                 Finding::Nothing => {}
             }
-
-            self.remaining = unread_len;
-            self.seen_first = true;
-            self.head.clear();
         }
 
         Ok(close_reason)
+    }
+
+    /// Skips as much of the current frame's tail (all that follows its head) as the non-empty `bytes` contain, and
+    /// checks the frame-end byte. Returns the number of skipped bytes.
+    fn skip_tail(&mut self, bytes: &[u8]) -> Result<usize, Violation> {
+        let skipped_len = self.remaining.min(bytes.len());
+        self.remaining -= skipped_len;
+
+        let is_frame_complete = self.remaining == 0;
+        if is_frame_complete && bytes[skipped_len - 1] != FRAME_END {
+            return Err(Violation::BadFrame);
+        }
+        Ok(skipped_len)
+    }
+
+    /// Appends `piece` to the current frame's head. If that completes the head, inspects it and moves on to the tail.
+    fn extend_head(&mut self, piece: &[u8]) -> Result<Finding, Violation> {
+        self.head.extend_from_slice(piece);
+        self.check_head()?;
+
+        let is_head_complete = self.head.len() >= self.head_len();
+        let tail_len = match Frame::first(&self.head) {
+            Some(frame) if is_head_complete => frame.len - self.head.len(),
+            _ => return Ok(Finding::Nothing),
+        };
+        let finding = self.inspect_head()?;
+
+        self.remaining = tail_len;
+        self.seen_first = true;
+        self.head.clear();
+        Ok(finding)
     }
 
     /// Records what the complete head of the current frame says about the connection, and checks the body size in a
@@ -208,43 +219,54 @@ impl FrameScanner {
         frame.len.min(HEADER_LEN + inspected + 1) - 1
     }
 
-    /// Validates as much of the current frame's head as has arrived. The first frame must be a method on channel 0.
+    /// Validates as much of the current frame's head as has arrived.
     fn check_head(&self) -> Result<(), Violation> {
-        let bad_frame = if self.seen_first {
-            Violation::BadFrame
-        } else {
-            Violation::NotAmqp
-        };
-
-        // Check the frame type, which is the first byte.
-        let is_first_frame = !self.seen_first;
-        match self.head.as_slice() {
-            [] | [METHOD | CONTENT_HEADER | BODY | HEARTBEAT, ..] => {}
-            // A broker that rejects the protocol version replies with its own protocol header, which starts with
-            // "AMQP". If only a part of that has arrived, wait for the rest.
-            b"A" | b"AM" | b"AMQ" if is_first_frame => {}
-            [b'A', b'M', b'Q', b'P', ..] if is_first_frame => return Err(Violation::OtherVersion),
-            [TLS_ALERT, ..] if is_first_frame => return Err(Violation::Tls),
-            _ => return Err(bad_frame),
+        if !self.seen_first {
+            return check_first_head(&self.head);
         }
-
-        // Check the size and the channel, once the frame's header is complete.
-        let Some(frame) = Frame::first(&self.head) else {
-            return Ok(());
-        };
-
-        let max_payload = match frame.kind {
-            CONTENT_HEADER => CONTENT_HEADER_MAX,
-            _ => FRAME_MAX,
-        };
-        let is_connection_method = (frame.kind, frame.channel) == (METHOD, 0);
-        let is_too_long = frame.len > HEADER_LEN + max_payload as usize + 1;
-        let is_bad_first_frame = is_first_frame && !is_connection_method;
-        if is_too_long || is_bad_first_frame {
-            return Err(bad_frame);
+        if !has_known_type(&self.head) || Frame::first(&self.head).is_some_and(is_too_long) {
+            return Err(Violation::BadFrame);
         }
         Ok(())
     }
+}
+
+/// Validates as much of the first frame's `head` as has arrived. That frame must be a method on channel 0. Anything
+/// else shows that the server speaks another protocol.
+fn check_first_head(head: &[u8]) -> Result<(), Violation> {
+    match head {
+        // A broker that rejects the protocol version replies with its own protocol header, which starts with "AMQP".
+        // If only a part of that has arrived, wait for the rest.
+        b"A" | b"AM" | b"AMQ" => return Ok(()),
+        [b'A', b'M', b'Q', b'P', ..] => return Err(Violation::OtherVersion),
+        [TLS_ALERT, ..] => return Err(Violation::Tls),
+        _ if !has_known_type(head) => return Err(Violation::NotAmqp),
+        _ => {}
+    }
+
+    // The size and the channel are known only once the frame's header is complete.
+    let Some(frame) = Frame::first(head) else {
+        return Ok(());
+    };
+    let is_connection_method = (frame.kind, frame.channel) == (METHOD, 0);
+    if !is_connection_method || is_too_long(frame) {
+        return Err(Violation::NotAmqp);
+    }
+    Ok(())
+}
+
+/// Whether the first byte of `head`, if it has arrived, is a frame type.
+fn has_known_type(head: &[u8]) -> bool {
+    matches!(head, [] | [METHOD | CONTENT_HEADER | BODY | HEARTBEAT, ..])
+}
+
+fn is_too_long(frame: Frame<'_>) -> bool {
+    let max_payload = match frame.kind {
+        CONTENT_HEADER => CONTENT_HEADER_MAX,
+        _ => FRAME_MAX,
+    };
+    // The last byte of a frame is the frame-end byte.
+    frame.len > HEADER_LEN + max_payload as usize + 1
 }
 
 /// A protocol violation that ends the connection.
