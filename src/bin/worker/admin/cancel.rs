@@ -104,23 +104,8 @@ pub(super) fn run(
         return Ok(());
     }
 
-    // Keep what the hints at the end need, because storing the cancellation consumes `tasks`.
-    let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
-    let may_have_meant_bodies =
-        matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
-    let bodies = match &tasks {
-        Cancelled::Bodies(bodies) => bodies.clone(),
-        _ => Vec::new(),
-    };
-
-    let stored = store_and_broadcast(config, &Change::Cancel(tasks), report);
-    let was_interrupted = matches!(&stored, Err(fault) if fault.kind == Kind::Interrupted);
-    if was_interrupted {
-        // The cancellation may have been stored anyway. It would then also cancel any task that the user sends within
-        // the current second, so do not exit before that second is over.
-        sleep_until_next_second();
-    }
-    let survey = stored?;
+    let possible_mistake = PossibleMistake::of(&tasks);
+    let survey = store(config, tasks, report)?;
 
     report.json_event("cancel", || fields);
     report.flush();
@@ -129,23 +114,62 @@ pub(super) fn run(
         config.queue.name
     ));
 
-    // There is no survey if the workers could not be asked to confirm.
-    if let Some(survey) = &survey {
-        let terminated_count = report_replies(survey, syntax, report);
-        if terminated_count > 0 {
-            return Ok(());
-        }
-        suggest_partial_matches(survey, &bodies, report);
-    }
-
-    // No task is known to have been terminated, so the user may have given bodies instead of IDs.
-    if may_have_meant_bodies {
-        let hint = config.queue.name.hint("worker", "cancel --body TEXT");
-        report.note(&format!(
-            "this cancellation matches task IDs only; to match a body, use `{hint}`"
-        ));
+    let terminated_count = match &survey {
+        Some(survey) => report_replies(survey, syntax, report),
+        None => 0,
+    };
+    if terminated_count == 0 {
+        possible_mistake.suggest_fix(config, survey.as_ref(), report);
     }
     Ok(())
+}
+
+/// Stores the cancellation of `tasks`. Returns the workers' replies, or `None` if they could not be asked to confirm.
+fn store(config: &Config, tasks: Cancelled, report: &Report) -> Result<Option<Survey>, Fault> {
+    let result = store_and_broadcast(config, &Change::Cancel(tasks), report);
+
+    let was_interrupted = matches!(&result, Err(fault) if fault.kind == Kind::Interrupted);
+    if was_interrupted {
+        sleep_until_next_second();
+    }
+    result
+}
+
+/// What the user may have got wrong, if a cancellation terminates no task.
+enum PossibleMistake {
+    None,
+    /// None of the IDs is a UUID, so they may be bodies.
+    BodiesAsIds,
+    /// These bodies may be only parts of the tasks' bodies.
+    PartialBodies(Vec<Vec<u8>>),
+}
+
+impl PossibleMistake {
+    fn of(tasks: &Cancelled) -> Self {
+        let is_uuid = |id: &String| uuid::Uuid::try_parse(id).is_ok();
+        match tasks {
+            Cancelled::Ids(ids) if !ids.iter().any(is_uuid) => Self::BodiesAsIds,
+            Cancelled::Bodies(bodies) => Self::PartialBodies(bodies.clone()),
+            _ => Self::None,
+        }
+    }
+
+    fn suggest_fix(&self, config: &Config, survey: Option<&Survey>, report: &Report) {
+        match self {
+            Self::None => {}
+            Self::BodiesAsIds => {
+                let hint = config.queue.name.hint("worker", "cancel --body TEXT");
+                report.note(&format!(
+                    "this cancellation matches task IDs only; to match a body, use `{hint}`"
+                ));
+            }
+            Self::PartialBodies(bodies) => {
+                if let Some(survey) = survey {
+                    suggest_partial_matches(survey, bodies, report);
+                }
+            }
+        }
+    }
 }
 
 /// Sleeps until the clock's next full second. Call this after an interrupted cancellation, which may have been stored.

@@ -61,12 +61,13 @@ fn delete_with_lost_history(
         return delete_all(config, &queues, connection, consent, report);
     };
 
-    // Without consent, `delete_all` ends with an error, so the stream must be listed first.
     if consent == Consent::Missing {
+        // List the stream first, because `delete_all` fails after it has listed the rest.
         emit(report, consent, "queue", history, None);
+        return delete_all(config, &queues, connection, consent, report);
     }
-    delete_all(config, &queues, connection, consent, report)?;
 
+    delete_all(config, &queues, connection, consent, report)?;
     delete_stream(history, report).map_err(|error| {
         let text = format!("cannot delete stream `{history}`: {error:#}");
         Fault::new(Kind::Other, text)
@@ -106,7 +107,7 @@ fn find(
 fn delete_all(
     config: &Config,
     queues: &[Found],
-    mut connection: Connection,
+    connection: Connection,
     consent: Consent,
     report: &mut Report,
 ) -> Result<(), Fault> {
@@ -120,45 +121,49 @@ fn delete_all(
     }
 
     let mut guard = Guard::new(config, queues);
-    // Without consent, everything is still listed, and a failure of this check is reported at the end.
     let unused_check = guard.ensure_unused(&connection, queues);
-    if consent == Consent::Given {
-        unused_check.clone()?;
-    }
 
-    // The exchanges are deleted after the last queue that holds the user's messages, and before the remaining
-    // bookkeeping queues.
+    match consent {
+        Consent::Given => {
+            unused_check?;
+            delete_queues_and_exchanges(connection, &mut guard, work, queues, consent, report)
+        }
+        Consent::Missing => {
+            // List everything, even if the queues are in use.
+            delete_queues_and_exchanges(connection, &mut guard, work, queues, consent, report)?;
+            unused_check?;
+            let text = "nothing was deleted; to delete, add --yes";
+            Err(Fault::new(Kind::Other, text))
+        }
+    }
+}
+
+/// Deletes `queues` and the exchanges of the queue `work`, and closes `connection`. Without consent, only prints what
+/// would be deleted.
+fn delete_queues_and_exchanges(
+    mut connection: Connection,
+    guard: &mut Guard,
+    work: &QueueName,
+    queues: &[Found],
+    consent: Consent,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let (leading, bookkeeping) = split_off_trailing_bookkeeping(queues);
+
+    delete_queues(&mut connection, guard, leading, consent, report)?;
+    delete_exchanges(&connection, work, consent, report)?;
+    delete_queues(&mut connection, guard, bookkeeping, consent, report)?;
+
+    let _ = connection.close();
+    Ok(())
+}
+
+/// Splits `queues` after the last queue that holds the user's messages.
+fn split_off_trailing_bookkeeping(queues: &[Found]) -> (&[Found], &[Found]) {
     let last_with_user_messages = queues
         .iter()
         .rposition(|queue| queue.contents != Contents::Bookkeeping);
-    let boundary = last_with_user_messages.map_or(0, |last| last + 1);
-    let (before_exchanges, after_exchanges) = queues.split_at(boundary);
-
-    delete_queues(
-        &mut connection,
-        &mut guard,
-        before_exchanges,
-        consent,
-        report,
-    )?;
-    delete_exchanges(&connection, work, consent, report)?;
-    delete_queues(
-        &mut connection,
-        &mut guard,
-        after_exchanges,
-        consent,
-        report,
-    )?;
-    let _ = connection.close();
-
-    if consent == Consent::Missing {
-        unused_check?;
-        return Err(Fault::new(
-            Kind::Other,
-            "nothing was deleted; to delete, add --yes",
-        ));
-    }
-    Ok(())
+    queues.split_at(last_with_user_messages.map_or(0, |last| last + 1))
 }
 
 /// Deletes `queues` in order, and prints a line for each. Without consent, only prints what would be deleted.

@@ -47,20 +47,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
             return Ok(list);
         }
 
-        // UTF-16 is rejected by `strip_bom` below, with a better error than the one about carriage returns.
-        let may_be_utf16 = line.contains(&0);
-        let has_inner_carriage_return = line.trim_ascii().contains(&b'\r');
-        if has_inner_carriage_return && !may_be_utf16 {
-            return Err(format!(
-                "line {number} contains a carriage return; if the lines end with CR only, use \
-                 `tr '\\r' '\\n'`"
-            ));
-        }
-        if line.len() > MAX_LINE_BYTES {
-            return Err(format!(
-                "line {number} is longer than {MAX_LINE_BYTES} bytes"
-            ));
-        }
+        check_line_end(&line, number)?;
         if total_bytes > MAX_TOTAL_BYTES {
             break;
         }
@@ -75,6 +62,27 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         "the limit is {MAX_LINES} lines and {} MiB",
         MAX_TOTAL_BYTES >> 20
     ))
+}
+
+/// Fails if `line`, which has this `number` in the input, lacks a line feed where one is due: after a carriage return,
+/// or within [`MAX_LINE_BYTES`].
+fn check_line_end(line: &[u8], number: usize) -> Result<(), String> {
+    let has_inner_carriage_return = line.trim_ascii().contains(&b'\r');
+    // In UTF-16, a zero byte separates the CR from the LF. `strip_bom` has a better error for such input.
+    let may_be_utf16 = line.contains(&0);
+    if has_inner_carriage_return && !may_be_utf16 {
+        return Err(format!(
+            "line {number} contains a carriage return; if the lines end with CR only, use \
+             `tr '\\r' '\\n'`"
+        ));
+    }
+
+    if line.len() > MAX_LINE_BYTES {
+        return Err(format!(
+            "line {number} is longer than {MAX_LINE_BYTES} bytes"
+        ));
+    }
+    Ok(())
 }
 
 impl IdList {

@@ -42,6 +42,7 @@ struct Marker<'a> {
     token: AckToken,
     /// The message that this consumer holds. `None` once it has been returned as part of a batch.
     delivery: Option<Delivery>,
+    /// Whether the caller has acknowledged the message. The ack is put off until the consumer is cancelled.
     is_acknowledged: bool,
 }
 
@@ -55,35 +56,43 @@ impl<'a> Marker<'a> {
         let mut consumer =
             channel.consume(connection, queue.as_str(), ConsumeOptions::new(1.into()))?;
 
-        let deadline = Instant::now() + DELIVERY_TIMEOUT;
-        let mut was_counted_empty = false;
-        while Instant::now() < deadline {
-            if let Some(delivery) = receive(&mut consumer, queue)? {
-                return Ok(Some(Self {
-                    consumer,
-                    token: delivery.token,
-                    delivery: Some(delivery),
-                    is_acknowledged: false,
-                }));
+        let Some(delivery) = receive_unless_empty(&mut consumer, queue)? else {
+            let late_deliveries = consumer.cancel()?;
+            for late in late_deliveries {
+                channel.requeue(late.token)?;
             }
+            return Ok(None);
+        };
 
-            // Nothing has arrived even after a count of 0, so the queue is empty.
-            if was_counted_empty {
-                let late_deliveries = consumer.cancel()?;
-                for late in late_deliveries {
-                    channel.requeue(late.token)?;
-                }
-                return Ok(None);
-            }
+        Ok(Some(Self {
+            consumer,
+            token: delivery.token,
+            delivery: Some(delivery),
+            is_acknowledged: false,
+        }))
+    }
+}
 
-            // Even if the count is 0, try once more to receive: the broker may have sent this consumer the last message
-            // just before counting. That message would have arrived by the time the count does.
-            was_counted_empty = count(channel, queue)?.ready == 0;
+/// Returns the consumer's next message, or `None` if `queue` is empty. Fails after [`DELIVERY_TIMEOUT`].
+fn receive_unless_empty(
+    consumer: &mut Consuming,
+    queue: &QueueName,
+) -> Result<Option<Delivery>, Fault> {
+    let deadline = Instant::now() + DELIVERY_TIMEOUT;
+    while Instant::now() < deadline {
+        if let Some(delivery) = receive(consumer, queue)? {
+            return Ok(Some(delivery));
         }
 
-        let text = format!("queue `{queue}` does not deliver its dead letters");
-        Err(Fault::new(Kind::NotAccepted, text))
+        let is_empty = count(consumer.channel(), queue)?.ready == 0;
+        if is_empty && Instant::now() < deadline {
+            // The broker may have sent this consumer the last message just before counting.
+            return receive(consumer, queue);
+        }
     }
+
+    let text = format!("queue `{queue}` does not deliver its dead letters");
+    Err(Fault::new(Kind::NotAccepted, text))
 }
 
 /// Returns the counts of `queue`, from which `channel` must be consuming. Asks again while the reply shows no consumer,
@@ -180,12 +189,7 @@ impl<'a> Cursor<'a> {
         &mut self,
         on_progress: impl FnMut(u32),
     ) -> Result<Vec<Delivery>, Fault> {
-        // The marker is a consumer that holds one message, to show other commands that the queue is being read. Each
-        // batch starts with that message. If it was already returned, none is left.
-        let Some(marker) = &mut self.marker else {
-            return Ok(Vec::new());
-        };
-        let Some(first) = marker.delivery.take() else {
+        let Some(first) = self.take_marker_delivery() else {
             return Ok(Vec::new());
         };
         if self.unfetched == 0 {
@@ -204,15 +208,27 @@ impl<'a> Cursor<'a> {
         let mut batch = vec![first];
         batch.extend(rest);
 
-        // Start a new marker on the next message. If none is left, the old marker stays until the cursor is closed.
-        if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
-            self.unfetched -= 1;
-            let old_marker = self.marker.replace(next);
-            if let Some(mut old_marker) = old_marker {
-                old_marker.consumer.cancel()?;
-            }
-        }
+        self.advance_marker()?;
         Ok(batch)
+    }
+
+    /// Takes the marker's message, with which each batch starts. Returns `None` after the last batch.
+    fn take_marker_delivery(&mut self) -> Option<Delivery> {
+        self.marker.as_mut()?.delivery.take()
+    }
+
+    /// Replaces the marker with a new marker on the next message. If no message is left, the old marker stays until the
+    /// cursor is closed.
+    fn advance_marker(&mut self) -> Result<(), Fault> {
+        let Some(new_marker) = Marker::start(self.connection, self.channel, self.queue)? else {
+            return Ok(());
+        };
+        self.unfetched -= 1;
+
+        if let Some(mut old_marker) = self.marker.replace(new_marker) {
+            old_marker.consumer.cancel()?;
+        }
+        Ok(())
     }
 
     /// Returns how many messages to fetch after `first`, judging their size by that of `first`.
@@ -311,35 +327,36 @@ impl<'a> Cursor<'a> {
             return Ok(());
         };
 
-        // `marker` is the only consumer that is still active, and holds one message. If the caller has acknowledged
-        // that message, the ack was put off until the marker is cancelled.
-        let marker_holds_last_message = self
+        let is_marker_in_group = self
             .groups
             .last()
-            .is_none_or(|group| group.last < marker.token);
-        if marker_holds_last_message {
-            // Requeue the earlier messages first, to keep the original order.
+            .is_some_and(|group| marker.token <= group.last);
+        if is_marker_in_group {
+            // Cancel the marker first, or it would receive the requeued messages again.
+            self.cancel_marker(&mut marker)?;
             self.requeue_groups()?;
-            marker.consumer.cancel()?;
-            if marker.is_acknowledged {
-                self.acknowledge(vec![marker.token])?;
-            } else {
+        } else {
+            // The marker's message follows the groups, so requeue it last to keep the original order.
+            self.requeue_groups()?;
+            self.cancel_marker(&mut marker)?;
+            if !marker.is_acknowledged {
                 self.channel.requeue(marker.token)?;
             }
-        } else {
-            // The marker's message is in one of the groups. Cancel the marker first, or it would receive the requeued
-            // messages again.
-            marker.consumer.cancel()?;
-            if marker.is_acknowledged {
-                self.acknowledge(vec![marker.token])?;
-            }
-            self.requeue_groups()?;
         }
 
         // Wait until our consumers are gone from the count. A quorum queue counts a cancelled
         // consumer until its messages are acknowledged or requeued.
         self.wait_for(|counts| counts.consumers <= self.other_consumers)
             .map(drop)
+    }
+
+    /// Cancels the consumer of `marker`, then sends the ack for its message if [`Self::acknowledge`] has put it off.
+    fn cancel_marker(&mut self, marker: &mut Marker<'_>) -> Result<(), Fault> {
+        marker.consumer.cancel()?;
+        if marker.is_acknowledged {
+            self.acknowledge(vec![marker.token])?;
+        }
+        Ok(())
     }
 
     /// Requeues the unacknowledged messages group by group, and waits after each group until the queue's count includes

@@ -110,22 +110,26 @@ impl<'a> Letters<'a> {
         let mut selected = Vec::new();
         let mut to_requeue = Vec::new();
         for letter in batch.into_iter().map(Letter::from) {
-            let is_match = self.scope.selection.matches(&letter.task);
-            let is_too_new = is_match && self.scope.is_too_new(&letter);
-            let is_selected = is_match && !is_too_new;
-
             self.read += 1;
-            self.too_new += u32::from(is_too_new);
-            self.selected += u32::from(is_selected);
-            self.foreign += u32::from(is_selected && self.scope.is_foreign(&letter));
 
-            let stays_in_queue = !is_selected || self.scope.purpose == Purpose::Read;
-            if stays_in_queue {
+            if !self.scope.selection.matches(&letter.task) {
+                to_requeue.push(letter.token);
+                continue;
+            }
+            if self.scope.is_too_new(&letter) {
+                self.too_new += 1;
+                to_requeue.push(letter.token);
+                continue;
+            }
+
+            self.selected += 1;
+            if self.scope.is_foreign(&letter) {
+                self.foreign += 1;
+            }
+            if self.scope.purpose == Purpose::Read {
                 to_requeue.push(letter.token);
             }
-            if is_selected {
-                selected.push(letter);
-            }
+            selected.push(letter);
         }
 
         // These letters are requeued in bulk at the end, so save the memory for tracking each delivery.

@@ -3,7 +3,7 @@
 
 use crate::admin::config::Config;
 use crate::admin::history::awaiting_retry;
-use crate::observe::Observer;
+use crate::observe::{Observer, Snapshot};
 use crate::terms::{TASK, Term};
 use work_queue::base::counted;
 use work_queue::output::Report;
@@ -15,41 +15,47 @@ pub(super) fn note_pending_retries(config: &Config, report: &Report) {
         return;
     }
 
-    let connector = config.connector.without_retries();
-    let Ok(mut connection) = connector.connect() else {
-        return;
-    };
-    let snapshot = Observer::new(&config.job_queues(), &connector).snapshot(&mut connection);
-    let _ = connection.close();
-    let Ok(snapshot) = snapshot else {
+    let Some(snapshot) = try_snapshot(config) else {
         return;
     };
     if snapshot.remaining() == 0 {
         return;
     }
 
-    // The failure count of a worker is lost when the worker exits, so a total of 0 proves nothing. In that case the
-    // history is read, because it outlasts the workers.
     let failed = snapshot.total(|worker| worker.failed);
-    if failed == 0 {
-        let count = awaiting_retry(config, None).min(snapshot.remaining());
-        if count > 0 {
-            let hint = config.queue.name.hint("worker", "history list --failed");
-            note_awaiting_retry(count, TASK.as_str(), &hint, report);
-            return;
-        }
+    if failed > 0 {
+        let reason = format!("{} may still be retried", counted(failed, "failed attempt"));
+        refer_to_status(&reason, config, report);
+        return;
     }
 
-    let reason = match failed {
-        0 => format!(
-            "{} only after its last retry",
-            Term(
-                "a failed task becomes a dead letter",
-                "an input counts as failed"
-            )
-        ),
-        failed => format!("{} may still be retried", counted(failed, "failed attempt")),
-    };
+    // A worker's failure count is lost when the worker exits, so consult the history, which outlasts the workers.
+    let retrying = awaiting_retry(config, None).min(snapshot.remaining());
+    if retrying > 0 {
+        let hint = config.queue.name.hint("worker", "history list --failed");
+        note_awaiting_retry(retrying, TASK.as_str(), &hint, report);
+        return;
+    }
+
+    let final_failure = Term(
+        "a failed task becomes a dead letter",
+        "an input counts as failed",
+    );
+    let reason = format!("{final_failure} only after its last retry");
+    refer_to_status(&reason, config, report);
+}
+
+/// Observes the queue over a new connection, without retries. Returns `None` on any error.
+fn try_snapshot(config: &Config) -> Option<Snapshot> {
+    let connector = config.connector.without_retries();
+    let mut connection = connector.connect().ok()?;
+    let snapshot = Observer::new(&config.job_queues(), &connector).snapshot(&mut connection);
+    let _ = connection.close();
+    snapshot.ok()
+}
+
+/// Prints the `reason` why there are no dead letters yet, and where to find the errors.
+fn refer_to_status(reason: &str, config: &Config, report: &Report) {
     let status = config.queue.name.hint("worker", "status");
     report.note(&format!("{reason}; `{status}` shows the latest errors"));
 }

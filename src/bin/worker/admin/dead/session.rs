@@ -35,6 +35,18 @@ struct Turn<'a> {
     has_waited: bool,
 }
 
+/// Whether a command can start to read the dead-letter queue.
+#[derive(PartialEq, Eq)]
+enum Availability {
+    /// Another client is reading the queue.
+    Busy,
+    Empty,
+    /// The queue has messages, and none of its `consumers` is a reader.
+    Free {
+        consumers: u32,
+    },
+}
+
 /// A connection to a dead-letter queue.
 pub(super) struct Session<'a> {
     config: &'a Config,
@@ -198,32 +210,19 @@ impl<'a> Session<'a> {
         channel: &'s Channel,
         report: &Report,
     ) -> Result<Turn<'s>, Fault> {
-        let queue = self.queue.as_str();
         let started = Instant::now();
         let mut has_waited = false;
-        let mut was_counted_empty = false;
 
         loop {
-            let counts = channel.count(queue)?;
-            let is_free = readers(&self.connection, queue, counts) == 0;
-            // Trust that the queue is empty only if two counts in a row say so.
-            if is_free && counts.ready == 0 {
-                if was_counted_empty {
-                    return Ok(Turn::default());
+            let cursor = match self.confirmed_availability(channel)? {
+                Availability::Empty => return Ok(Turn::default()),
+                Availability::Free { consumers } => {
+                    self.open_cursor_if_only_reader(channel, consumers)?
                 }
-                was_counted_empty = true;
-                self.config.sleep_until(Instant::now() + RECOUNT_DELAY)?;
-                continue;
-            }
-            was_counted_empty = false;
-
-            if is_free {
-                if let Some(cursor) = self.open_cursor_if_only_reader(channel, counts.consumers)? {
-                    return Ok(Turn {
-                        cursor: Some(cursor),
-                        has_waited,
-                    });
-                }
+                Availability::Busy => None,
+            };
+            if cursor.is_some() {
+                return Ok(Turn { cursor, has_waited });
             }
 
             // Another client is reading, so wait and try again.
@@ -237,6 +236,32 @@ impl<'a> Session<'a> {
             }
             self.config
                 .sleep_until(Instant::now() + jittered(POLL_INTERVAL))?;
+        }
+    }
+
+    /// Like [`Self::availability`], but reports an empty queue only if two counts in a row say so.
+    fn confirmed_availability(&self, channel: &Channel) -> Result<Availability, Fault> {
+        let availability = self.availability(channel)?;
+        if availability != Availability::Empty {
+            return Ok(availability);
+        }
+
+        self.config.sleep_until(Instant::now() + RECOUNT_DELAY)?;
+        self.availability(channel)
+    }
+
+    fn availability(&self, channel: &Channel) -> Result<Availability, Fault> {
+        let queue = self.queue.as_str();
+        let counts = channel.count(queue)?;
+
+        if readers(&self.connection, queue, counts) > 0 {
+            Ok(Availability::Busy)
+        } else if counts.ready == 0 {
+            Ok(Availability::Empty)
+        } else {
+            Ok(Availability::Free {
+                consumers: counts.consumers,
+            })
         }
     }
 

@@ -116,37 +116,31 @@ pub(super) fn find_queues(
     let work = &config.queue.name;
     let dead = work.dead_letters();
 
-    // An `OwnerCheck` reads the dead letters over a connection of its own, to see whether they all come from `work`.
-    // If the broker is far away, save time by opening that connection while the queues are being counted.
-    let open_owner_check = || OwnerCheck::open(config, &dead, report);
-    let open_early_if_distant = |connection: &mut Connection| {
-        let is_distant = connection.hide_latency();
-        if is_distant && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_))) {
-            Some(open_owner_check())
-        } else {
-            None
-        }
-    };
-
     // Count all queues before reading the dead letters, which may take long. A message that arrives meanwhile then
     // exceeds these counts, and stops the deletion.
     let (existing, mut early_owner_check) = connection.overlap(
         |connection| existing_candidates(config, connection, without),
-        open_early_if_distant,
+        |connection| open_owner_check_if_distant(config, connection, &dead, report),
     );
     let existing = existing?;
 
-    let ownership = connection.batch(&existing, |connection, (candidate, _)| {
+    let evidence = connection.batch(&existing, |connection, (candidate, _)| {
         candidate.is_own(work, connection)
     });
+    let mut has_only_own_letters = || {
+        let owner_check = match early_owner_check.take() {
+            Some(opened) => opened?,
+            None => OwnerCheck::open(config, &dead, report)?,
+        };
+        owner_check.has_only_own_letters(report)
+    };
 
     let mut queues = Vec::new();
-    for ((candidate, counts), is_own) in existing.into_iter().zip(ownership) {
-        let mut is_own = is_own?;
-        if is_own && candidate.contents == Contents::DeadLetters {
-            let owner_check = early_owner_check.take().unwrap_or_else(open_owner_check)?;
-            is_own = owner_check.has_only_own_letters(report)?;
-        }
+    for ((candidate, counts), has_evidence) in existing.into_iter().zip(evidence) {
+        let is_own = match candidate.contents {
+            Contents::DeadLetters => has_evidence? && has_only_own_letters()?,
+            _ => has_evidence?,
+        };
 
         if is_own {
             queues.push(Found {
@@ -162,6 +156,22 @@ pub(super) fn find_queues(
         }
     }
     Ok(queues)
+}
+
+/// Opens the check of the dead-letter queue `dead` ahead of time, if that queue exists and the broker is far away. The
+/// check needs a connection of its own, which then takes long to open.
+fn open_owner_check_if_distant<'a>(
+    config: &'a Config,
+    connection: &mut Connection,
+    dead: &'a QueueName,
+    report: &Report,
+) -> Option<Result<OwnerCheck<'a>, Fault>> {
+    let is_distant = connection.hide_latency();
+    if is_distant && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_))) {
+        Some(OwnerCheck::open(config, dead, report))
+    } else {
+        None
+    }
 }
 
 fn existing_candidates(

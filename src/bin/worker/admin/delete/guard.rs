@@ -65,41 +65,39 @@ impl<'a> Guard<'a> {
         connection: &mut Connection,
         queue: &Found,
     ) -> Result<Deletion, Fault> {
-        let is_work_queue = queue.name == self.work.as_str();
-        if is_work_queue {
+        if self.is_work_queue(queue) {
             self.ensure_no_new_delay_queue(connection)?;
         }
-
-        // Always check the work queue. If `queue` is another queue with the user's messages, recount it too.
-        let needs_recount = !is_work_queue && queue.contents != Contents::Bookkeeping;
-        let (waiting_tasks, recount) = connection.overlap(
-            |connection| self.check_work_queue(connection),
-            |connection| {
-                if needs_recount {
-                    Some(inspect_briefly(connection, &queue.name))
-                } else {
-                    None
-                }
-            },
-        );
-
-        let waiting_tasks = waiting_tasks?;
-
-        // The latest count tells how many messages the deletion should remove.
-        let expected = match recount {
-            Some(recount) => {
-                let counts = recount?.unwrap_or_default();
-                self.ensure_still_unused(queue, counts)?;
-                counts.ready
-            }
-            None => waiting_tasks,
-        };
+        let expected = self.check_and_recount(connection, queue)?;
 
         let deleted = connection.channel()?.delete(&queue.name)?;
         if queue.contents == Contents::Tasks {
             self.tasks = self.tasks.saturating_sub(deleted.into());
         }
         Ok(Deletion { expected, deleted })
+    }
+
+    fn is_work_queue(&self, queue: &Found) -> bool {
+        queue.name == self.work.as_str()
+    }
+
+    /// Fails if the work queue or `queue` has come into use. Returns the number of messages in `queue`, except that a
+    /// bookkeeping queue is not counted, and gets the number of the work queue.
+    fn check_and_recount(&self, connection: &Connection, queue: &Found) -> Result<u32, Fault> {
+        let needs_recount = !self.is_work_queue(queue) && queue.contents != Contents::Bookkeeping;
+        let (work_queue_check, recount) = connection.overlap(
+            |connection| self.check_work_queue(connection),
+            |connection| needs_recount.then(|| inspect_briefly(connection, &queue.name)),
+        );
+
+        let waiting_tasks = work_queue_check?;
+        let Some(recount) = recount else {
+            return Ok(waiting_tasks);
+        };
+
+        let counts = recount?.unwrap_or_default();
+        self.ensure_still_unused(queue, counts)?;
+        Ok(counts.ready)
     }
 
     /// Fails if the new `counts` of `queue` show a consumer, or more messages than when the queue was found.

@@ -23,37 +23,19 @@ impl Balance {
         let workers = snapshot.map_or(&[][..], |snapshot| &snapshot.workers);
         let (totals, gaps) = accounts.account(workers);
 
-        let left = match snapshot {
-            Some(snapshot) if snapshot.blind_spots().is_empty() => {
-                Count::Exactly(snapshot.remaining())
-            }
-            Some(snapshot) => Count::AtLeast(snapshot.remaining()),
-            None => Count::AtLeast(0),
-        };
+        let left = count_left(snapshot);
 
-        // Missing tasks can be counted only if no task is moving between queues and workers, and the history is
-        // complete. For example, if the broker has dropped the oldest records, a task's outcome may have been among
-        // them.
         let is_queue_steady = left.exact().is_some()
             && snapshot.is_some_and(is_at_rest)
             && totals.sent == sent_before;
-        let lacks_records = gaps
-            .iter()
-            .any(|gap| matches!(gap, Gap::Trimmed | Gap::Late(..)));
-        let is_countable = is_queue_steady && !lacks_records;
-
-        let missing = totals.unfinished().saturating_sub(left.minimum());
         let has_every_outcome = totals.knows_all_sent && totals.unfinished() == 0;
         let unaccounted = if has_every_outcome {
             Count::Exactly(0)
-        } else if !is_countable {
-            Count::AtLeast(0)
-        } else if totals.knows_all_sent && left.minimum() == 0 {
-            Count::Exactly(missing)
+        } else if is_queue_steady && !gaps.iter().any(is_lack_of_records) {
+            count_unaccounted(&totals, left)
         } else {
-            // `missing` is only a lower bound. It assumes that each task in the queue is one of the history's
-            // unfinished tasks, but some may instead have been replayed, or sent without `--history`.
-            Count::AtLeast(missing)
+            // A task that seems to be missing may just be moving, or its outcome may be among the lacking records.
+            Count::AtLeast(0)
         };
 
         Self {
@@ -86,6 +68,32 @@ impl Balance {
             Count::AtLeast(self.totals.sent)
         }
     }
+}
+
+/// Counts the tasks that are waiting, running or delayed.
+fn count_left(snapshot: Option<&Snapshot>) -> Count {
+    match snapshot {
+        Some(snapshot) if snapshot.blind_spots().is_empty() => Count::Exactly(snapshot.remaining()),
+        Some(snapshot) => Count::AtLeast(snapshot.remaining()),
+        None => Count::AtLeast(0),
+    }
+}
+
+/// Counts the history's unfinished tasks that are not among the tasks `left` in the queue.
+fn count_unaccounted(totals: &Totals, left: Count) -> Count {
+    let missing = totals.unfinished().saturating_sub(left.minimum());
+    if totals.knows_all_sent && left.minimum() == 0 {
+        return Count::Exactly(missing);
+    }
+
+    // `missing` assumes that each task in the queue is one of the history's unfinished tasks, but some may instead have
+    // been replayed, or sent without `--history`.
+    Count::AtLeast(missing)
+}
+
+/// Whether `gap` means that the broker has dropped records, or has not received them yet.
+fn is_lack_of_records(gap: &Gap) -> bool {
+    matches!(gap, Gap::Trimmed | Gap::Late(..))
 }
 
 /// Whether no task can be moving between queues and workers. A task that moves while a snapshot is taken may be missing

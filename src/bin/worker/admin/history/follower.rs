@@ -22,6 +22,14 @@ pub struct Recorded {
     pub retrying: u64,
 }
 
+/// How current the records are that a [`Follower`] has read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Freshness {
+    UpToDate,
+    /// The latest read has failed, so the records are those of earlier reads.
+    Stale,
+}
+
 pub struct Follower {
     reader: Reader,
     found_missing_at: Option<Instant>,
@@ -55,41 +63,17 @@ impl Follower {
             return None;
         }
 
-        let read_result = self
-            .reader
-            .read(connection, |_, _| ControlFlow::Continue(()));
+        let freshness = self.read_new_records(connection)?;
+        let balance = self.update_balance(snapshot);
 
-        // A permanent error counts as a missing history, so that the stream is not tried again at once.
-        let is_missing = match &read_result {
-            Ok(exists) => !exists,
-            Err(fault) => !fault.is_transient(),
-        };
-        if is_missing {
-            self.found_missing_at = Some(Instant::now());
-            return None;
-        }
-        self.found_missing_at = None;
-
-        // After a transient error, the records from earlier reads are still used, if there were any.
-        let is_up_to_date = read_result.is_ok();
-        let has_earlier_read = self.previous_sent.is_some();
-        if !is_up_to_date && !has_earlier_read {
-            return None;
-        }
-
-        // `Balance` compares the number of sent tasks with that of the previous read, to see whether it still changes.
         let accounts = self.reader.accounts();
-        let (totals, _) = accounts.account(&[]);
-        let sent_before = self.previous_sent.unwrap_or(totals.sent);
-        self.previous_sent = Some(totals.sent);
-        let balance = Balance::new(accounts, Some(snapshot), sent_before);
-
         let not_yet_recorded = accounts.late_successes(&snapshot.workers);
         let done = balance.totals.done.saturating_add(not_yet_recorded);
         let failed = accounts.failed_attempts(&snapshot.workers);
 
-        // The number of failed attempts is exact only if no record is missing, even when every task has an outcome.
-        let is_done_exact = is_up_to_date && knows_all_done(&balance) && snapshot.is_complete();
+        let is_done_exact =
+            freshness == Freshness::UpToDate && knows_all_done(&balance) && snapshot.is_complete();
+        // Even when every task has an outcome, a missing record may be that of a failed attempt.
         let is_failed_exact = is_done_exact && has_all_records(&balance);
 
         Some(Recorded {
@@ -98,6 +82,41 @@ impl Follower {
             failures: accounts.failures().clone(),
             retrying: balance.totals.retrying,
         })
+    }
+
+    /// Reads the records that were added since the last read. Returns `None` if there are no records to use.
+    fn read_new_records(&mut self, connection: &mut Connection) -> Option<Freshness> {
+        let exists = self
+            .reader
+            .read(connection, |_, _| ControlFlow::Continue(()));
+
+        match exists {
+            Ok(true) => {
+                self.found_missing_at = None;
+                Some(Freshness::UpToDate)
+            }
+            Err(fault) if fault.is_transient() => {
+                self.found_missing_at = None;
+                let has_earlier_read = self.previous_sent.is_some();
+                has_earlier_read.then_some(Freshness::Stale)
+            }
+            // A permanent error counts as a missing history, so that the stream is not tried again at once.
+            Ok(false) | Err(_) => {
+                self.found_missing_at = Some(Instant::now());
+                None
+            }
+        }
+    }
+
+    /// Compares the history with `snapshot`. Remembers the number of sent tasks, so that the next balance can tell
+    /// whether tasks are still being sent.
+    fn update_balance(&mut self, snapshot: &Snapshot) -> Balance {
+        let accounts = self.reader.accounts();
+        let (totals, _) = accounts.account(&[]);
+
+        let sent_before = self.previous_sent.unwrap_or(totals.sent);
+        self.previous_sent = Some(totals.sent);
+        Balance::new(accounts, Some(snapshot), sent_before)
     }
 }
 

@@ -238,14 +238,37 @@ fn table(found: &[Found]) -> Vec<String> {
     let first_shown = found.len().saturating_sub(max_rows);
     let (hidden, shown) = found.split_at(first_shown);
 
+    let mut rendered = render_columns(shown, width).into_iter();
+    let header = rendered.next();
+    let mut lines = Vec::from_iter(header);
+
+    // If several tasks share an ID, the user can tell them apart only by the paths of their log files.
+    let ids: HashSet<_> = found.iter().map(|task| &task.id).collect();
+    let has_shared_ids = ids.len() < found.len();
+    for (row, task) in rendered.zip(shown) {
+        lines.push(row);
+        if has_shared_ids {
+            lines.extend(log_line(task));
+        }
+    }
+
+    if !hidden.is_empty() {
+        lines.push(format!("… and {} earlier", hidden.len()));
+    }
+    lines
+}
+
+/// Returns a header line, and a line for each of `tasks`.
+fn render_columns(tasks: &[Found], width: usize) -> Vec<String> {
     let columns = [
         ("AGE", Column::Number),
         ("OUTCOME", Column::Text(11)),
         ("TASK", Column::Name(20)),
         ("ID", Column::Text(usize::MAX)),
     ];
+
     let now = now_ms();
-    let rows = shown.iter().map(|task| {
+    let rows = tasks.iter().map(|task| {
         let age = compact(Duration::from_millis(now.saturating_sub(task.start_ms)));
         [
             age,
@@ -254,28 +277,14 @@ fn table(found: &[Found]) -> Vec<String> {
             task.id.clone(),
         ]
     });
-    let mut rows = columns::render(columns, rows, width).into_iter();
-    let header = rows.next();
-    let mut lines = Vec::new();
-    lines.extend(header);
+    columns::render(columns, rows, width)
+}
 
-    // If several tasks share an ID, the user can tell them apart only by the paths of their log files.
-    let ids: HashSet<_> = found.iter().map(|task| &task.id).collect();
-    let has_shared_ids = ids.len() < found.len();
-    for (row, task) in rows.zip(shown) {
-        lines.push(row);
-        if has_shared_ids {
-            if let Some(log) = &task.log {
-                let log_line = format!("     log on {}: {log}", task.host);
-                lines.push(escape(log_line.as_bytes()));
-            }
-        }
-    }
-
-    if !hidden.is_empty() {
-        lines.push(format!("… and {} earlier", hidden.len()));
-    }
-    lines
+/// Returns an indented line that names the log file of `task`, if it has a log file.
+fn log_line(task: &Found) -> Option<String> {
+    let log = task.log.as_ref()?;
+    let text = format!("     log on {}: {log}", task.host);
+    Some(escape(text.as_bytes()))
 }
 
 /// Copies the log file of the attempt `found` to stdout. If the attempt has no log file, prints the stored end of its

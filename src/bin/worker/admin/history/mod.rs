@@ -119,43 +119,59 @@ impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
     fn run(&mut self, connection: &mut Connection) -> Result<Reading, Fault> {
         let mut observer = Observer::new(&self.config.job_queues(), &self.config.connector);
 
-        // If the broker is far away, save time by opening the observer's connection during the first read.
-        let is_distant = connection.hide_latency();
-        let connect_observer_if_distant = |_: &mut Connection| {
-            if is_distant {
-                let _ = observer.client().connection();
-            }
-        };
-        let ((), first_read) = connection.overlap(connect_observer_if_distant, |connection| {
-            self.read_new(connection)
-        });
-        first_read?;
-
+        self.read_while_connecting(&mut observer, connection)?;
         let (totals_before, _) = self.reader.accounts().account(&[]);
-        let sent_before = totals_before.sent;
-        let snapshot = self.snapshot(&mut observer, connection)?;
 
-        // The first read may have skipped the records of the job's earlier input lists. If workers are running, read
-        // again from the start, because only the whole history shows whether all of a worker's records have arrived.
-        let may_have_skipped = self.period.lists.is_some();
-        let has_workers = snapshot
-            .as_ref()
-            .is_some_and(|snapshot| !snapshot.workers.is_empty());
-        if may_have_skipped && has_workers {
+        let snapshot = self.snapshot(&mut observer, connection)?;
+        if self.needs_skipped_records(snapshot.as_ref()) {
             self.reader.rewind();
         }
 
-        // Read a second time, and meanwhile close the observer's connection, which takes a round trip.
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-        let ((), second_read) =
-            connection.overlap(|_| drop(observer), |connection| self.read_new(connection));
-        second_read?;
+        self.read_while_closing(observer, connection)?;
+        let balance = self.catch_up(connection, snapshot.as_ref(), totals_before.sent, deadline)?;
 
-        let balance = self.catch_up(connection, snapshot.as_ref(), sent_before, deadline)?;
         let workers = snapshot
             .map(|snapshot| snapshot.workers)
             .unwrap_or_default();
         Ok(Reading { balance, workers })
+    }
+
+    /// Reads the new records. If the broker is far away, saves time by opening the connection of `observer` meanwhile.
+    fn read_while_connecting(
+        &mut self,
+        observer: &mut Observer,
+        connection: &mut Connection,
+    ) -> Result<(), Fault> {
+        let is_distant = connection.hide_latency();
+        let connect_if_distant = |_: &mut Connection| {
+            if is_distant {
+                let _ = observer.client().connection();
+            }
+        };
+
+        let ((), result) =
+            connection.overlap(connect_if_distant, |connection| self.read_new(connection));
+        result
+    }
+
+    /// Reads the new records, and meanwhile closes the connection of `observer`, which takes a round trip.
+    fn read_while_closing(
+        &mut self,
+        observer: Observer,
+        connection: &Connection,
+    ) -> Result<(), Fault> {
+        let ((), result) =
+            connection.overlap(|_| drop(observer), |connection| self.read_new(connection));
+        result
+    }
+
+    /// Whether the reader may have skipped the records of the job's earlier input lists, although workers are running.
+    /// Only the whole history shows whether all of a worker's records have arrived.
+    fn needs_skipped_records(&self, snapshot: Option<&Snapshot>) -> bool {
+        let may_have_skipped = self.period.lists.is_some();
+        let has_workers = snapshot.is_some_and(|snapshot| !snapshot.workers.is_empty());
+        may_have_skipped && has_workers
     }
 
     /// Keeps reading until the history has all records that the workers in `snapshot` have reported, or until

@@ -46,44 +46,56 @@ struct Row {
     cells: StringRecord,
 }
 
+/// Finds the last attempt of each task, for the column `last`.
+#[derive(Default)]
+struct LastAttempts {
+    /// The [`Attempt::sequence`] and the position of the last attempt so far, by task number.
+    by_task: HashMap<u128, ((u64, u64, u64), usize)>,
+}
+
+impl LastAttempts {
+    /// Considers the `attempt` at `position` in the history, which belongs to `task`.
+    fn add(&mut self, task: u128, attempt: &Attempt<'_>, position: usize) {
+        // Of two attempts with the same sequence, the attempt that was stored later counts as the last.
+        let rank = (attempt.sequence(), position);
+        let highest_rank = self.by_task.entry(task).or_insert(rank);
+        *highest_rank = rank.max(*highest_rank);
+    }
+
+    fn contains(&self, row: &Row) -> bool {
+        let last = self.by_task.get(&row.task);
+        last.is_some_and(|(_, position)| *position == row.position)
+    }
+}
+
 /// Prints a header, and the selected attempts in the order in which they were stored.
 pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result<(), Fault> {
     let mut selector = Selector::new(filter);
+    let mut last_attempts = LastAttempts::default();
     let mut rows = Vec::new();
-    // For the column `last`: the sequence and position of each task's last attempt. All attempts are tracked here,
-    // because the filter may exclude the last one.
-    let mut last_attempts = HashMap::new();
     let mut position = 0;
 
     let reading = read(config, &filter.period, report, |_, header, attempt| {
         position += 1;
         let task = attempt.task_number();
-        // Of two attempts with the same sequence, the attempt that was stored later counts as the last.
-        let rank = (attempt.sequence(), position);
-        let latest = last_attempts.entry(task).or_insert(rank);
-        *latest = rank.max(*latest);
+        // Even an attempt that is not selected may be its task's last.
+        last_attempts.add(task, attempt, position);
 
         if selector.selects(header, attempt) {
-            let cells = cells(header, attempt);
             rows.push(Row {
                 task,
                 position,
-                cells,
+                cells: cells(header, attempt),
             });
         }
     })?;
 
-    let is_last = |row: &Row| {
-        last_attempts
-            .get(&row.task)
-            .is_some_and(|(_, position)| *position == row.position)
-    };
-    write(&rows, is_last).map_err(|error| stdout_fault(&error))?;
+    write(&rows, &last_attempts).map_err(|error| stdout_fault(&error))?;
     selector.finish(&reading.balance, report);
     Ok(())
 }
 
-fn write(rows: &[Row], is_last: impl Fn(&Row) -> bool) -> io::Result<()> {
+fn write(rows: &[Row], last_attempts: &LastAttempts) -> io::Result<()> {
     let mut writer = WriterBuilder::new()
         .quote_style(QuoteStyle::NonNumeric)
         .from_writer(io::stdout().lock());
@@ -96,7 +108,8 @@ fn write(rows: &[Row], is_last: impl Fn(&Row) -> bool) -> io::Result<()> {
     io::Write::write_all(&mut io::stdout(), (COLUMNS.join(",") + "\n").as_bytes())?;
     for row in rows {
         let mut cells: Vec<_> = row.cells.iter().collect();
-        cells.insert(LAST, if is_last(row) { "true" } else { "false" });
+        let is_last = last_attempts.contains(row);
+        cells.insert(LAST, if is_last { "true" } else { "false" });
         writer.write_record(cells).map_err(unwrapped)?;
     }
     writer.flush()

@@ -142,28 +142,15 @@ fn host_table(
         return Vec::new();
     }
 
-    let charts: Vec<_> = hosts
-        .values()
-        .map(|host| host.throughput(span, CHART_WIDTH))
-        .collect();
-    // The charts of all hosts share one scale, so that a host with half the speed gets bars of half the height.
-    let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
-
-    let typical = statistics.typical_host_us();
-    let any_host_succeeds = hosts.values().any(|host| !host.mostly_fails());
-    let problems: Vec<_> = hosts
-        .values()
-        .map(|host| host_problem(host, typical, any_host_succeeds))
-        .collect();
-
+    let charts = throughput_charts(statistics, span);
+    let problems = host_problems(statistics);
     let rows = hosts.iter().enumerate().map(|(index, (name, host))| {
-        let chart = charts[index].iter().map(|tasks| bar(tasks / peak));
         [
             name.clone(),
             count(host.done() as u64).to_string(),
             count(host.failed).to_string(),
             host.median_us().map_or_else(|| "-".to_owned(), precise),
-            chart.collect(),
+            charts[index].clone(),
             problems[index].clone().unwrap_or_default(),
         ]
     });
@@ -185,6 +172,33 @@ fn host_table(
     }
     lines.insert(0, String::new());
     lines
+}
+
+/// Draws the throughput of each host during `span`. The charts share one scale, so that a host with half the speed gets
+/// bars of half the height.
+fn throughput_charts(statistics: &Statistics, span: Span) -> Vec<String> {
+    let hosts = statistics.hosts.values();
+    let throughputs: Vec<_> = hosts
+        .map(|host| host.throughput(span, CHART_WIDTH))
+        .collect();
+    let peak = throughputs.iter().flatten().copied().fold(0.0, f64::max);
+
+    throughputs
+        .iter()
+        .map(|throughput| throughput.iter().map(|tasks| bar(tasks / peak)).collect())
+        .collect()
+}
+
+/// Returns the [`host_problem`] of each host.
+fn host_problems(statistics: &Statistics) -> Vec<Option<String>> {
+    let hosts = &statistics.hosts;
+    let typical_us = statistics.typical_host_us();
+    let any_host_succeeds = hosts.values().any(|host| !host.mostly_fails());
+
+    hosts
+        .values()
+        .map(|host| host_problem(host, typical_us, any_host_succeeds))
+        .collect()
 }
 
 /// Returns a remark if most attempts on `host` fail, or if its tasks take much longer than `typical_us`. Failures are
