@@ -71,15 +71,7 @@ fn finish(
     on_unknown: OnUnknown,
     report: &mut Report,
 ) -> Result<(), Fault> {
-    // Warn about input lists that were not sent to their end, because an idle queue would suggest that all is done.
-    let cut_short = &snapshot.delays.cut_short;
-    if let Some(latest) = cut_short.last() {
-        let earlier_lists = cut_short.len() as u64 - 1;
-        report.warn_always(&match earlier_lists {
-            0 => latest.to_string(),
-            others => format!("{latest}, like {}", counted(others, "earlier list")),
-        });
-    }
+    warn_of_unsent_input(snapshot, report);
 
     let dead = snapshot.dead;
     let queue = &config.queue.name;
@@ -89,36 +81,56 @@ fn finish(
     );
 
     let idle = format!("queue `{queue}` is idle");
-    let text = match dead {
-        Count::Exactly(0) => {
-            report.note(&idle);
-            return Ok(());
-        }
-        Count::AtLeast(0) if snapshot.has_dead_reader && on_unknown == OnUnknown::Ignore => {
-            report.warn(
-                "another client is reading the dead letters, so some of them may not be counted",
-            );
-            report.note(&idle);
-            return Ok(());
-        }
-        Count::AtLeast(0) if snapshot.has_dead_reader => {
-            let text = format!(
-                "{idle}, but another client is reading its dead letters, so they cannot be counted; see --ignore-unknown"
-            );
-            return Err(Fault::new(Kind::Other, text));
-        }
-        Count::AtLeast(0) => format!("{idle}, but its dead letters cannot be counted"),
-        Count::AtLeast(count) => format!("{idle}, with at least {}", counted(count, "dead letter")),
-        Count::Exactly(count) => {
-            let ages = describe_ages(config, count, report);
-            let ages = ages.map(|ages| format!(", {ages}")).unwrap_or_default();
-            format!("{idle}, with {}{ages}", counted(count, "dead letter"))
-        }
+    if dead == Count::Exactly(0) {
+        report.note(&idle);
+        return Ok(());
+    }
+
+    let is_hidden_by_reader = dead == Count::AtLeast(0) && snapshot.has_dead_reader;
+    if is_hidden_by_reader && on_unknown == OnUnknown::Ignore {
+        report
+            .warn("another client is reading the dead letters, so some of them may not be counted");
+        report.note(&idle);
+        return Ok(());
+    }
+
+    let text = if is_hidden_by_reader {
+        format!(
+            "{idle}, but another client is reading its dead letters, so they cannot be counted; see --ignore-unknown"
+        )
+    } else {
+        let letters = describe_dead_letters(config, dead, report);
+        let hint = queue.dead_letter_hint(&config.dead_letters, "dead");
+        format!("{idle}, {letters}; see `{hint}`")
+    };
+    Err(Fault::new(Kind::Other, text))
+}
+
+/// Warns about input lists that were not sent to their end, because an idle queue would suggest that all is done.
+fn warn_of_unsent_input(snapshot: &Snapshot, report: &Report) {
+    let cut_short = &snapshot.delays.cut_short;
+    let Some(latest) = cut_short.last() else {
+        return;
     };
 
-    let hint = config
-        .queue
-        .name
-        .dead_letter_hint(&config.dead_letters, "dead");
-    Err(Fault::new(Kind::Other, format!("{text}; see `{hint}`")))
+    let earlier_lists = cut_short.len() as u64 - 1;
+    report.warn_always(&match earlier_lists {
+        0 => latest.to_string(),
+        others => format!("{latest}, like {}", counted(others, "earlier list")),
+    });
+}
+
+/// Returns the clause about the `dead` letters that follows "the queue is idle".
+fn describe_dead_letters(config: &Config, dead: Count, report: &Report) -> String {
+    match dead {
+        Count::AtLeast(0) => "but its dead letters cannot be counted".to_owned(),
+        Count::AtLeast(count) => format!("with at least {}", counted(count, "dead letter")),
+        Count::Exactly(count) => {
+            let letters = counted(count, "dead letter");
+            match describe_ages(config, count, report) {
+                Some(ages) => format!("with {letters}, {ages}"),
+                None => format!("with {letters}"),
+            }
+        }
+    }
 }

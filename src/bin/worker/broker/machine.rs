@@ -56,6 +56,11 @@ impl Machine {
         }
     }
 
+    fn owns_directory(&self, path: &Path) -> bool {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        self.owns(&name, owner(path).as_ref(), place(path)) || serves_here(path, &self.host)
+    }
+
     /// Whether this machine owns the broker directory called `name`. `owner` is the machine that the directory's
     /// `machine.json` names, if that file exists.
     fn owns(&self, name: &str, owner: Option<&Self>, place: Place) -> bool {
@@ -147,29 +152,11 @@ impl Location {
         let machine = Machine::this(host);
         let default_path = state_home()?.join("broker").join(host);
 
-        let mut all = directories();
-        // A directory with a `jobs` subdirectory counts even without a state file, because the records of jobs remain
-        // when the user moves a damaged broker aside.
-        all.retain(|path| path.join(STATE_FILE).exists() || path.join("jobs").exists());
-        let (mut own, foreign): (Vec<_>, Vec<_>) = all.into_iter().partition(|path| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            machine.owns(&name, owner(path).as_ref(), place(path)) || serves_here(path, host)
-        });
+        let (mut own, foreign): (Vec<_>, Vec<_>) = used_directories()
+            .into_iter()
+            .partition(|path| machine.owns_directory(path));
 
-        // A machine may own several directories, because release 0.3.0 created a directory for each host name that the
-        // machine had. Sort the best candidate last: a running broker, then a claimed directory, then the directory
-        // of the current host name, then the broker that was started last.
-        own.sort_by_cached_key(|path| {
-            let started = fs::metadata(path.join(STATE_FILE)).and_then(|state| state.modified());
-            let is_claimed = owner(path).is_some();
-            (
-                runs_here(path),
-                is_claimed,
-                *path == default_path,
-                started.ok(),
-            )
-        });
-        let path = own.pop().unwrap_or(default_path);
+        let path = take_best(&mut own, &default_path).unwrap_or(default_path);
         if foreign.contains(&path) {
             let text = format!(
                 "the broker in {} belongs to another machine with the same host name; set XDG_STATE_HOME to another \
@@ -180,23 +167,7 @@ impl Location {
             return Err(Fault::new(Kind::Config, text));
         }
 
-        // Describe the brokers that were not chosen.
-        let describe = |whose: &str, other_path: &Path| {
-            let other_path = other_path.display();
-            format!("a broker of {whose} exists in {other_path}; its tasks are not available here")
-        };
-        let remedy = format!(
-            "; to use that broker, stop the current broker and move {} away",
-            path.display()
-        );
-        let mut others = Vec::new();
-        for foreign_path in &foreign {
-            others.push(describe("another machine", foreign_path));
-        }
-        for unused_path in &own {
-            others.push(describe("an earlier host name", unused_path) + &remedy);
-        }
-
+        let others = describe_others(&path, &foreign, &own);
         Ok(Self {
             path,
             others,
@@ -218,6 +189,49 @@ impl Location {
             let _ = replace_file(&self.path.join(MACHINE_FILE), &json);
         }
     }
+}
+
+/// Returns the broker directories, of any machine, that hold a broker or records of jobs. The records remain when the
+/// user moves a damaged broker aside.
+fn used_directories() -> Vec<PathBuf> {
+    let mut paths = directories();
+    paths.retain(|path| path.join(STATE_FILE).exists() || path.join("jobs").exists());
+    paths
+}
+
+/// Removes and returns the directory to use among this machine's `own`. There may be several, because release 0.3.0
+/// created a directory for each host name that the machine had.
+fn take_best(own: &mut Vec<PathBuf>, default_path: &Path) -> Option<PathBuf> {
+    own.sort_by_cached_key(|path| {
+        let started = fs::metadata(path.join(STATE_FILE)).and_then(|state| state.modified());
+        let is_claimed = owner(path).is_some();
+        let has_current_name = path == default_path;
+        // The most important criterion comes first, and the best directory is sorted last.
+        (runs_here(path), is_claimed, has_current_name, started.ok())
+    });
+    own.pop()
+}
+
+/// Returns a warning for each broker other than the `chosen` one: the `foreign` brokers of other machines, and the
+/// `unused` brokers of this machine.
+fn describe_others(chosen: &Path, foreign: &[PathBuf], unused: &[PathBuf]) -> Vec<String> {
+    let describe = |whose: &str, path: &Path| {
+        let path = path.display();
+        format!("a broker of {whose} exists in {path}; its tasks are not available here")
+    };
+    let remedy = format!(
+        "; to use that broker, stop the current broker and move {} away",
+        chosen.display()
+    );
+
+    let mut warnings = Vec::new();
+    for path in foreign {
+        warnings.push(describe("another machine", path));
+    }
+    for path in unused {
+        warnings.push(describe("an earlier host name", path) + &remedy);
+    }
+    warnings
 }
 
 #[cfg(test)]

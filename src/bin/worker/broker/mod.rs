@@ -202,15 +202,11 @@ fn ensure_running(
         path.display()
     ));
     let saved = match directory.load()? {
-        Some(state) => {
-            let is_ready = node::wait_until_ready(directory, &state, report)?;
-            if is_ready {
-                check_running_broker(&state, listen, report)?;
-                return Ok(state);
-            }
-            Some(state)
+        Some(state) if node::wait_until_ready(directory, &state, report)? => {
+            check_running_broker(&state, listen, report)?;
+            return Ok(state);
         }
-        None => None,
+        saved => saved,
     };
 
     // The broker has never been started, or is not running now.
@@ -273,14 +269,14 @@ fn start(
         None => State::new(address, installation.clone())?,
     };
 
-    let old_version = state.installation.version.clone();
-    let new_version = &installation.version;
     let path = directory.path();
     let had_data = has_data(path);
 
-    // Refuse a downgrade at once. An upgrade is tried, and blamed below if the start fails.
+    // Refuse a downgrade at once. An upgrade is tried.
+    let old_version = &state.installation.version;
+    let new_version = &installation.version;
     if new_version.series() < old_version.series() {
-        return Err(version_fault(path, &old_version, new_version, "").into());
+        return Err(version_fault(path, old_version, new_version, "").into());
     }
 
     directory.save(&state)?;
@@ -294,20 +290,7 @@ fn start(
     node::start(directory, &state, &installation)?;
     let has_exited = !node::wait_until_ready(directory, &state, report)?;
     if has_exited {
-        let explanation = failure::explain(path, &installation, &state.password);
-        let output = path.join(node::OUTPUT_FILE);
-        let cause = format!("{}; see {}", explanation.text, output.display());
-        let fault = if new_version.series() != old_version.series() {
-            version_fault(path, &old_version, new_version, &format!(" ({cause})"))
-        } else if had_data && explanation.may_be_damage {
-            let text = format!(
-                "RabbitMQ has exited: {cause}. If the next start fails in the same way, its data may be damaged, as by a power cut. To start anew"
-            );
-            with_remedy(Kind::Unreachable, &text, path, Unusable::Data)
-        } else {
-            Fault::new(Kind::Unreachable, format!("RabbitMQ has exited: {cause}"))
-        };
-        return Err(fault.into());
+        return Err(start_fault(path, &state, &installation, had_data).into());
     }
 
     // Record the chosen RabbitMQ installation only after it has started successfully, because later starts take the
@@ -315,6 +298,28 @@ fn start(
     state.installation = installation;
     directory.save(&state)?;
     Ok(state)
+}
+
+/// Builds the error for a broker from `installation` that has exited during its start. `state` still names the
+/// installation of the previous start. `had_data` says whether `path` held data before this start.
+fn start_fault(path: &Path, state: &State, installation: &Installation, had_data: bool) -> Fault {
+    let explanation = failure::explain(path, installation, &state.password);
+    let output = path.join(node::OUTPUT_FILE);
+    let cause = format!("{}; see {}", explanation.text, output.display());
+
+    let old_version = &state.installation.version;
+    let new_version = &installation.version;
+    if new_version.series() != old_version.series() {
+        return version_fault(path, old_version, new_version, &format!(" ({cause})"));
+    }
+
+    if had_data && explanation.may_be_damage {
+        let text = format!(
+            "RabbitMQ has exited: {cause}. If the next start fails in the same way, its data may be damaged, as by a power cut. To start anew"
+        );
+        return with_remedy(Kind::Unreachable, &text, path, Unusable::Data);
+    }
+    Fault::new(Kind::Unreachable, format!("RabbitMQ has exited: {cause}"))
 }
 
 /// Returns the address that `listen` names, or else the `previous` address, or else the default address.

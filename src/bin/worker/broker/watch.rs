@@ -121,12 +121,63 @@ impl Alarms {
     }
 }
 
+/// The latest series of restarts in quick succession.
+struct Restarts {
+    count: u32,
+    last_at: Instant,
+    last_error: Option<anyhow::Error>,
+}
+
+impl Restarts {
+    fn new() -> Self {
+        Self {
+            count: 0,
+            last_at: Instant::now(),
+            last_error: None,
+        }
+    }
+
+    /// Tries to restart the broker in `path`, which is down. Fails only if the series has reached [`MAX_RESTARTS`].
+    fn attempt(&mut self, path: &Path, report: &Report) -> Result<(), Fault> {
+        // A stop for lack of work begins a new series, as does a crash long after the last restart.
+        let was_idle = Flag::Idle.is_set(path);
+        if was_idle || self.last_at.elapsed() >= RECOVERY_TIME {
+            self.count = 0;
+        }
+
+        let cause = match &self.last_error {
+            Some(error) => format!("{error:#}"),
+            None => failure::explain_exit(path, report.host()),
+        };
+        if self.count == MAX_RESTARTS {
+            return Err(final_fault(&cause, self.last_error.as_ref()));
+        }
+
+        let is_new_crash = self.count == 0 && !was_idle;
+        if is_new_crash {
+            report.warn_always(&format!("{cause}; starting it again"));
+        }
+
+        self.last_error = restart(report).err();
+        self.count += 1;
+        self.last_at = Instant::now();
+        Ok(())
+    }
+
+    /// Returns when the next attempt is due, if the last attempt has failed and another is allowed.
+    fn retry_at(&self) -> Option<Instant> {
+        if self.last_error.is_some() && self.count < MAX_RESTARTS {
+            Some(self.last_at + RESTART_DELAY * self.count)
+        } else {
+            None
+        }
+    }
+}
+
 /// Restarts the broker whenever it dies, until the user stops it or too many restarts fail, and returns which of the
 /// two happened. Returns `None` if `interrupt` fires first.
 fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
-    let mut restarts = 0;
-    let mut restarted_at = Instant::now();
-    let mut restart_error: Option<anyhow::Error> = None;
+    let mut restarts = Restarts::new();
     let mut alarms = Alarms {
         explained: None,
         seen_at: Instant::now(),
@@ -144,34 +195,11 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
             continue;
         }
 
-        // The broker is down. Count only restarts in quick succession, and not a stop for lack of work.
-        let was_idle = Flag::Idle.is_set(path);
-        if was_idle || restarted_at.elapsed() >= RECOVERY_TIME {
-            restarts = 0;
+        if let Err(fault) = restarts.attempt(path, report) {
+            return Some(Loss::Failed(fault));
         }
-
-        // The cause is the error of the last restart if that failed, and otherwise the exit of the broker.
-        let cause = match &restart_error {
-            Some(error) => format!("{error:#}"),
-            None => failure::explain_exit(path, report.host()),
-        };
-        if restarts == MAX_RESTARTS {
-            return Some(Loss::Failed(final_fault(&cause, restart_error.as_ref())));
-        }
-
-        let is_new_crash = restarts == 0 && !was_idle;
-        if is_new_crash {
-            report.warn_always(&format!("{cause}; starting it again"));
-        }
-
-        restart_error = restart(report).err();
-        restarts += 1;
-        restarted_at = Instant::now();
-
-        // Back off before the next attempt, so that memory or a port can become free.
-        let will_retry = restart_error.is_some() && restarts < MAX_RESTARTS;
-        if will_retry {
-            sleep_until(restarted_at + RESTART_DELAY * restarts, interrupt).ok()?;
+        if let Some(retry_at) = restarts.retry_at() {
+            sleep_until(retry_at, interrupt).ok()?;
         }
     }
 }

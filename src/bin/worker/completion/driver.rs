@@ -68,6 +68,7 @@ pub fn await_verdict<C: Caller>(
         core.set_worker_busy(is_busy);
 
         let now = Instant::now();
+        // The following step is due at once, unless this step is `Sleep`.
         wakes_at = now;
         match core.next_step(now) {
             Step::Ask(question) => {

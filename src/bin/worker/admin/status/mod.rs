@@ -14,6 +14,7 @@ mod view;
 mod worker_table;
 
 use super::config::{Config, Refresh};
+use anstyle::Style;
 use console::Term;
 use failures::FailureLog;
 use layout::Layout;
@@ -21,6 +22,7 @@ pub use progress::ProgressDisplay;
 use std::io;
 pub(super) use task_table::task_label;
 use tracker::Tracker;
+use view::View;
 use work_queue::base::{Fault, is_interrupted};
 use work_queue::output::Report;
 use work_queue::output::progress::is_in_background;
@@ -32,54 +34,90 @@ const ERASE_BELOW: &str = "\x1b[J";
 /// Prints the status once, or every second until a signal arrives.
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
     let mut tracker = Tracker::new(config);
-    let mut is_first = true;
-    let mut is_on_screen = false;
-    let mut failure_log = FailureLog::default();
-    let alert = report.highlight_style();
+    let mut printer = Printer::new(refresh, report);
 
     refresh.repeat(config, || {
         let snapshot = tracker.poll(report)?;
         // After a signal, skip this update: the history may have been read only in part, so its figures are inexact.
-        if !is_first && is_interrupted(config.interrupt()) {
+        if printer.has_printed && is_interrupted(config.interrupt()) {
             return Ok(());
         }
+        printer.print(&tracker.view(&snapshot), report)
+    })
+}
 
-        let view = tracker.view(&snapshot);
-        let is_live = refresh == Refresh::Watch && terminal_size().is_some() && !report.is_json();
+/// Prints each update in the form that suits stdout: as a single status, a log or a live view.
+struct Printer {
+    refresh: Refresh,
+    alert: Style,
+    failure_log: FailureLog,
+    has_printed: bool,
+    /// Whether the terminal shows the previous update, which the next update may overwrite.
+    is_on_screen: bool,
+}
+
+impl Printer {
+    fn new(refresh: Refresh, report: &Report) -> Self {
+        Self {
+            refresh,
+            alert: report.highlight_style(),
+            failure_log: FailureLog::default(),
+            has_printed: false,
+            is_on_screen: false,
+        }
+    }
+
+    fn print(&mut self, view: &View, report: &mut Report) -> Result<(), Fault> {
+        let size = terminal_size();
+        let is_live = self.refresh == Refresh::Watch && size.is_some() && !report.is_json();
         // A background process must not draw over the shell. Back in the foreground, it starts on a fresh screen.
         if is_live && is_in_background(io::stdout()) {
-            is_on_screen = false;
+            self.is_on_screen = false;
             return Ok(());
         }
 
-        // A log of updates, unlike a screen, mentions the failures only when they have changed.
-        let failure_line =
-            failure_log.line(view.seen.failed(), view.seen.latest_failures().first());
-        let text = || match (refresh, terminal_size()) {
-            (Refresh::Once, None) => screen::render(&view, Layout::Unlimited, alert).join("\n"),
-            (Refresh::Once, Some((_, width))) => {
-                screen::render(&view, Layout::Scrolling { width }, alert).join("\n")
-            }
-            (Refresh::Watch, None) => match &failure_line {
-                Some(line) => format!("{}\n{line}", screen::log_line(&view)),
-                None => screen::log_line(&view),
-            },
-            (Refresh::Watch, Some((height, width))) => {
-                let lines = screen::render(&view, Layout::Live { width, height }, alert);
-                if is_on_screen {
-                    overwrite_screen(&lines)
-                } else {
-                    scroll_away(height) + &overwrite_screen(&lines)
-                }
-            }
-        };
-        report.event("status", || Some(text()), || json::fields(&view));
+        report.event(
+            "status",
+            || Some(self.text(view, size)),
+            || json::fields(view),
+        );
+        self.has_printed = true;
+        self.is_on_screen = true;
 
-        is_first = false;
-        is_on_screen = true;
         report.flush();
         report.result()
-    })
+    }
+
+    /// Returns the text of an update. `size` is the result of [`terminal_size`].
+    fn text(&mut self, view: &View, size: Option<(usize, usize)>) -> String {
+        match (self.refresh, size) {
+            (Refresh::Once, None) => screen::render(view, Layout::Unlimited, self.alert).join("\n"),
+            (Refresh::Once, Some((_, width))) => {
+                screen::render(view, Layout::Scrolling { width }, self.alert).join("\n")
+            }
+            (Refresh::Watch, None) => self.log_entry(view),
+            (Refresh::Watch, Some((height, width))) => self.live_frame(view, height, width),
+        }
+    }
+
+    /// Returns an entry for a log of updates. Unlike a screen, the log mentions failures only when they have changed.
+    fn log_entry(&mut self, view: &View) -> String {
+        let counts = screen::log_line(view);
+        let failures = view.seen.latest_failures();
+        match self.failure_log.line(view.seen.failed(), failures.first()) {
+            Some(failure_line) => format!("{counts}\n{failure_line}"),
+            None => counts,
+        }
+    }
+
+    fn live_frame(&self, view: &View, height: usize, width: usize) -> String {
+        let lines = screen::render(view, Layout::Live { width, height }, self.alert);
+        if self.is_on_screen {
+            overwrite_screen(&lines)
+        } else {
+            scroll_away(height) + &overwrite_screen(&lines)
+        }
+    }
 }
 
 /// Returns the text that scrolls the earlier contents of a terminal with `height` rows out of the way. Unlike switching

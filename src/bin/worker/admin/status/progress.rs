@@ -52,31 +52,18 @@ impl ProgressDisplay {
         config.connector.options.when_interrupted = when_interrupted;
         config.connector.retry_for = RetryFor::Forever;
 
-        // The thread prints its notes, but no warnings, because the workers already report an outage of the broker.
-        let notes = report.for_thread(Verbosity::Verbose);
-        let quiet_report = report.for_thread(Verbosity::Quiet);
-
+        let output = if has_bar {
+            Output::Bar {
+                bar: bar.clone(),
+                lists_workers,
+            }
+        } else {
+            Output::Notes(Box::new(report.for_thread(Verbosity::Verbose)))
+        };
+        // Polling prints no warnings, because the workers already report an outage of the broker.
+        let poll_report = report.for_thread(Verbosity::Quiet);
         let _ = spawn("progress", move || {
-            let mut clock = Clock::start();
-            thread::sleep(FIRST_DELAY);
-            let mut tracker = Tracker::new(&config);
-            let _ = Refresh::Watch.repeat(&config, || {
-                // Errors are ignored, because the first worker may not have created the queue yet.
-                let Ok(snapshot) = tracker.poll(&quiet_report) else {
-                    return Ok(());
-                };
-                let view = tracker.view(&snapshot);
-                clock.update(&view);
-
-                if has_bar {
-                    let render = |size| rows(&view, &clock, size, lists_workers);
-                    quiet_report.bar().draw(render);
-                } else if clock.is_note_due() {
-                    clock.last_note = Instant::now();
-                    notes.detail(&standstill(&view, &clock));
-                }
-                Ok(())
-            });
+            show_until_interrupted(&config, &output, &poll_report);
         });
 
         Some(Self {
@@ -90,6 +77,49 @@ impl Drop for ProgressDisplay {
     fn drop(&mut self) {
         self.bar.clear();
     }
+}
+
+/// How the progress is shown.
+enum Output {
+    Bar {
+        bar: JobBar,
+        lists_workers: bool,
+    },
+    /// Notes in the given report, while the job makes no progress.
+    Notes(Box<Report>),
+}
+
+impl Output {
+    fn show(&self, view: &View, clock: &mut Clock) {
+        match self {
+            Self::Bar { bar, lists_workers } => {
+                bar.draw(|size| rows(view, clock, size, *lists_workers));
+            }
+            Self::Notes(report) => {
+                if clock.is_note_due() {
+                    clock.last_note = Instant::now();
+                    report.detail(&standstill(view, clock));
+                }
+            }
+        }
+    }
+}
+
+/// Polls the job's status every second, and shows it on `output`.
+fn show_until_interrupted(config: &Config, output: &Output, poll_report: &Report) {
+    let mut clock = Clock::start();
+    thread::sleep(FIRST_DELAY);
+
+    let mut tracker = Tracker::new(config);
+    let _ = Refresh::Watch.repeat(config, || {
+        // Errors are ignored, because the first worker may not have created the queue yet.
+        if let Ok(snapshot) = tracker.poll(poll_report) {
+            let view = tracker.view(&snapshot);
+            clock.update(&view);
+            output.show(&view, &mut clock);
+        }
+        Ok(())
+    });
 }
 
 /// Records when the display started, when it last saw an attempt end, and when it last printed a note.

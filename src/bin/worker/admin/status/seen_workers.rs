@@ -54,22 +54,10 @@ impl SeenWorkers {
     /// Records the replies in `snapshot`, which was taken at `now`, and works out which known workers have stopped
     /// replying but are still connected.
     pub fn update(&mut self, snapshot: &Snapshot, now: Instant) {
-        // Every known worker that is absent from this snapshot becomes unresponsive.
-        let present: HashSet<&str> = snapshot.workers.iter().map(|worker| &*worker.id).collect();
-        self.unresponsive.append(&mut self.replying);
-        self.unresponsive
-            .retain(|last| !present.contains(&*last.status.id));
-
-        // The broker counts `silent` consumers that are connected but did not reply. Some of them have never replied,
-        // so only the rest can be known workers.
-        let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);
-        let max_still_connected = silent.saturating_sub(self.never_replied);
-
-        // Assume that any further workers have exited, first of all the draining ones, which were about to exit.
-        self.unresponsive
-            .sort_by_key(|last| last.status.state == WorkerState::Draining);
-        self.unresponsive.truncate(max_still_connected);
-        self.never_replied = silent - self.unresponsive.len();
+        let silent_consumers = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);
+        let absent = self.take_absent(&snapshot.workers);
+        self.unresponsive = self.still_connected(absent, silent_consumers);
+        self.never_replied = silent_consumers - self.unresponsive.len();
 
         let now_ms = now_ms();
         for worker in &snapshot.workers {
@@ -80,6 +68,31 @@ impl SeenWorkers {
                 at: now,
             });
         }
+    }
+
+    /// Removes the last replies of all known workers, and returns those of the workers that are not `present`.
+    fn take_absent(&mut self, present: &[WorkerStatus]) -> Vec<LastReply> {
+        let present_ids: HashSet<&str> = present.iter().map(|worker| &*worker.id).collect();
+        let known = self.unresponsive.drain(..).chain(self.replying.drain(..));
+        known
+            .filter(|last| !present_ids.contains(&*last.status.id))
+            .collect()
+    }
+
+    /// Guesses which of the `absent` workers have not exited. `silent_consumers` is the number of consumers that are
+    /// connected to the broker but did not reply.
+    fn still_connected(
+        &self,
+        mut absent: Vec<LastReply>,
+        silent_consumers: usize,
+    ) -> Vec<LastReply> {
+        // A consumer that has never replied cannot be a known worker.
+        let silent_workers = silent_consumers.saturating_sub(self.never_replied);
+
+        // Draining workers are the most likely to have exited, so they are sorted last.
+        absent.sort_by_key(|last| last.status.state == WorkerState::Draining);
+        absent.truncate(silent_workers);
+        absent
     }
 
     /// Returns the workers that have stopped replying but appear to be connected.

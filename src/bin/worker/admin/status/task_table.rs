@@ -18,12 +18,9 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
         return Vec::new();
     }
 
-    // With `--watch`, there is room for only one log path. It is shown for the oldest task, which
-    // is the most likely to be stuck.
-    let is_live = matches!(layout, Layout::Live { .. });
-    let (_, oldest) = &tasks[0];
-    let reserves_log_row = is_live && max_rows > 2 && oldest.log.is_some();
-    let max_tasks = max_rows - usize::from(reserves_log_row);
+    let (_, oldest) = tasks[0];
+    let logs = Logs::choose(layout, max_rows, oldest);
+    let max_tasks = max_rows - usize::from(logs == Logs::OfOldest);
 
     // More tasks may be running than the workers have listed.
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
@@ -32,29 +29,17 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
         tasks.truncate(max_tasks - 1);
     }
 
-    // Try the table with the ID column and at its natural width first.
-    let mut rows = render(&tasks, Column::Text(0), usize::MAX);
-    let width = layout.width();
-    let has_id_column = rows.iter().all(|row| measure_text_width(row) <= width);
-    if !has_id_column {
-        rows = render(&tasks, Column::Hidden, width);
-    }
-
+    let (rows, ids) = render_to_fit(&tasks, layout);
     let mut rows = rows.into_iter();
     let header = rows.next();
     let mut lines = vec![String::new()];
     lines.extend(header);
     for (index, (row, (_, task))) in rows.zip(&tasks).enumerate() {
         lines.push(row);
-
-        let shows_id_below = !has_id_column && !is_live;
-        if shows_id_below && !task.id.is_empty() {
+        if ids == Ids::BelowRow && !task.id.is_empty() {
             lines.push(detail("ID", &task.id));
         }
-
-        let is_oldest = index == 0;
-        let shows_log = !is_live || (is_oldest && reserves_log_row);
-        if shows_log {
+        if logs == Logs::OfAll || (logs == Logs::OfOldest && index == 0) {
             lines.extend(task.log.as_ref().map(|log| detail("log", log)));
         }
     }
@@ -64,6 +49,49 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
         lines.push(format!("… and {hidden} more"));
     }
     lines
+}
+
+/// Which tasks have the path of their log file printed below their row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Logs {
+    OfAll,
+    /// Only the oldest task, which is the most likely to be stuck. Its path counts as a row of the table.
+    OfOldest,
+    Omitted,
+}
+
+impl Logs {
+    /// With `--watch`, there is room for at most one log path.
+    fn choose(layout: Layout, max_rows: usize, oldest: &RunningTask) -> Self {
+        match layout {
+            Layout::Unlimited | Layout::Scrolling { .. } => Self::OfAll,
+            Layout::Live { .. } if max_rows > 2 && oldest.log.is_some() => Self::OfOldest,
+            Layout::Live { .. } => Self::Omitted,
+        }
+    }
+}
+
+/// Where the task IDs are printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ids {
+    InColumn,
+    BelowRow,
+    Omitted,
+}
+
+/// Renders `tasks` within the width of `layout`, with an ID column if that fits. Also returns where the IDs go.
+fn render_to_fit(tasks: &[(&WorkerStatus, &RunningTask)], layout: Layout) -> (Vec<String>, Ids) {
+    let width = layout.width();
+    let full_rows = render(tasks, Column::Text(0), usize::MAX);
+    if full_rows.iter().all(|row| measure_text_width(row) <= width) {
+        return (full_rows, Ids::InColumn);
+    }
+
+    let ids = match layout {
+        Layout::Unlimited | Layout::Scrolling { .. } => Ids::BelowRow,
+        Layout::Live { .. } => Ids::Omitted,
+    };
+    (render(tasks, Column::Hidden, width), ids)
 }
 
 /// Returns the heading and a row for each of `tasks`.

@@ -3,7 +3,7 @@
 use super::seen_workers::SeenWorkers;
 use super::view::View;
 use crate::admin::config::Config;
-use crate::admin::history::Follower;
+use crate::admin::history::{Follower, Recorded};
 use crate::admin::stats_poller::StatsPoller;
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
@@ -45,25 +45,13 @@ impl<'a> Tracker<'a> {
             let mut snapshot = display_snapshot(&mut self.observer, &mut self.outages, connection)?;
             snapshot.stats = self.stats.fetch(self.config, report)?;
 
-            // If no task is waiting, look in the history for senders that may still add tasks.
-            let needs_senders =
-                snapshot.waiting().minimum() == 0 && self.follower.may_have_history(&snapshot);
-            let find_senders = |_: &mut Connection| {
-                if needs_senders {
-                    Some(self.observer.senders())
-                } else {
-                    None
-                }
-            };
-            let read_history =
-                |connection: &mut Connection| self.follower.read(connection, &snapshot);
-            let (senders, recorded) = connection.overlap(find_senders, read_history);
-
-            // The senders count only if the history, from which they come, could be read.
-            snapshot.senders = match senders {
-                Some(senders) if recorded.is_some() => senders,
-                _ => Senders::default(),
-            };
+            let (recorded, senders) = read_history(
+                &mut self.follower,
+                &mut self.observer,
+                connection,
+                &snapshot,
+            );
+            snapshot.senders = senders;
             self.seen.set_recorded(recorded);
             Ok(snapshot)
         })?;
@@ -80,4 +68,30 @@ impl<'a> Tracker<'a> {
             seen: &self.seen,
         }
     }
+}
+
+/// Reads the job's totals from its history. If no task is waiting, also looks there for senders that may still add
+/// tasks.
+fn read_history(
+    follower: &mut Follower,
+    observer: &mut Observer,
+    connection: &mut Connection,
+    snapshot: &Snapshot,
+) -> (Option<Recorded>, Senders) {
+    let needs_senders = snapshot.waiting().minimum() == 0 && follower.may_have_history(snapshot);
+    let find_senders = |_: &mut Connection| {
+        if needs_senders {
+            observer.senders()
+        } else {
+            Senders::default()
+        }
+    };
+    let read_totals = |connection: &mut Connection| follower.read(connection, snapshot);
+    let (senders, recorded) = connection.overlap(find_senders, read_totals);
+
+    // The senders count only if the history, from which they come, could be read.
+    if recorded.is_none() {
+        return (None, Senders::default());
+    }
+    (recorded, senders)
 }

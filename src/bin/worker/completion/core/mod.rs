@@ -374,29 +374,35 @@ impl Completion {
         match state {
             JobState::Unfinished => self.end_round(None),
             JobState::NeedsSearch => self.ask_for_status(Depth::Search),
-            // The final check is near and delay queues exist, so count the queues once more shortly before it.
-            JobState::Settling { until }
-                if !seen.delays.found.is_empty() && until <= now + WATCH_INTERVAL =>
-            {
-                let recount_at = until.checked_sub(RECOUNT_LEAD).unwrap_or(until);
-                self.steps.push_back(Step::Sleep { until: recount_at });
-                self.count_known_queues(Stage::Recount(until));
-            }
-            JobState::Settling { until } => {
-                self.renew_hold_notice(&seen, now);
-                self.end_round(Some((now, until)));
-            }
-            JobState::Finished => {
-                // A worker that watches for the end of the job notifies the other workers.
-                if let Role::Watcher { id: watcher, .. } = self.role {
-                    let dead = seen.dead.exact();
-                    let verdict = WorkerRequest::Finished { watcher, dead };
-                    self.steps.push_back(Step::Notify(verdict));
-                }
-                self.steps.push_back(Step::End(Ok(seen)));
-            }
+            JobState::Settling { until } => self.await_final_check(&seen, now, until),
+            JobState::Finished => self.report_finished(seen),
         }
         Ok(())
+    }
+
+    /// Queues the next steps for a job that seems finished, but whose final check is not due before `until`.
+    fn await_final_check(&mut self, seen: &Snapshot, now: Instant, until: Instant) {
+        let has_delay_queues = !seen.delays.found.is_empty();
+        let is_final_check_near = until <= now + WATCH_INTERVAL;
+        if has_delay_queues && is_final_check_near {
+            // Count the queues once more shortly before the final check.
+            let recount_at = until.checked_sub(RECOUNT_LEAD).unwrap_or(until);
+            self.steps.push_back(Step::Sleep { until: recount_at });
+            self.count_known_queues(Stage::Recount(until));
+        } else {
+            self.renew_hold_notice(seen, now);
+            self.end_round(Some((now, until)));
+        }
+    }
+
+    /// Ends with the last snapshot, `seen`. A worker that watches for the end of the job first notifies the others.
+    fn report_finished(&mut self, seen: Box<Snapshot>) {
+        if let Role::Watcher { id: watcher, .. } = self.role {
+            let dead = seen.dead.exact();
+            let verdict = WorkerRequest::Finished { watcher, dead };
+            self.steps.push_back(Step::Notify(verdict));
+        }
+        self.steps.push_back(Step::End(Ok(seen)));
     }
 
     /// Queues a notice in the delay index that this process is waiting for delayed tasks that a restarted broker may

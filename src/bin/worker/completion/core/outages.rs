@@ -72,6 +72,12 @@ struct Count {
     workers: usize,
 }
 
+impl Count {
+    fn is_near(&self, time: Instant) -> bool {
+        time < self.at + MAX_COUNT_AGE && self.at < time + MAX_COUNT_AGE
+    }
+}
+
 #[derive(Debug)]
 pub struct Outages {
     own: ConnectionLog,
@@ -105,27 +111,35 @@ impl Outages {
     /// Records what `snapshot` shows about this process's own connection, and which delay queues are empty. `during`
     /// is the period in which the queues were counted.
     pub fn on_counts(&mut self, during: &Range<Instant>, snapshot: &Snapshot) {
-        let now = during.end;
         let is_new_connection = self.own.connected_at().is_none();
         if is_new_connection {
-            self.own.on_connected(now, None);
-            if let Some(delays) = snapshot.delays.indexed() {
-                self.own.on_index(delays.iter().copied().collect());
-            }
+            // The first count on a connection is not kept. It may have begun before an outage and waited for the
+            // reconnect, so its start time would be misleading.
+            self.on_connected(snapshot, during.end);
+            self.record_own_report(snapshot, during.end);
+        } else {
+            self.record_own_report(snapshot, during.end);
+            self.keep_count(during, snapshot);
         }
+    }
 
-        // This process is a witness of outages, like the workers.
+    fn on_connected(&mut self, snapshot: &Snapshot, now: Instant) {
+        self.own.on_connected(now, None);
+        if let Some(delays) = snapshot.delays.indexed() {
+            self.own.on_index(delays.iter().copied().collect());
+        }
+    }
+
+    /// Records this process as a witness of outages, like the workers.
+    fn record_own_report(&mut self, snapshot: &Snapshot, now: Instant) {
         self.own.on_marker(snapshot.delays.markers.first().copied());
         if let Some(report) = self.own.report(now) {
-            self.record(OWN, Witness::of(&report, Vec::new(), &(now..now)));
+            let retry_delays = Vec::new();
+            self.record(OWN, Witness::of(&report, retry_delays, &(now..now)));
         }
+    }
 
-        // Do not keep the first count on a connection. It may have begun before an outage and waited for the reconnect,
-        // so its start time would be misleading.
-        if is_new_connection {
-            return;
-        }
-
+    fn keep_count(&mut self, during: &Range<Instant>, snapshot: &Snapshot) {
         if let (Some(connected_at), Some(workers)) = (self.own.connected_at(), snapshot.roster) {
             let delay_queues = snapshot.delays.found.iter();
             let empty = delay_queues.filter(|(_, counts)| counts.ready == 0);
@@ -159,29 +173,25 @@ impl Outages {
             .retain(|_, witness| now < witness.seen_at + queues.hold_time());
 
         // Rule out the possible restarts that some connection has survived.
-        let latest_end = self
-            .restarts(queues, now)
-            .map(|restart| restart.ended)
-            .max()?;
-        self.refute_by_survivors(latest_end);
+        let suspected = self.span_of_restarts(queues, now)?;
+        self.refute_by_survivors(suspected.end);
 
         // Treat the remaining restarts as one outage.
-        let began = self
-            .restarts(queues, now)
-            .map(|restart| restart.began)
-            .min()?;
-        let ended = self
-            .restarts(queues, now)
-            .map(|restart| restart.ended)
-            .max()?;
-
+        let outage = self.span_of_restarts(queues, now)?;
         let is_unaffected = |delay: &Duration| {
-            self.was_created_after(*delay, queues, ended) || self.was_empty(*delay, &(began..ended))
+            self.was_created_after(*delay, queues, outage.end) || self.was_empty(*delay, &outage)
         };
         if queues.found.keys().all(is_unaffected) {
             return None;
         }
-        Some(ended + queues.hold_time())
+        Some(outage.end + queues.hold_time())
+    }
+
+    /// Returns the period that covers all [`Self::restarts`], or `None` if there are none.
+    fn span_of_restarts(&self, queues: &DelayQueues, now: Instant) -> Option<Range<Instant>> {
+        self.restarts(queues, now)
+            .map(|restart| restart.began..restart.ended)
+            .reduce(|span, next| span.start.min(next.start)..span.end.max(next.end))
     }
 
     fn record(&mut self, id: &str, mut witness: Witness) {
@@ -280,49 +290,66 @@ impl Outages {
         count: &Count,
         outage_end: Instant,
     ) -> bool {
-        let is_near_count =
-            |time: Instant| time < count.at + MAX_COUNT_AGE && count.at < time + MAX_COUNT_AGE;
-
-        let mut reconnected = 0;
-        let mut is_retry_queue = false;
-        let workers = self.witnesses.iter().filter(|(id, _)| *id != OWN);
-        for (_, worker) in workers {
-            let interruption_since_count = worker
-                .interruption
-                .filter(|interruption| interruption.ended > count.at);
-            let Some(interruption) = interruption_since_count else {
-                // A worker that was present at the count, and has not replied since the outage, may have left retries
-                // in the delay queue.
-                let was_present_at_count = count.at < worker.seen_at + MAX_COUNT_AGE;
-                let is_silent_since_outage = worker.seen_at < outage_end;
-                if was_present_at_count && is_silent_since_outage {
-                    return false;
-                }
-                continue;
-            };
-
-            let had_retry_pending = interruption
-                .retry_due
-                .is_some_and(|due| due + TRANSIT_TIME > count.at);
-            if had_retry_pending {
-                return false;
-            }
-
-            if is_near_count(interruption.began) {
-                // Count this reconnected worker only if it was already running when the workers were counted. A newer
-                // worker would otherwise make up for an older one that has not reconnected.
-                if worker.started_at.is_some_and(|at| at <= count.at) {
-                    reconnected += 1;
-                }
-                is_retry_queue |= worker.retry_delays.contains(&milliseconds(delay));
-            }
+        if self
+            .workers()
+            .any(|worker| worker.may_have_left_retry(count, outage_end))
+        {
+            return false;
         }
 
-        is_retry_queue && reconnected >= count.workers
+        let reconnected: Vec<_> = self
+            .workers()
+            .filter(|worker| worker.has_reconnected_after(count))
+            .collect();
+        let is_retry_queue = reconnected
+            .iter()
+            .any(|worker| worker.retry_delays.contains(&milliseconds(delay)));
+
+        // A worker that started after the count must not make up for an older worker that has not reconnected.
+        let counted_and_reconnected = reconnected
+            .iter()
+            .filter(|worker| worker.started_at.is_some_and(|at| at <= count.at))
+            .count();
+
+        is_retry_queue && counted_and_reconnected >= count.workers
+    }
+
+    /// Returns the reports of the workers, without this process's own report.
+    fn workers(&self) -> impl Iterator<Item = &Witness> {
+        self.witnesses
+            .iter()
+            .filter(|(id, _)| *id != OWN)
+            .map(|(_, worker)| worker)
     }
 }
 
 impl Witness {
+    /// Whether a retry from this worker may have been in a delay queue between `count` and `outage_end`.
+    fn may_have_left_retry(&self, count: &Count, outage_end: Instant) -> bool {
+        if let Some(interruption) = self.interruption_since(count) {
+            return interruption
+                .retry_due
+                .is_some_and(|due| due + TRANSIT_TIME > count.at);
+        }
+
+        // Nothing is known about the retries of a worker that has not replied since the outage.
+        let was_present_at_count = count.at < self.seen_at + MAX_COUNT_AGE;
+        let is_silent_since_outage = self.seen_at < outage_end;
+        was_present_at_count && is_silent_since_outage
+    }
+
+    /// Whether this worker lost its connection at about the time of `count`, and has reconnected since.
+    fn has_reconnected_after(&self, count: &Count) -> bool {
+        self.interruption_since(count)
+            .is_some_and(|interruption| count.is_near(interruption.began))
+    }
+
+    /// Returns the reported interruption, if it ended after `count`.
+    fn interruption_since(&self, count: &Count) -> Option<Interruption> {
+        self.interruption
+            .filter(|interruption| interruption.ended > count.at)
+    }
+
     /// Converts the ages in a process's `report` about its connection to times on this process's clock. The report was
     /// written at an unknown moment within `during`, so each time is chosen cautiously: as the value that makes a
     /// broker restart hardest to rule out.

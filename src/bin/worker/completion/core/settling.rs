@@ -226,39 +226,32 @@ impl Settling {
 
         // No task is visible, but the idle period also ends if the counters show activity since the last observation.
         let counters = Counters::of(seen);
-        let was_active = self
-            .idle
-            .as_ref()
-            .is_some_and(|idle| !counters.is_unchanged_since(&idle.counters));
-        if was_active {
-            self.idle = None;
-        }
+        let previous = self.idle.take();
+        let unbroken = previous.filter(|idle| counters.is_unchanged_since(&idle.counters));
 
-        // Continue the idle period, or start one. Only a search can start it.
-        let idle = match &mut self.idle {
-            Some(idle) => {
-                if idle.must_settle_again(seen, &counters) {
-                    idle.settled_at = idle.settled_at.max(now + settle_time(seen));
-                }
-                idle.counters = counters;
-                idle.had_no_consumers = seen.has_no_consumers;
-                idle
+        let settled_at = match unbroken {
+            Some(idle) if idle.must_settle_again(seen, &counters) => {
+                idle.settled_at.max(now + settle_time(seen))
             }
-            None if depth == Depth::Search => self.idle.insert(Idle {
-                counters,
-                settled_at: now + settle_time(seen),
-                until: now,
-                had_no_consumers: seen.has_no_consumers,
-            }),
+            Some(idle) => idle.settled_at,
+            // Only a search can start an idle period.
+            None if depth == Depth::Search => now + settle_time(seen),
             None => return JobState::NeedsSearch,
         };
 
         // The final search must begin after the job has settled, and after any hidden task would have reappeared.
-        idle.until = hidden_until.map_or(idle.settled_at, |until| until.max(idle.settled_at));
-        if depth == Depth::Search && during.start >= idle.until {
+        let until = settled_at.max(hidden_until.unwrap_or(settled_at));
+        self.idle = Some(Idle {
+            counters,
+            settled_at,
+            until,
+            had_no_consumers: seen.has_no_consumers,
+        });
+
+        if depth == Depth::Search && during.start >= until {
             JobState::Finished
         } else {
-            JobState::Settling { until: idle.until }
+            JobState::Settling { until }
         }
     }
 

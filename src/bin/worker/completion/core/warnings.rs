@@ -1,7 +1,7 @@
 //! Explains to the user why the job is not finished.
 
 use super::{OnUnknown, Role, Step};
-use crate::observe::{HOLD_REASON, Senders, Snapshot};
+use crate::observe::{HOLD_REASON, Observation, Senders, Snapshot};
 use std::collections::BTreeSet;
 use std::mem::replace;
 use work_queue::queues::QueueName;
@@ -35,51 +35,53 @@ pub(super) struct Warnings {
 impl Warnings {
     /// Returns the warnings for `snapshot` that have not been printed yet.
     pub fn update(&mut self, queue: &QueueName, snapshot: &Snapshot, role: &Role) -> Vec<Step> {
-        let hint = match role {
-            Role::Wait(_) => HINT,
-            Role::Watcher { .. } => "",
-        };
-        let (mut warnings, mut silent_consumer_warnings) =
-            warnings_for(queue, snapshot, role.on_unknown(), hint);
-        self.warn_only_on_second_sighting(snapshot, &mut warnings);
+        let mut current = Texts::of(queue, snapshot, role);
+        self.warn_only_on_second_sighting(snapshot, &mut current.general);
         // Once all problems are gone, a problem that comes back is worth a new warning.
-        if warnings.is_empty() && silent_consumer_warnings.is_empty() {
+        if current.is_empty() {
             self.printed.clear();
         }
+        self.add_events(snapshot, &mut current);
 
+        let mut steps = Vec::new();
+        for text in current.general {
+            if self.printed.insert(text.clone()) {
+                steps.push(warning_step(text, role.on_unknown()));
+            }
+        }
+        for text in current.silent_consumers {
+            if self.printed.insert(text.clone()) {
+                steps.push(Step::WarnOfSilentConsumer(text));
+            }
+        }
+        steps
+    }
+
+    /// Adds the warnings about events: a silent consumer has left, a sender was lost, or a backoff has begun.
+    fn add_events(&mut self, snapshot: &Snapshot, texts: &mut Texts) {
         let has_silent_consumer_left = self.track_silent_consumers(snapshot);
         let has_management_counts = snapshot.stats.is_some();
         if has_silent_consumer_left && !has_management_counts {
             let text = "a consumer that did not reply has stopped consuming; if it still runs \
                         tasks, only `worker wait --management` sees them";
-            silent_consumer_warnings.push(text.to_owned());
+            texts.silent_consumers.push(text.to_owned());
         }
 
-        warnings.extend(snapshot.lost_sender.iter().map(|name| {
+        texts
+            .general
+            .extend(snapshot.lost_sender.iter().map(|name| {
             format!(
                 "new_task {name} has stopped reporting its progress before the end of its input; \
-                     it may not have sent all its tasks"
+                 it may not have sent all its tasks"
             )
         }));
 
         // The warning that all workers are backing off has a different text in each snapshot, so `printed` cannot
         // filter the repeats. Add it only when the backoff begins.
         if !self.was_backing_off {
-            warnings.extend(snapshot.describe_backoff());
+            texts.general.extend(snapshot.describe_backoff());
         }
         self.was_backing_off = snapshot.is_backing_off();
-
-        // Keep only the new warnings, and remember them as printed.
-        warnings.retain(|warning| self.printed.insert(warning.clone()));
-        silent_consumer_warnings.retain(|warning| self.printed.insert(warning.clone()));
-
-        let general_steps = warnings
-            .into_iter()
-            .map(|text| warning_step(text, role.on_unknown()));
-        let silent_consumer_steps = silent_consumer_warnings
-            .into_iter()
-            .map(Step::WarnOfSilentConsumer);
-        general_steps.chain(silent_consumer_steps).collect()
     }
 
     /// Records how many consumers replied in `snapshot` and how many did not. Returns whether a consumer that did not
@@ -126,46 +128,73 @@ fn warning_step(text: String, on_unknown: OnUnknown) -> Step {
     }
 }
 
-/// Returns two lists of warnings: the reasons why the job is not finished, and the warnings about consumers that do not
-/// reply. `hint` is advice to append if the wait continues only because some tasks may be invisible.
-fn warnings_for(
-    queue: &QueueName,
-    snapshot: &Snapshot,
-    on_unknown: OnUnknown,
-    hint: &str,
-) -> (Vec<String>, Vec<String>) {
-    let seen = snapshot.observation();
+/// The warnings for one snapshot.
+struct Texts {
+    general: Vec<String>,
+    /// The warnings about consumers that do not reply.
+    silent_consumers: Vec<String>,
+}
 
-    // Each warning about tasks that may be invisible ends with what this process does about them.
-    let waiting_for_unseen =
-        format!("waiting, because there may be tasks that cannot be seen{hint}");
-    let waiting_for_held = format!("waiting that long{hint}");
-    let consequence = match on_unknown {
-        _ if seen.has_unknown_count => "waiting",
-        OnUnknown::Ignore => "ignoring any unseen tasks",
-        OnUnknown::KeepWaiting if seen.has_blind_spot() => &waiting_for_unseen,
-        OnUnknown::KeepWaiting if snapshot.hides_held_delays() => &waiting_for_held,
-        OnUnknown::KeepWaiting => AWAITS_NODE,
-    };
+impl Texts {
+    /// Returns the reasons why the job is not finished.
+    fn of(queue: &QueueName, snapshot: &Snapshot, role: &Role) -> Self {
+        let seen = snapshot.observation();
+        let mut general = snapshot.obstacles(queue);
+        if seen.has_senders {
+            append_sender_hint(&mut general, &snapshot.senders);
+        }
 
-    let mut warnings = snapshot.obstacles(queue);
-    if seen.has_senders {
-        // Append advice to the warning about the active senders.
-        let senders_text = snapshot.senders.describe();
-        let senders_warning = warnings
-            .iter_mut()
-            .find(|warning| senders_text.as_ref() == Some(warning));
-        if let Some(text) = senders_warning {
-            text.push_str(ENDLESS_SENDER_HINT);
+        let may_miss_tasks = seen.has_blind_spot()
+            || seen.has_unknown_count
+            || seen.lost_node.is_some()
+            || snapshot.hides_held_delays();
+        let mut silent_consumers = Vec::new();
+        if may_miss_tasks {
+            let consequence = consequence_of_unseen_tasks(snapshot, &seen, role);
+            let explain = |spot| format!("{spot}; {consequence}");
+            general.extend(snapshot.other_blind_spots().into_iter().map(explain));
+            silent_consumers.extend(snapshot.describe_silent_consumers().map(explain));
+        }
+
+        Self {
+            general,
+            silent_consumers,
         }
     }
 
-    let may_hide_tasks = seen.lost_node.is_some() || snapshot.hides_held_delays();
-    let mut silent_consumer_warnings = Vec::new();
-    if seen.has_blind_spot() || seen.has_unknown_count || may_hide_tasks {
-        let explain = |spot| format!("{spot}; {consequence}");
-        warnings.extend(snapshot.other_blind_spots().into_iter().map(explain));
-        silent_consumer_warnings.extend(snapshot.describe_silent_consumers().map(explain));
+    fn is_empty(&self) -> bool {
+        self.general.is_empty() && self.silent_consumers.is_empty()
     }
-    (warnings, silent_consumer_warnings)
+}
+
+/// Appends [`ENDLESS_SENDER_HINT`] to the warning that describes the active `senders`.
+fn append_sender_hint(warnings: &mut [String], senders: &Senders) {
+    let Some(description) = senders.describe() else {
+        return;
+    };
+    if let Some(warning) = warnings.iter_mut().find(|warning| **warning == description) {
+        warning.push_str(ENDLESS_SENDER_HINT);
+    }
+}
+
+/// Returns the end of a warning about tasks that may be invisible, which says what this process does about them.
+fn consequence_of_unseen_tasks(snapshot: &Snapshot, seen: &Observation, role: &Role) -> String {
+    if seen.has_unknown_count {
+        return "waiting".to_owned();
+    }
+    if role.on_unknown() == OnUnknown::Ignore {
+        return "ignoring any unseen tasks".to_owned();
+    }
+
+    let hint = match role {
+        Role::Wait(_) => HINT,
+        Role::Watcher { .. } => "",
+    };
+    if seen.has_blind_spot() {
+        format!("waiting, because there may be tasks that cannot be seen{hint}")
+    } else if snapshot.hides_held_delays() {
+        format!("waiting that long{hint}")
+    } else {
+        AWAITS_NODE.to_owned()
+    }
 }

@@ -89,7 +89,7 @@ fn mark_failed_here(settings: &Settings, copy: Task) -> Task {
 
 /// Builds the result message for the client that waits for `task`.
 fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: SystemTime) -> Task {
-    let mut properties = match settlement.reply {
+    let properties = match settlement.reply {
         Some(Destination::Results(_)) => {
             task.copy_body_to(task.properties.for_reply().with_persistence())
         }
@@ -97,7 +97,29 @@ fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: System
     };
 
     let report = &settlement.report;
-    let mut body = Bytes::new();
+    let mut headers = result_headers(settings, task, settlement);
+    let (body, properties) = if settlement.is_reduced {
+        // The broker has refused the full result, so it is sent again without the command's output.
+        headers.push((TRUNCATED, "true".to_owned()));
+        (Bytes::new(), without_body(properties))
+    } else if report.outcome.is_some() {
+        headers.push((STDERR, report.stderr()));
+        (report.stdout.clone(), properties)
+    } else {
+        (Bytes::new(), properties)
+    };
+
+    let properties = properties.with_id(unique_id(settings, task, settlement.number, now));
+    with_headers(Task { body, properties }, headers)
+}
+
+/// Returns the headers of a result that say how `task` has ended. They do not include the command's output.
+fn result_headers(
+    settings: &Settings,
+    task: &Task,
+    settlement: &Settlement,
+) -> Vec<(&'static str, String)> {
+    let report = &settlement.report;
     let mut headers = vec![("task-id", task.id().into()), (HOST, settings.host.clone())];
     let label = settlement.disposition.result_label();
     headers.extend(label.map(|label| ("task-outcome", label.to_owned())));
@@ -121,17 +143,7 @@ fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: System
         }
     }
 
-    // If the broker has refused the full result, it is sent again without the command's output.
-    if settlement.is_reduced {
-        properties = without_body(properties);
-        headers.push((TRUNCATED, "true".to_owned()));
-    } else if report.outcome.is_some() {
-        body = report.stdout.clone();
-        headers.push((STDERR, report.stderr()));
-    }
-
-    let properties = properties.with_id(unique_id(settings, task, settlement.number, now));
-    with_headers(Task { body, properties }, headers)
+    headers
 }
 
 /// Builds an ID for the message with this `number` that is unique across workers. Without such an ID, equal results

@@ -23,75 +23,92 @@ impl Worker {
     /// Starts waiting tasks while slots are free and [`Self::may_start`] allows it.
     pub(super) fn start_tasks(&mut self) {
         while !self.is_full() {
-            // No redelivered task starts while the worker is replacing other tasks by copies. The redelivered task may
-            // kill the worker, and the queue would then hold both the original and the copy of each of those tasks.
-            let stages = if self.tasks.has(COPYING) {
-                &[Stage::Ready]
-            } else {
-                STARTABLE
-            };
-            let Some(next) = self.tasks.first(stages) else {
-                return;
-            };
-
-            if self.finished_inputs.has(&next.job.task) {
-                if let Some(held) = self.tasks.take_first(stages) {
-                    self.skip_finished(held);
-                }
-                continue;
-            }
-
-            // `--rate` does not end the loop yet, because it limits only the start of commands. The steps before the
-            // start may still discard the task or leave it to another worker.
-            let is_rate_limited = match self.may_start() {
-                Ok(_) => false,
-                Err(Blocker::RateLimit) => true,
-                Err(Blocker::Memory) => return self.note_memory_ramp_once(),
-                Err(_) => return,
-            };
-
-            if self.cancelled.has(&next.job.task) {
-                if let Some(held) = self.tasks.take_first(stages) {
-                    self.skip_cancelled(held);
-                }
-                continue;
-            }
-
-            if self.needs_placement(next) {
-                let placement = self.health.placement(&next.job.task, self.moment());
-                match self.place_first(stages, placement) {
-                    // The task has either left, or is marked as placed here and passes in the next iteration.
-                    ControlFlow::Continue(()) => continue,
-                    ControlFlow::Break(()) => return,
-                }
-            }
-
-            // A task needs a turn under `--rate`, unless its `--output` file is up to date so that no command starts.
-            let rate_need = if self.settings.has_outputs {
-                self.output_check.need(&next.job.task)
-            } else {
-                Some(Need::Turn)
-            };
-
-            // Under `--rate`, persistent commands start in advance. The task waits until one of them is ready.
-            let has_ready_slot = self.prepare_slots();
-            if !has_ready_slot {
+            if self.advance_first(self.startable_stages()).is_break() {
                 return;
             }
-
-            if is_rate_limited {
-                match rate_need {
-                    // No slot has been asked to check the file yet.
-                    None => return self.request_output_check(stages),
-                    // A slot is still checking the file.
-                    Some(Need::Unknown) => return,
-                    Some(Need::Turn) => return self.request_permit(),
-                    Some(Need::Nothing) => {}
-                }
-            }
-
-            self.start_first(stages);
         }
+    }
+
+    /// Returns the stages from which a task may start now.
+    fn startable_stages(&self) -> &'static [Stage] {
+        // No redelivered task starts while the worker is replacing other tasks by copies. The redelivered task may
+        // kill the worker, and the queue would then hold both the original and the copy of each of those tasks.
+        if self.tasks.has(COPYING) {
+            &[Stage::Ready]
+        } else {
+            STARTABLE
+        }
+    }
+
+    /// Takes one step with the first task in `stages`: discards it, decides where it runs, or starts it. Returns
+    /// `Break` if no task may start for now.
+    fn advance_first(&mut self, stages: &'static [Stage]) -> ControlFlow<()> {
+        let Some(first) = self.tasks.first(stages) else {
+            return ControlFlow::Break(());
+        };
+
+        if self.finished_inputs.has(&first.job.task) {
+            if let Some(held) = self.tasks.take_first(stages) {
+                self.skip_finished(held);
+            }
+            return ControlFlow::Continue(());
+        }
+
+        let is_rate_limited = match self.may_start() {
+            Ok(_) => false,
+            // `--rate` limits only the start of commands, so the task may still be discarded or left to another worker.
+            Err(Blocker::RateLimit) => true,
+            Err(Blocker::Memory) => {
+                self.note_memory_ramp_once();
+                return ControlFlow::Break(());
+            }
+            Err(_) => return ControlFlow::Break(()),
+        };
+
+        if self.cancelled.has(&first.job.task) {
+            if let Some(held) = self.tasks.take_first(stages) {
+                self.skip_cancelled(held);
+            }
+            return ControlFlow::Continue(());
+        }
+
+        // A task that is placed here stays first, and starts in the next step.
+        if self.needs_placement(first) {
+            let placement = self.health.placement(&first.job.task, self.moment());
+            return self.place_first(stages, placement);
+        }
+
+        // Under `--rate`, persistent commands start in advance. The task waits until one of them is ready.
+        let has_ready_slot = self.prepare_slots();
+        if !has_ready_slot {
+            return ControlFlow::Break(());
+        }
+
+        if is_rate_limited {
+            self.pass_rate_limit(stages)?;
+        }
+        self.start_first(stages);
+        ControlFlow::Continue(())
+    }
+
+    /// Lets the first task in `stages` start without a permit of `--rate` if its `--output` file is up to date, because
+    /// no command starts then. Otherwise requests the check of that file or a permit, and returns `Break`.
+    fn pass_rate_limit(&mut self, stages: &'static [Stage]) -> ControlFlow<()> {
+        if !self.settings.has_outputs {
+            self.request_permit();
+            return ControlFlow::Break(());
+        }
+
+        let first = self.tasks.first(stages);
+        match first.and_then(|held| self.output_check.need(&held.job.task)) {
+            // No slot has been asked to check the file yet.
+            None => self.request_output_check(stages),
+            // A slot is still checking the file.
+            Some(Need::Unknown) => {}
+            Some(Need::Turn) => self.request_permit(),
+            Some(Need::Nothing) => return ControlFlow::Continue(()),
+        }
+        ControlFlow::Break(())
     }
 
     /// Starts the first task in `stages`, preferably in a slot whose persistent command is ready.

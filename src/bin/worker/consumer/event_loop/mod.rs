@@ -114,8 +114,8 @@ impl<'a> EventLoop<'a> {
             .core
             .start_interval
             .map(|interval| RateLimiter::start(interval, queue, connector, outbox.clone()));
-        let batches = sink.map(|sink| sink.settings().batches.clone());
         let recorder = if config.records_history {
+            let batches = sink.map(|sink| sink.settings().batches.clone());
             Some(Recorder::start(config, batches, outbox.clone()))
         } else {
             None

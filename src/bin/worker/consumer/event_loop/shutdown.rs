@@ -2,7 +2,6 @@
 
 use super::EventLoop;
 use crate::consumer::core::{Exit, Input, StopReason, StopSignal};
-use crate::consumer::counters::Counters;
 use crate::consumer::inbox::Incoming;
 use crossbeam_channel::{after, select};
 use std::time::{Duration, Instant};
@@ -104,24 +103,28 @@ impl EventLoop<'_> {
             return Err(fault);
         }
 
-        // With `--until-done`, only the dead letters that are still in their queue count as failures. This worker's own
-        // count is ignored, because the user may since have resent those tasks successfully.
-        let counters = self.statistics.counters();
-        let judged_counters = match reason {
-            StopReason::Done => Counters {
-                dead_lettered: 0,
-                ..*counters
-            },
-            _ => *counters,
-        };
-        if self.config.fail && judged_counters.has_given_up(self.config.core.ack) {
-            self.reporter.explain_failure(counters);
+        if !self.config.fail {
+            return Ok(ExitCode::DONE);
+        }
+        if self.has_failed_tasks(reason) {
+            self.reporter.explain_failure(self.statistics.counters());
             return Ok(ExitCode::FAILURE);
         }
-        if self.config.fail && has_doubtful_results {
+        if has_doubtful_results {
             return Ok(ExitCode::FAILURE);
         }
         Ok(ExitCode::DONE)
+    }
+
+    /// Whether this worker, which has stopped for `reason`, has given up on a task in a way that counts for `--fail`.
+    fn has_failed_tasks(&self, reason: StopReason) -> bool {
+        let mut counters = *self.statistics.counters();
+        // At the end of a job, `until_done_fault` judges the dead letters that are still in their queue. This worker's
+        // own count is ignored, because the user may since have resent those tasks successfully.
+        if reason == StopReason::Done {
+            counters.dead_lettered = 0;
+        }
+        counters.has_given_up(self.config.core.ack)
     }
 
     /// Returns the error with which a worker with `--until-done` exits, if any. It is an error to stop before the job

@@ -144,7 +144,9 @@ impl Election {
         self.may_count = situation.phase == Phase::Consuming && situation.may_count;
         if self.consumer_count_due_at().is_some_and(|at| at <= now) {
             self.consumers = Others::Counting;
-            return Some(Decision::Count(Vec::new()));
+            // Only the work queue is counted.
+            let delay_queues = Vec::new();
+            return Some(Decision::Count(delay_queues));
         }
 
         let is_watcher =
@@ -153,7 +155,12 @@ impl Election {
             return None;
         }
 
-        // `Watch` starts the watching thread, or tells the running thread that the occupation has changed.
+        self.watch(now)
+    }
+
+    /// Starts the watching thread, or tells the running thread that this worker has become busy or idle. Returns `None`
+    /// if the thread is up to date.
+    fn watch(&mut self, now: Instant) -> Option<Decision> {
         let occupation = match self.considered_idle_at() {
             Some(at) if at <= now => Occupation::Idle,
             _ => Occupation::Busy,

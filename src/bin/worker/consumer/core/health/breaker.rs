@@ -273,16 +273,14 @@ impl Breaker {
         // No other worker is healthy. The breaker still opens during a suspected outage, until the time limit of
         // `--circuit-breaker` is used up.
         let gap = self.pace.next_gap_shared_by(probing_peers + 1);
-        let outage_limit = match self.mode {
-            BreakerMode::Outage(limit) if self.streak.suggests_outage() => Some(limit),
-            _ => None,
-        };
+        let outage_limit = self.limit_of_suspected_outage();
         if let Some(limit) = outage_limit {
-            let since = *self.checks.outage_since.get_or_insert(now);
-            let remaining = limit.saturating_sub(now.saturating_duration_since(since));
+            let remaining = limit.saturating_sub(self.track_outage(now));
             if !remaining.is_zero() {
-                let limit = format_duration(limit);
-                let text = format!(", which may be an outage (--circuit-breaker {limit})");
+                let text = format!(
+                    ", which may be an outage (--circuit-breaker {})",
+                    format_duration(limit)
+                );
                 return self.open(now + gap.min(remaining), &text);
             }
         }
@@ -300,6 +298,20 @@ impl Breaker {
             None => format!("no other {WORKER} is healthy"),
         };
         self.close(&reason)
+    }
+
+    /// Returns the time limit of `--circuit-breaker`, if there is a limit and the failures suggest an outage.
+    fn limit_of_suspected_outage(&self) -> Option<Duration> {
+        match self.mode {
+            BreakerMode::Outage(limit) if self.streak.suggests_outage() => Some(limit),
+            _ => None,
+        }
+    }
+
+    /// Records that an outage is suspected at `now`, and returns for how long it has been suspected.
+    fn track_outage(&mut self, now: Instant) -> Duration {
+        let since = *self.checks.outage_since.get_or_insert(now);
+        now.saturating_duration_since(since)
     }
 
     fn open(&mut self, until: Instant, circumstances: &str) -> Option<Event> {

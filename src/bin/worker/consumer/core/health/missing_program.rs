@@ -34,16 +34,23 @@ impl MissingProgram {
 
         match outcome.status {
             // A shell exits with 126 or 127 if it cannot run a program.
-            ExitStatus::Exit(126 | 127) => {}
-            // A command that has not started proves nothing either way.
-            ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => return false,
+            ExitStatus::Exit(126 | 127) if !self.is_refuted && !blames_task => {
+                self.on_suspicious_exit(task, outcome)
+            }
+            // These ends prove nothing either way.
+            ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
+                false
+            }
             // Any other end shows for good that no program is missing.
-            _ => self.is_refuted = true,
+            _ => {
+                self.is_refuted = true;
+                false
+            }
         }
-        if self.is_refuted || blames_task {
-            return false;
-        }
+    }
 
+    /// Records that `task` has failed as if a program were missing. Returns whether the attempt should not count.
+    fn on_suspicious_exit(&mut self, task: &Task, outcome: &Outcome) -> bool {
         let is_new = self.tasks.insert(messages::hash((task.id(), &task.body)));
         if is_new && self.tasks.len() == THRESHOLD {
             let text = format!(

@@ -151,13 +151,7 @@ impl Peers {
     pub fn record(&mut self, survey: PeerSurvey, now: Instant) {
         let during = self.asked_at.take().unwrap_or(now)..now;
 
-        // The more a survey costs, in replies or in time, the longer its result is reused.
-        let took = now.saturating_duration_since(during.start);
-        let replies = u32::try_from(survey.peers.len()).unwrap_or(u32::MAX);
-        let lifetime = MIN_LIFETIME
-            .max(LIFETIME_PER_PEER * replies)
-            .max(took * LIFETIME_FACTOR);
-        self.fresh_until = Some(now + lifetime);
+        self.fresh_until = Some(now + survey_lifetime(survey.peers.len(), &during));
 
         // Count a miss for every peer. Those that have replied are then replaced by entries with no misses.
         for peer in self.by_id.values_mut() {
@@ -177,6 +171,10 @@ impl Peers {
         self.by_id
             .retain(|_, peer| peer.missed_surveys <= allowed_misses);
 
+        self.update_has_seen_success();
+    }
+
+    fn update_has_seen_success(&mut self) {
         // If no remaining peer has had a success, `has_seen_success` keeps its value, so that it still describes the
         // peers that have left.
         let successful_peers = || self.by_id.values().filter(|peer| peer.has_succeeded());
@@ -184,4 +182,14 @@ impl Peers {
             self.has_seen_success = successful_peers().any(|peer| !peer.keeps_failing());
         }
     }
+}
+
+/// Returns how long the result of a survey may be reused. The more the survey has cost, in replies or in time, the
+/// longer that is.
+fn survey_lifetime(replies: usize, during: &Range<Instant>) -> Duration {
+    let replies = u32::try_from(replies).unwrap_or(u32::MAX);
+    let took = during.end.saturating_duration_since(during.start);
+    MIN_LIFETIME
+        .max(LIFETIME_PER_PEER * replies)
+        .max(took * LIFETIME_FACTOR)
 }

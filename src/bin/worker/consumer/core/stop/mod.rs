@@ -240,12 +240,7 @@ impl Worker {
     pub(super) fn step_stop(&mut self) {
         self.interrupt_all(&[Stage::Unstarted]);
 
-        // Close the window in which delivered tasks may still start.
-        let is_window_over = self.stop.starts_until.is_some_and(|at| at <= self.now);
-        let has_nothing_to_start = self.phase() == Phase::Stopped && !self.tasks.has(WAITING);
-        if is_window_over || has_nothing_to_start || self.may_start().is_err() {
-            self.stop.forbid_starts();
-        }
+        self.close_start_window_if_due();
         if self.stop.escalates_at.is_some_and(|at| at <= self.now) {
             self.on_escalation_due();
         }
@@ -254,15 +249,7 @@ impl Worker {
         self.send_results();
         self.start_tasks();
 
-        // Return the tasks that will not start here to the queue.
-        if self.settings.ack == Ack::Auto {
-            self.republish_waiting();
-        } else if self.may_start().is_err() && self.phase() == Phase::Stopped {
-            if self.counts_redeliveries() && self.stop.is_orderly() {
-                self.release_prefetched();
-            }
-            self.requeue_waiting();
-        }
+        self.return_tasks_that_cannot_start();
         self.send_acks();
 
         // A worker that has given up waiting for its commands does not wait for the broker to cancel its consumer
@@ -277,6 +264,34 @@ impl Worker {
         if !awaits_confirms {
             self.exit();
         }
+    }
+
+    /// Ends the time in which a stopping worker still starts delivered tasks, once it is over or of no more use.
+    fn close_start_window_if_due(&mut self) {
+        let is_window_over = self.stop.starts_until.is_some_and(|at| at <= self.now);
+        let has_nothing_to_start = self.phase() == Phase::Stopped && !self.tasks.has(WAITING);
+        if is_window_over || has_nothing_to_start || self.may_start().is_err() {
+            self.stop.forbid_starts();
+        }
+    }
+
+    /// Returns to the queue the waiting tasks that will not start on this stopping worker.
+    fn return_tasks_that_cannot_start(&mut self) {
+        if self.settings.ack == Ack::Auto {
+            return self.republish_waiting();
+        }
+
+        // Until the consumer is cancelled, the broker could deliver a requeued task here again.
+        let is_consumer_cancelled = self.phase() == Phase::Stopped;
+        if self.may_start().is_ok() || !is_consumer_cancelled {
+            return;
+        }
+
+        // An orderly shutdown should not count as a redelivery of the prefetched tasks.
+        if self.counts_redeliveries() && self.stop.is_orderly() {
+            self.release_prefetched();
+        }
+        self.requeue_waiting();
     }
 
     /// Returns a task to the queue whose attempt was cut short by the worker's shutdown. If the shutdown is orderly,

@@ -9,64 +9,71 @@ use crate::requests::{Reply, Target, WorkerRequest, WorkerStatus};
 use work_queue::base::Limit;
 
 impl Fleet {
-    /// Applies a control request, and queues its reply if the sender has given an address. The arms that return early
-    /// send no reply, or arrange their own.
+    /// Applies a control request. If the request has a reply, the reply goes to `reply_to`.
     pub(super) fn on_request(&mut self, request: WorkerRequest, reply_to: Option<ReplyAddress>) {
-        let outcome = match request {
-            WorkerRequest::Status => Outcome::Applied,
-            WorkerRequest::Refresh { record } => return self.on_refresh_request(record, reply_to),
+        match request {
+            WorkerRequest::Status => self.reply_if_asked(reply_to, Outcome::Applied),
+            WorkerRequest::Refresh { record } => self.on_refresh_request(record, reply_to),
             WorkerRequest::Watch {
                 watcher,
                 workers,
                 marker,
                 ..
             } => {
-                // This request comes from the worker that checks for the end of the job, which will ask all workers for
-                // their status. If there are only a few workers, each opens the connection for that reply in advance.
-                if (1..=SMALL_FLEET).contains(&workers)
-                    && !self.scarcity.contains(Limit::Connections)
-                {
-                    self.send(Outbound::Connect);
-                }
+                self.connect_in_advance(workers);
                 self.input(Input::Watched {
                     by: watcher,
                     workers,
                     marker,
                 });
-                Outcome::IfBusy
+                self.reply_if_asked(reply_to, Outcome::IfBusy);
             }
             WorkerRequest::Finished { watcher, dead } => {
-                return self.input(Input::JobFinished { watcher, dead });
+                self.input(Input::JobFinished { watcher, dead });
             }
             WorkerRequest::Recovered => {
                 self.recovered_at = Some(self.now);
-                return self.input(Input::PeerRecovered);
+                self.input(Input::PeerRecovered);
             }
             WorkerRequest::FreeResources { resource } => {
                 self.free_resources(resource);
-                return;
             }
             WorkerRequest::Concurrency { slots, targets } if self.is_among(&targets) => {
                 self.input(Input::Concurrency(slots));
-                Outcome::Applied
+                self.reply_if_asked(reply_to, Outcome::Applied);
             }
             WorkerRequest::Stop { targets } if self.is_among(&targets) => {
-                // If a reply is wanted, only hold back tasks until it is sent. An idle worker would otherwise exit
-                // without replying.
-                self.input(match reply_to {
-                    Some(_) => Input::Hold(HoldCause::Stopping, "stopping".to_owned()),
-                    None => Input::Drain,
-                });
-                Outcome::Stopping
+                self.on_stop_request(reply_to);
             }
             WorkerRequest::Dismiss { target } if self.is_among(std::slice::from_ref(&target)) => {
-                return self.input(Input::Drain);
+                self.input(Input::Drain);
             }
+            // The request is for other workers.
             WorkerRequest::Concurrency { .. }
             | WorkerRequest::Stop { .. }
-            | WorkerRequest::Dismiss { .. } => Outcome::Ignored,
+            | WorkerRequest::Dismiss { .. } => self.reply_if_asked(reply_to, Outcome::Ignored),
+        }
+    }
+
+    /// Opens the connection for replies if the queue has only a few `workers`. The worker that checks for the end of
+    /// the job will soon ask all workers for their status.
+    fn connect_in_advance(&mut self, workers: u16) {
+        if (1..=SMALL_FLEET).contains(&workers) && !self.scarcity.contains(Limit::Connections) {
+            self.send(Outbound::Connect);
+        }
+    }
+
+    fn on_stop_request(&mut self, reply_to: Option<ReplyAddress>) {
+        let Some(to) = reply_to else {
+            return self.input(Input::Drain);
         };
 
+        // Only hold back tasks until the reply is sent. An idle worker would otherwise exit without replying.
+        self.input(Input::Hold(HoldCause::Stopping, "stopping".to_owned()));
+        self.queue_reply(to, Outcome::Stopping);
+    }
+
+    fn reply_if_asked(&mut self, reply_to: Option<ReplyAddress>, outcome: Outcome) {
         if let Some(to) = reply_to {
             self.queue_reply(to, outcome);
         }

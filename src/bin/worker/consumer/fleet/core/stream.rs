@@ -34,6 +34,14 @@ pub(super) struct Stream {
     pub is_last_attempt: bool,
 }
 
+impl Stream {
+    /// Forgets the failure to read the stream, so that the next failure causes a new warning.
+    fn forget_error(&mut self) {
+        self.has_warned = false;
+        self.error = None;
+    }
+}
+
 /// Whether `fault` makes it pointless to try reading the stream again soon: the stream was deleted, or the account may
 /// not read it.
 pub fn is_permanent(fault: &Fault) -> bool {
@@ -83,24 +91,21 @@ impl Fleet {
     /// Applies news about the stream of cancellations and pauses, either from a check whether the stream exists or from
     /// the thread that reads it.
     pub(super) fn on_stream(&mut self, event: StreamEvent) {
-        let reading = StreamState::reading(self.now);
         match event {
             StreamEvent::Absent => {
-                self.stream.has_warned = false;
-                self.stream.error = None;
+                self.stream.forget_error();
                 self.set_pause(None);
                 self.set_stream(StreamState::Absent);
             }
-            StreamEvent::Exists | StreamEvent::Unknown if self.stream.state.is_known_to_exist() => {
+            StreamEvent::Exists => self.on_stream_found(),
+            StreamEvent::Unknown => {
+                if !self.stream.state.is_known_to_exist() {
+                    self.set_stream(StreamState::Absent);
+                }
             }
-            StreamEvent::Unknown => self.set_stream(StreamState::Absent),
-            // Start a reading thread only if none is running yet.
-            StreamEvent::Exists if self.stream.has_follower => self.set_stream(reading),
-            StreamEvent::Exists => self.restart_stream(reading),
             StreamEvent::StreamRecord(record) => self.on_record(record),
             StreamEvent::UpToDate(pause) => {
-                self.stream.has_warned = false;
-                self.stream.error = None;
+                self.stream.forget_error();
                 self.stream.is_last_attempt = false;
                 self.stream.is_mid_read = false;
                 // The pause is applied before the wait for the stream ends, so that no task can start in between.
@@ -109,6 +114,21 @@ impl Fleet {
                 self.answer_refreshes();
             }
             StreamEvent::Unreadable(fault) => self.on_unreadable(&fault),
+        }
+    }
+
+    /// Starts to read the stream, unless it was already known to exist.
+    fn on_stream_found(&mut self) {
+        if self.stream.state.is_known_to_exist() {
+            return;
+        }
+
+        // Start a reading thread only if none is running yet.
+        let reading = StreamState::reading(self.now);
+        if self.stream.has_follower {
+            self.set_stream(reading);
+        } else {
+            self.restart_stream(reading);
         }
     }
 
