@@ -24,6 +24,16 @@ struct Exited {
     stderr: Vec<u8>,
 }
 
+impl Exited {
+    /// Ends a line of stdout that the command has broken off, so that the next output does not continue that line.
+    fn end_open_line(&mut self) {
+        if self.is_line_open {
+            self.output.stdout.push(b"\n");
+            self.is_line_open = false;
+        }
+    }
+}
+
 pub struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
@@ -154,40 +164,48 @@ impl<'a> Outcomes<'a> {
     /// Reports a task's `event` to the `worker run`, with the task's final outcome if no further attempt follows. If
     /// the task will be retried, the failed attempt's stdout is dropped, unless output is printed as it arrives.
     pub fn on_event(&mut self, job: &DeliveredTask, event: &TaskEvent) {
-        let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
-            self.report_start(job, position);
+            self.report_start(job);
             return;
         }
 
-        let exited = job.slot.and_then(|slot| self.exited.remove(&slot));
-        let Exited {
-            mut output,
-            is_line_open,
-            stderr,
-        } = exited.unwrap_or_default();
-
-        // The output of a failed attempt may break off in mid-line, and the next output must not continue that line.
         let ending = describe::ending(job, event);
-        let has_succeeded = ending.is_some_and(Ending::is_success);
-        if is_line_open && !has_succeeded {
-            output.stdout.push(b"\n");
+        let mut exited = self.take_exited(job);
+        if !ending.is_some_and(Ending::is_success) {
+            exited.end_open_line();
         }
 
-        let failure = describe::failure(job, event, &stderr).map(Box::new);
-        if let Some(ending) = ending {
-            let outcome = self.final_outcome(job, event, ending, failure);
-            self.record(&outcome, &output);
-            return;
+        let failure = describe::failure(job, event, &exited.stderr).map(Box::new);
+        match ending {
+            Some(ending) => {
+                let outcome = self.final_outcome(job, event, ending, failure);
+                self.record(&outcome, &exited.output);
+            }
+            None => self.report_unfinished(job, failure, exited.output),
         }
+    }
 
-        // The task has no final outcome yet.
+    /// Removes and returns the output of the command that has run `job`. It is empty if no command has run.
+    fn take_exited(&mut self, job: &DeliveredTask) -> Exited {
+        let exited = job.slot.and_then(|slot| self.exited.remove(&slot));
+        exited.unwrap_or_default()
+    }
+
+    /// Reports an attempt after which its task has no final outcome yet.
+    fn report_unfinished(
+        &self,
+        job: &DeliveredTask,
+        failure: Option<Box<Failure>>,
+        output: Output,
+    ) {
+        let position = self.position(job);
         let must_print_rest = self.is_live && failure.is_some() && !output.is_empty();
         if must_print_rest {
-            let rest = std::mem::take(&mut output);
-            self.on_lines(job, &rest);
+            self.on_lines(job, &output);
+            self.report_retry(position, failure, Output::default());
+        } else {
+            self.report_retry(position, failure, output);
         }
-        self.report_retry(position, failure, output);
     }
 
     /// Describes, for the `worker run`, the final outcome of the task that `event` has ended.
@@ -223,10 +241,10 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Reports the start of the input at `position`, if the `worker run` wants that. Of the tasks that are not among the
+    /// Reports the start of `job`, if the `worker run` wants that. Of the tasks that are not among the
     /// run's inputs, only the first is reported.
-    fn report_start(&mut self, job: &DeliveredTask, position: Option<u64>) {
-        match position {
+    fn report_start(&mut self, job: &DeliveredTask) {
+        match self.position(job) {
             Some(position) if self.sink.settings().wants_starts => {
                 let started = Progress::Started(position, job.task.line());
                 self.sink.report(&started, &Output::default());

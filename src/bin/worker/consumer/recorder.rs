@@ -143,17 +143,25 @@ impl Recorder {
 
     /// Follows a task's `event`, and writes a history record once the outcome of an attempt is known.
     fn task(&mut self, job: &DeliveredTask, event: &TaskEvent) {
-        // If the task has failed for good and its record is still waiting, this event decides the outcome to record.
-        if let Some(index) = self.settling.iter().position(|run| run.is_of(job)) {
-            let run = self.settling.remove(index);
+        if let Some(run) = self.remove_settling(job) {
+            // The task has failed for good, and this event says what has become of it.
             match event {
                 TaskEvent::DeadLettered { .. } => return self.record_if_ended(run, Outcome::Dead),
                 TaskEvent::Dropped => return self.record_if_ended(run, Outcome::Dropped),
-                // Any other event leaves the attempt a plain failure, and is then handled as usual below.
                 _ => self.record_if_ended(run, Outcome::Failed),
             }
         }
+        self.follow(job, event);
+    }
 
+    /// Removes and returns the failed attempt of `job`, if its record waits for the task's next event.
+    fn remove_settling(&mut self, job: &DeliveredTask) -> Option<Run> {
+        let index = self.settling.iter().position(|run| run.is_of(job))?;
+        Some(self.settling.remove(index))
+    }
+
+    /// Begins or ends an attempt of `job`, or records an outcome that the task has reached without running.
+    fn follow(&mut self, job: &DeliveredTask, event: &TaskEvent) {
         match event {
             TaskEvent::Received => self.begin_run(job),
             TaskEvent::Done { elapsed, .. } => {

@@ -49,23 +49,32 @@ fn check_forever(limits: &HostLimits, root: &Path, outbox: &Outbox) {
         let shortage = memory.and_then(MemoryReading::shortage);
         let lacks_memory = shortage.is_some();
 
-        // The order of the messages matters. A pause goes before the new memory reading, so that the reading cannot let
-        // a task start on a busy host. The end of a pause goes after the reading, so that no task starts on the basis
-        // of the old reading.
         let hold_change = debounce(&mut calm_polls, load.or(shortage));
-        let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
-        match hold_change {
-            Input::Hold(..) => inputs.insert(0, hold_change),
-            _ => inputs.push(hold_change),
-        }
-        for input in inputs {
-            outbox.input(input);
-        }
+        report_check(hold_change, memory, outbox);
 
         if lacks_memory && !lacked_memory {
             outbox.send(Incoming::MemoryLow);
         }
         lacked_memory = lacks_memory;
+    }
+}
+
+/// Sends the results of one check to the worker's state machine, in an order that lets no task start in between.
+fn report_check(hold_change: Input, memory: Option<MemoryReading>, outbox: &Outbox) {
+    let report_memory = || {
+        if let Some(memory) = memory {
+            outbox.input(memory.room());
+        }
+    };
+
+    if matches!(hold_change, Input::Hold(..)) {
+        // Pause first, or the new reading could let a task start on a busy host.
+        outbox.input(hold_change);
+        report_memory();
+    } else {
+        // Resume last, or a task could start on the basis of the old reading.
+        report_memory();
+        outbox.input(hold_change);
     }
 }
 

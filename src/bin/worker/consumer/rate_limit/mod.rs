@@ -38,6 +38,10 @@ const MAX_PERMIT_LIFETIME: Duration = Duration::from_secs(1);
 /// keeps the lock until the broker has missed two heartbeats.
 const MAX_HEARTBEAT: Duration = Duration::from_secs(3);
 
+/// How often the broker may refuse to set up the `--rate` lock because of one of its limits, before the worker gives
+/// up. Room may become free, because workers give up their optional connections and queues when they learn of a limit.
+const MAX_LIMIT_REFUSALS: usize = 10;
+
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The event loop's handle to the thread that grants permits to start tasks under `--rate`.
@@ -120,6 +124,14 @@ enum Contention {
     Shared,
 }
 
+/// One period for which the worker holds the `--rate` lock.
+struct Turn {
+    contention: Contention,
+    /// How long the turn lasts at first, and how long each extension lasts.
+    length: Duration,
+    end: Instant,
+}
+
 /// The state of the thread that grants permits to start tasks under `--rate`.
 struct Pacer {
     interval: Duration,
@@ -141,7 +153,7 @@ impl Pacer {
     /// Grants permits to start tasks until the worker stops, reconnecting after each failure.
     fn run(&mut self, connector: &Connector) {
         let mut backoff = Backoff::default();
-        let mut limit_retries = 10;
+        let mut limit_refusals = 0;
         while self.stop.try_recv() == Err(TryRecvError::Empty) {
             // `serve` grants the permits, and returns `Ok` only when the worker stops.
             let served = connector.connect_with(None, |connection| self.serve(connection), |_| {});
@@ -149,12 +161,10 @@ impl Pacer {
                 return;
             };
 
-            // If the broker refuses because one of its limits is reached, try again a few times. Room may become free,
-            // because workers give up their optional connections and queues when they learn of such a limit.
             let may_be_temporary = if fault.is_limit() {
                 self.outbox.send(Incoming::LimitReached(fault.clone()));
-                limit_retries -= 1;
-                limit_retries > 0
+                limit_refusals += 1;
+                limit_refusals < MAX_LIMIT_REFUSALS
             } else {
                 fault.is_transient()
             };
@@ -169,16 +179,20 @@ impl Pacer {
                 return;
             }
 
-            if !self.has_warned {
-                self.has_warned = true;
-                self.outbox.warn(format!(
-                    "no task starts while --rate is unavailable: {fault}; retrying"
-                ));
-            }
-            self.outbox.send(Incoming::RateOutage(Some(fault)));
-
+            self.report_outage(fault);
             let _ = self.stop.recv_timeout(backoff.step());
         }
+    }
+
+    /// Tells the event loop that `fault` keeps permits from being granted. Warns the user once per outage.
+    fn report_outage(&mut self, fault: Fault) {
+        if !self.has_warned {
+            self.has_warned = true;
+            self.outbox.warn(format!(
+                "no task starts while --rate is unavailable: {fault}; retrying"
+            ));
+        }
+        self.outbox.send(Incoming::RateOutage(Some(fault)));
     }
 
     fn serve(&mut self, mut connection: Connection) -> Result<(), Fault> {
@@ -206,29 +220,16 @@ impl Pacer {
             };
             self.has_set_up_lock = true;
 
-            let asked_at = Instant::now();
-            let is_acquired = ticket.acquire(&self.stop)?;
-            // `acquire` waits for the lock, and gives up only if the worker stops.
-            if !is_acquired {
+            let Some(contention) = self.acquire(&lock, &mut ticket)? else {
                 break;
-            }
+            };
+            // Any outage is over, so the next one deserves a new warning.
             self.has_warned = false;
 
-            // A lock that is granted almost at once was not held by another worker.
-            let contention = if asked_at.elapsed() < lock.latency() / 2 {
-                Contention::Alone
-            } else {
-                Contention::Shared
-            };
             self.grant_turn(&lock, &mut ticket, contention)?;
 
-            // If the event loop requests another permit soon, the worker joins the line for the lock again before
-            // releasing it. The two round trips of joining then overlap with the rest of the interval.
             let round_trip = lock.round_trip();
-            let request_deadline = self.before_next_start(4 * round_trip);
-            let join_deadline = self.before_next_start(3 * round_trip);
-            let wants_another_turn = self.wait_for_request(request_deadline, &ticket);
-            if wants_another_turn && Instant::now() < join_deadline {
+            if self.should_rejoin_early(&ticket, round_trip) {
                 next_ticket = Some(lock.join()?);
             }
 
@@ -237,6 +238,33 @@ impl Pacer {
             ticket.release_at(self.before_next_start(round_trip))?;
         }
         Ok(())
+    }
+
+    /// Waits for the `--rate` lock, and returns whether other workers compete for it. Returns `None` if the worker
+    /// stops first.
+    fn acquire(&self, lock: &Lock, ticket: &mut Ticket) -> Result<Option<Contention>, Fault> {
+        let asked_at = Instant::now();
+        let is_acquired = ticket.acquire(&self.stop)?;
+        if !is_acquired {
+            return Ok(None);
+        }
+
+        // A lock that is granted almost at once was not held by another worker.
+        if asked_at.elapsed() < lock.latency() / 2 {
+            Ok(Some(Contention::Alone))
+        } else {
+            Ok(Some(Contention::Shared))
+        }
+    }
+
+    /// Waits for the event loop to request another permit. Returns whether it has done so early enough to join the line
+    /// again before the lock is released. The two round trips of joining then overlap with the rest of the interval.
+    fn should_rejoin_early(&mut self, ticket: &Ticket, round_trip: Duration) -> bool {
+        let request_deadline = self.before_next_start(4 * round_trip);
+        let is_requested = self.wait_for_request(request_deadline, ticket);
+
+        let join_deadline = self.before_next_start(3 * round_trip);
+        is_requested && Instant::now() < join_deadline
     }
 
     /// Grants evenly spaced permits to start tasks while this worker holds the `--rate` lock. Returns when the event
@@ -251,53 +279,81 @@ impl Pacer {
         ticket.hold_until(self.next_start)?;
         self.next_start = Instant::now();
 
-        let latency = lock.latency();
-        let turn_length = (latency * TURN_ROUND_TRIPS).clamp(MIN_TURN, MAX_TURN);
-        let permit_lifetime = (self.interval / 100).clamp(MIN_PERMIT_LIFETIME, MAX_PERMIT_LIFETIME);
-        let mut turn_end = self.next_start + turn_length;
+        let length = (lock.latency() * TURN_ROUND_TRIPS).clamp(MIN_TURN, MAX_TURN);
+        let mut turn = Turn {
+            contention,
+            length,
+            end: self.next_start + length,
+        };
 
         loop {
             ticket.fail_if_lost()?;
             let now = Instant::now();
-            self.outbox.input(Input::Permit {
-                expires: now + permit_lifetime,
-            });
-            self.has_request = false;
+            self.grant_permit(now);
 
-            // Plan the next start one interval after this start's planned time, not its actual time, to make up for
-            // small timer delays. Leave at least half an interval from now, because making up for a large delay would
-            // cause a burst of starts.
-            self.next_start = (self.next_start + self.interval).max(now + self.interval / 2);
-
-            // When the turn is used up, a worker without competitors may extend it, because releasing the lock and
-            // joining the line again would cost two more round trips.
-            if self.next_start >= turn_end {
-                let may_extend = contention == Contention::Alone
-                    && self.interval < turn_length
-                    && now + turn_length < ticket.renewal_due_at();
-                if may_extend && !lock.is_contended()? {
-                    turn_end = now + turn_length;
-                }
-            }
-            if self.next_start >= turn_end {
+            self.extend_if_used_up(&mut turn, lock, ticket, now)?;
+            if self.next_start >= turn.end {
                 return Ok(());
             }
 
-            // Wait for the event loop to request the next permit, and then for the time of that permit.
-            let request_deadline = match contention {
-                Contention::Alone => self.next_start + 3 * latency,
-                // The event loop always gets a moment to request the next permit, even if the lock is due to be passed
-                // on now.
-                Contention::Shared => self
-                    .before_next_start(lock.round_trip())
-                    .max(now + latency / 4),
-            };
-            let is_requested = self.wait_for_request(request_deadline.min(turn_end), ticket);
+            let deadline = self.request_deadline(&turn, lock, now);
+            let is_requested = self.wait_for_request(deadline, ticket);
             if !is_requested {
                 return Ok(());
             }
             thread::sleep(self.next_start.saturating_duration_since(Instant::now()));
         }
+    }
+
+    /// Sends the requested permit to the event loop, and plans the next start.
+    fn grant_permit(&mut self, now: Instant) {
+        let lifetime = (self.interval / 100).clamp(MIN_PERMIT_LIFETIME, MAX_PERMIT_LIFETIME);
+        self.outbox.input(Input::Permit {
+            expires: now + lifetime,
+        });
+        self.has_request = false;
+
+        // Count from this start's planned time, not its actual time, to make up for small timer delays.
+        let on_schedule = self.next_start + self.interval;
+        // Making up for a large delay would cause a burst of starts.
+        let earliest = now + self.interval / 2;
+        self.next_start = on_schedule.max(earliest);
+    }
+
+    /// Extends a `turn` that ends before the next start, unless other workers compete for the lock. Releasing the lock
+    /// and joining the line again would cost two more round trips.
+    fn extend_if_used_up(
+        &self,
+        turn: &mut Turn,
+        lock: &Lock,
+        ticket: &Ticket,
+        now: Instant,
+    ) -> Result<(), Fault> {
+        if self.next_start < turn.end {
+            return Ok(());
+        }
+
+        let extended_end = now + turn.length;
+        let may_extend = turn.contention == Contention::Alone
+            && self.interval < turn.length
+            && extended_end < ticket.renewal_due_at();
+        if may_extend && !lock.is_contended()? {
+            turn.end = extended_end;
+        }
+        Ok(())
+    }
+
+    /// Returns the time by which the event loop must request the next permit for `turn` to continue.
+    fn request_deadline(&self, turn: &Turn, lock: &Lock, now: Instant) -> Instant {
+        let deadline = match turn.contention {
+            Contention::Alone => self.next_start + 3 * lock.latency(),
+            Contention::Shared => {
+                let handover = self.before_next_start(lock.round_trip());
+                // The event loop always gets a moment for its request, even if the handover is due now.
+                handover.max(now + lock.latency() / 4)
+            }
+        };
+        deadline.min(turn.end)
     }
 
     /// Waits for the event loop to request a permit, until `deadline` or until the lock needs renewal. Returns whether

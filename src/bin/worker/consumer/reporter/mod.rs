@@ -61,13 +61,17 @@ pub struct Progress {
     pub disconnected_for: Duration,
 }
 
+/// The time from a loss of the connection until the worker consumes again.
+#[derive(Default)]
+struct Outage {
+    last_warning: String,
+}
+
 pub struct Reporter<'a> {
     settings: Settings,
     report: &'a mut Report,
     bars: TaskBars,
-    /// The last warning since the connection was lost; `None` while connected. Repeats of it are suppressed, because
-    /// each new connection may fail in the same way.
-    last_outage_warning: Option<String>,
+    outage: Option<Outage>,
     retries: RetryFilter,
     has_noted_ignored_task: bool,
     has_warned_about_stdin: bool,
@@ -82,7 +86,7 @@ impl<'a> Reporter<'a> {
             ),
             settings,
             report,
-            last_outage_warning: None,
+            outage: None,
             retries: RetryFilter::default(),
             has_noted_ignored_task: false,
             has_warned_about_stdin: false,
@@ -91,12 +95,11 @@ impl<'a> Reporter<'a> {
 
     /// Prints an `event` of the worker's state machine: as a JSON line, as a note or warning, or as both.
     pub fn event(&mut self, event: Event) {
-        // `last_outage_warning` is `Some` only during an outage, when a repeated warning is not printed again.
         match event {
             Event::Task(job, event) => self.task(&job, &event),
-            Event::Consuming { .. } => self.last_outage_warning = None,
+            Event::Consuming { .. } => self.outage = None,
             Event::Disconnected { reason } => {
-                self.last_outage_warning.get_or_insert_default();
+                self.outage.get_or_insert_default();
                 self.json("disconnected", json!({ "reason": reason }));
             }
             Event::Draining { running } => self.json("draining", json!({ "running": running })),
@@ -134,15 +137,20 @@ impl<'a> Reporter<'a> {
             Event::Terminated { .. } => {}
             Event::Note(text) => self.note(&text),
             Event::LongWait(text) => self.warn_always(&text),
-            Event::Warning(text) if self.last_outage_warning.as_ref() == Some(&text) => {}
-            Event::Warning(text) => {
-                self.warn(&text);
-                if let Some(last) = &mut self.last_outage_warning {
-                    *last = text;
-                }
-            }
+            Event::Warning(text) => self.warn_unless_repeated(&text),
             Event::Detail(text) => self.bars.suspend(|| self.report.detail(&text)),
         }
+    }
+
+    /// Prints a warning, unless it repeats the last warning of an outage. Each new connection may fail in the same way.
+    fn warn_unless_repeated(&mut self, text: &str) {
+        if let Some(outage) = &mut self.outage {
+            if outage.last_warning == text {
+                return;
+            }
+            text.clone_into(&mut outage.last_warning);
+        }
+        self.warn(text);
     }
 
     /// Prints a task's `event`, tells the process that launched this worker about a failure, and starts the progress

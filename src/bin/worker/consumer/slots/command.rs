@@ -266,31 +266,44 @@ impl TaskCommand {
         job: &DeliveredTask,
         error: &io::Error,
     ) -> Result<ExitStatus, CannotRun> {
-        let path = Path::new(OsStr::from_bytes(self.path.to_bytes()));
-        let exists = path.exists() || self.transfer().and_then(Client::program) == Some(path);
-        // The arms that yield a hint mean that the program itself cannot run.
-        let hint = match Errno::from_io_error(error) {
-            None => return Ok(ExitStatus::Impossible(error.to_string())),
-            Some(Errno::TOOBIG) if !self.is_persistent() => {
+        let Some(errno) = Errno::from_io_error(error) else {
+            // A placeholder cannot be filled from the task.
+            return Ok(ExitStatus::Impossible(error.to_string()));
+        };
+
+        let unusable = |hint| Err(self.unusable_program(error, hint));
+        match errno {
+            Errno::TOOBIG if !self.is_persistent() => {
                 let hint = "the argument list is too long for the system: the body has";
                 let size = job.task.body.len();
                 let text = format!("{hint} {size} bytes; read it from stdin instead of {{}}");
-                return Ok(ExitStatus::Impossible(text));
+                Ok(ExitStatus::Impossible(text))
             }
             // A shortage of descriptors, processes or memory is temporary and not the task's fault.
-            Some(Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM) => {
-                return Err(CannotRun::ForNow(error.to_string()));
+            Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM => {
+                Err(CannotRun::ForNow(error.to_string()))
             }
-            Some(Errno::NOEXEC) => "; a script needs a first line such as #!/bin/sh",
-            Some(Errno::NOENT) if exists => "; the interpreter in its first line is missing",
-            Some(Errno::TXTBSY) => "",
-            Some(Errno::NOENT | Errno::ACCESS) => "; it was there when the worker started",
-            Some(_) => return Ok(ExitStatus::NotStarted(error.to_string())),
-        };
+            Errno::NOEXEC => unusable("; a script needs a first line such as #!/bin/sh"),
+            Errno::NOENT if self.program_exists() => {
+                unusable("; the interpreter in its first line is missing")
+            }
+            Errno::TXTBSY => unusable(""),
+            Errno::NOENT | Errno::ACCESS => unusable("; it was there when the worker started"),
+            _ => Ok(ExitStatus::NotStarted(error.to_string())),
+        }
+    }
 
+    /// Whether the program's file exists, or arrives with each task under `--transfer`.
+    fn program_exists(&self) -> bool {
+        let path = Path::new(OsStr::from_bytes(self.path.to_bytes()));
+        path.exists() || self.transfer().and_then(Client::program) == Some(path)
+    }
+
+    /// Describes an `error` that keeps the program itself from running. `hint` is appended to the message.
+    fn unusable_program(&self, error: &io::Error, hint: &str) -> CannotRun {
         let name = escape(self.prefix.first().map_or(&[], |name| name.to_bytes()));
         let text = format!("cannot run `{name}`: {error}{hint}");
-        Err(CannotRun::Missing(Fault::new(Kind::Config, text)))
+        CannotRun::Missing(Fault::new(Kind::Config, text))
     }
 }
 

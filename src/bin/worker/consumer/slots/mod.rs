@@ -47,6 +47,17 @@ use work_queue::base::{Fault, Kind, spawn};
 use work_queue::output::Report;
 use work_queue::task::Task;
 
+/// Starts the process that cleans up after a killed worker. If that is impossible, prints a warning and returns `None`.
+fn start_watchdog(report: &Report) -> Option<Watchdog> {
+    let started = Watchdog::start().inspect_err(|error| {
+        report.warn(&format!(
+            "cannot start the process that cleans up after this worker: {error}; commands will keep running if \
+             this worker is killed"
+        ));
+    });
+    started.ok()
+}
+
 /// The event loop's handle to all slots. Dropping it terminates any command that still runs.
 pub struct Slots {
     requests: Vec<Sender<SlotRequest>>,
@@ -70,13 +81,7 @@ impl Slots {
         report: &Report,
         outbox: Outbox,
     ) -> Result<Self, Fault> {
-        let watchdog = Watchdog::start().inspect_err(|error| {
-            report.warn(&format!(
-                "cannot start the process that cleans up after this worker: {error}; commands will keep running if \
-                 this worker is killed"
-            ));
-        });
-        let watchdog = watchdog.ok();
+        let watchdog = start_watchdog(report);
 
         let mut shared = Shared::new(command, output, outbox);
         // In these modes an exit with 0 is recorded for good, so the worker must detect a stop signal that has cut the
@@ -85,14 +90,19 @@ impl Slots {
             shared.witness = watchdog.as_ref().map(Watchdog::witness);
         }
 
-        let controls = Arc::<Controls>::default();
+        let suspendable = Arc::<Controls>::default();
+        let suspension = Suspension::new({
+            let suspendable = Arc::clone(&suspendable);
+            move |signal| suspendable.signal(signal)
+        });
+
         let mut slots = Self {
             requests: Vec::new(),
             controls: Vec::new(),
             shared: Arc::new(shared),
             watchdog,
-            suspendable: Arc::clone(&controls),
-            suspension: Arc::new(Suspension::new(move |signal| controls.signal(signal))),
+            suspendable,
+            suspension: Arc::new(suspension),
             other_files,
         };
         slots.grow(count)?;

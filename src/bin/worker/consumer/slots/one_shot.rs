@@ -187,17 +187,74 @@ fn run(
         run.outcome.status = ExitStatus::Exit(0);
     }
 
-    // A command that has neither read stdin nor got the body as an argument has never seen its task. That stops the
-    // worker if a forgotten option has left a placeholder unfilled. Otherwise a success is only marked, so that the
-    // user gets a note.
     let has_read_stdin = unread < written;
     if has_read_stdin {
         slot.record_stdin_read();
-    } else if written > 0 && !command.has_body_in_arguments() {
+    }
+
+    let has_missed_task = written > 0 && !has_read_stdin && !command.has_body_in_arguments();
+    if has_missed_task {
         fail_on_unfilled_placeholder(slot, job.task.item(), &run.outcome)?;
+        // The user gets a note if the command has succeeded without seeing its task.
         run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
     }
     Ok(run)
+}
+
+/// Decides when the output of a running command is read.
+struct ReadSchedule {
+    /// When to read next. `None` means as soon as there is output.
+    postponed_until: Option<Instant>,
+    has_warned_of_no_room: bool,
+}
+
+impl ReadSchedule {
+    fn new(slot: &Slot, read_delay: Duration) -> Self {
+        // With `--log-dir`, read without delay. A log file needs stdout and stderr in their original order, which only
+        // immediate reads of both pipes preserve.
+        let postponed_until = if slot.has_logs() {
+            None
+        } else {
+            Some(Instant::now() + read_delay)
+        };
+        Self {
+            postponed_until,
+            has_warned_of_no_room: false,
+        }
+    }
+
+    /// Reads the output of `child` if that is due. If it is due but not possible yet, postpones it.
+    fn read_if_due(
+        &mut self,
+        slot: &Slot,
+        child: &mut Child,
+        buffer: &mut [u8],
+        capture: &mut Capture<'_>,
+    ) {
+        let now = Instant::now();
+        if self.postponed_until.is_some_and(|at| now < at) {
+            return;
+        }
+
+        // The output must not overtake the line that announces the task's start.
+        if slot.awaits_start_line() {
+            self.postponed_until = Some(now + SHORT_READ_DELAY);
+            return;
+        }
+
+        if let Err(reason) = capture.make_room() {
+            if !self.has_warned_of_no_room {
+                self.has_warned_of_no_room = true;
+                slot.outbox()
+                    .warn(reason + "; the command is blocked until there is room");
+            }
+            self.postponed_until = Some(now + DISK_RETRY_INTERVAL);
+            return;
+        }
+
+        read_output(child, buffer, capture);
+        self.postponed_until = None;
+    }
 }
 
 /// Writes `body` to the `child` and reads its output, until the child has exited. Returns how many bytes were written,
@@ -211,15 +268,8 @@ fn exchange_until_exit(
     read_delay: Duration,
 ) -> (u64, Deadline) {
     let mut deadline = Deadline::for_task(slot.command().limits(), slot.control());
-    // With `--log-dir`, read without delay. A log file needs stdout and stderr in their original order, which only
-    // immediate reads of both pipes preserve.
-    let mut postponed_until = if slot.has_logs() {
-        None
-    } else {
-        Some(Instant::now() + read_delay)
-    };
+    let mut reads = ReadSchedule::new(slot, read_delay);
     let mut unwritten = body;
-    let mut has_warned_of_no_room = false;
 
     while !child.has_exited() {
         unwritten = child.write(unwritten);
@@ -227,33 +277,18 @@ fn exchange_until_exit(
             child.close_stdin();
         }
 
-        // Read the output if that is due and possible. Otherwise `postponed_until` says when to try again.
-        let now = Instant::now();
-        let is_read_due = postponed_until.is_none_or(|at| at <= now);
-        if is_read_due {
-            if slot.awaits_start_line() {
-                // The output must not overtake the line that announces the task's start.
-                postponed_until = Some(now + SHORT_READ_DELAY);
-            } else if let Err(reason) = capture.make_room() {
-                if !has_warned_of_no_room {
-                    slot.outbox()
-                        .warn(reason + "; the command is blocked until there is room");
-                }
-                has_warned_of_no_room = true;
-                postponed_until = Some(now + DISK_RETRY_INTERVAL);
-            } else {
-                read_output(child, buffer, capture);
-                postponed_until = None;
-            }
-        }
-
+        reads.read_if_due(slot, child, buffer, capture);
         deadline.enforce(slot.control());
 
         // Wait until the command exits or accepts input, or a timer is due. New output ends the wait too, unless
         // reading is postponed.
         let mut interest = PollFlags::OUT;
-        interest.set(PollFlags::IN, postponed_until.is_none());
-        let next_timer = deadline.due().into_iter().chain(postponed_until).min();
+        interest.set(PollFlags::IN, reads.postponed_until.is_none());
+        let next_timer = deadline
+            .due()
+            .into_iter()
+            .chain(reads.postponed_until)
+            .min();
         child.poll(interest, next_timer);
     }
 
@@ -325,41 +360,58 @@ fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &
         SPAWN_TIME
     };
 
+    let LateOutput { waited, has_output } = await_end_of_output(&mut child, buffer, capture, limit);
+
+    if !child.has_open_output() {
+        let has_waited_in_vain = !has_output && waited > LATE_OUTPUT_TIMEOUT / 2;
+        if has_waited_in_vain {
+            slot.warn_once(NEEDLESS_WAIT);
+        }
+    } else if waits_long {
+        slot.warn_always_once(LATE_OUTPUT);
+    } else if !has_warned && !slot.control().is_interrupted() {
+        warn_if_process_is_left(slot, &child);
+    }
+
+    child.close();
+}
+
+/// The result of waiting for the output of a command's background processes.
+struct LateOutput {
+    waited: Duration,
+    has_output: bool,
+}
+
+/// Reads the output of an exited command until its pipes end, `limit` has passed, or there is no room for more.
+fn await_end_of_output(
+    child: &mut Child,
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    limit: Duration,
+) -> LateOutput {
     let mut waited = Duration::ZERO;
     let mut has_output = false;
     while child.has_open_output() && waited < limit && capture.make_room().is_ok() {
         let start = Instant::now();
         if child.await_late_output(SPAWN_TIME) {
             has_output = true;
-            read_output(&mut child, buffer, capture);
+            read_output(child, buffer, capture);
         }
 
         // Count at most twice the poll timeout as time waited. An iteration takes longer only if the worker and the
         // command's background processes were suspended, and a suspension must not use up the time limit.
         waited += start.elapsed().min(2 * SPAWN_TIME);
     }
+    LateOutput { waited, has_output }
+}
 
-    // A background process has held the pipes open for long, and has then closed them without writing anything.
-    let has_waited_in_vain =
-        !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2;
-    if has_waited_in_vain {
-        slot.warn_once(NEEDLESS_WAIT);
+/// Warns that later output is dropped, if `child` has really left a process behind. After a short wait, an open pipe
+/// does not prove that, because the machine may just be busy.
+fn warn_if_process_is_left(slot: &Slot, child: &Child) {
+    let has_leftovers = session::members(&[child.pid()].into()).next().is_some();
+    if has_leftovers {
+        slot.warn_once(LATE_OUTPUT);
     }
-
-    // Any output that is still to come is dropped, which deserves a warning.
-    if child.has_open_output() {
-        if waits_long {
-            slot.warn_always_once(LATE_OUTPUT);
-        } else if !has_warned && !slot.control().is_interrupted() {
-            // On a busy machine, a pipe may still be open after a short wait, so check that a process is really left.
-            let has_leftovers = session::members(&[child.pid()].into()).next().is_some();
-            if has_leftovers {
-                slot.warn_once(LATE_OUTPUT);
-            }
-        }
-    }
-
-    child.close();
 }
 
 fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {

@@ -117,9 +117,9 @@ impl ReadyQueue {
         run: Result<RunOutput, CannotRun>,
     ) -> Option<DeliveredTask> {
         let may_continue = run.as_ref().is_ok_and(|run| !run.outcome.may_stop_worker());
-        // Wake the event loop at once if the output is in a temporary file, so that such files do not pile up while it
-        // sleeps.
+        // Output in temporary files must not pile up while the event loop sleeps.
         let holds_file = run.as_ref().is_ok_and(|run| run.output.holds_file());
+        let is_urgent = holds_file || !may_continue;
 
         let mut state = lock(&self.state);
         let next = if may_continue {
@@ -129,20 +129,12 @@ impl ReadyQueue {
             None
         };
 
-        // If the slot continues with another task, the event loop collects the result later from `continued`. Otherwise
-        // the result is sent at once.
         match (run, &next) {
             (Ok(run), Some(job)) => {
                 // Assign the task while the lock is held, because the event loop may cancel it as soon as the lock is
                 // released.
                 control.assign(&job.task);
-                state.continued.push((slot, Moment::now(), run));
-                state.has_unannounced = true;
-                if state.continued.len() == 1 {
-                    // Also wake the event loop with a message. It watches this queue for at most `MAX_SLEEP`, and after
-                    // that it notices only messages.
-                    self.outbox.input(Input::Time);
-                }
+                self.store_result(&mut state, slot, run);
             }
             (run, _) => self.outbox.send(Incoming::Ended { slot, run }),
         }
@@ -150,11 +142,30 @@ impl ReadyQueue {
         state.finished += 1;
         // Wake the event loop once half of the offered tasks have finished, so that it refills this queue in time.
         let is_half_done = state.finished > state.jobs.len();
-        if !state.should_wake && (is_half_done || holds_file || !may_continue) {
+        if is_half_done || is_urgent {
+            self.wake_event_loop(state);
+        }
+        next
+    }
+
+    /// Keeps the result of a slot that goes straight on to its next task, for the event loop to collect later.
+    fn store_result(&self, state: &mut State, slot: usize, run: RunOutput) {
+        let is_first = state.continued.is_empty();
+        state.continued.push((slot, Moment::now(), run));
+        state.has_unannounced = true;
+
+        // The event loop watches this queue for at most `MAX_SLEEP`. After that, only a message makes it look again.
+        if is_first {
+            self.outbox.input(Input::Time);
+        }
+    }
+
+    /// Releases the lock, and ends the event loop's [`Self::wait`] unless another slot has already done so.
+    fn wake_event_loop(&self, mut state: MutexGuard<'_, State>) {
+        if !state.should_wake {
             state.should_wake = true;
             drop(state);
             self.wake.notify_one();
         }
-        next
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Reply;
 use super::codec::{Decoder, MAX_STDOUT_MIB};
-use super::program::{Program, Sink};
+use super::program::{Exit, Program, Sink};
 use super::second_reply::SecondReplyDetector;
 use super::stall::StallDetector;
 use crate::consumer::core::ExitStatus;
@@ -69,6 +69,62 @@ enum Problem {
     Interrupted,
     Stray(Stray),
     Failed(ExitStatus),
+}
+
+/// The time limits of one request: first for reading it, and then for replying to it.
+struct Deadlines {
+    /// Whether `--timeout` has yet to start, because the command has not read the request.
+    awaits_read: bool,
+    read_by: Option<Instant>,
+    reply: Deadline,
+}
+
+impl Deadlines {
+    fn start(slot: &Slot, program: &Program) -> Self {
+        let limits = slot.command().limits();
+        let reply = Deadline::for_task(limits, slot.control());
+
+        // The command must read the request within `--timeout` plus `--kill-after`. A process that has not replied yet
+        // gets no such deadline, because it may take any time to load.
+        let read_by = match reply.due() {
+            Some(due) if program.replies() > 0 => due.checked_add(limits.kill_after),
+            _ => None,
+        };
+
+        Self {
+            awaits_read: limits.timeout.is_some(),
+            read_by,
+            reply,
+        }
+    }
+
+    /// Returns when the deadlines must next be enforced.
+    fn next_check(&self) -> Option<Instant> {
+        if self.awaits_read {
+            // No event says that the command has read the request, so that must be polled for.
+            Some(Instant::now() + READ_POLL_INTERVAL)
+        } else {
+            self.reply.due()
+        }
+    }
+
+    /// Postpones both deadlines by the time for which the command was suspended, and returns that time.
+    fn skip_suspension(&mut self, slot: &Slot) -> Duration {
+        let pause = self.reply.skip_suspension(slot.control());
+        self.read_by = self.read_by.map(|at| at + pause);
+        pause
+    }
+}
+
+/// What is known about a process that was closed during a request.
+struct Closed {
+    exit: Exit,
+    earlier_replies: u64,
+    /// Whether the process had exited with a failure before the worker closed it.
+    has_crashed: bool,
+    has_read_request: bool,
+    /// The number of bytes of the request that the process has not read.
+    unread: u64,
 }
 
 pub(super) struct Exchange<'a, 'plan> {
@@ -172,31 +228,15 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         program: &mut Program,
         mut stall: StallDetector,
     ) -> Result<(), Problem> {
-        let limits = self.slot.command().limits();
-        let mut deadline = Deadline::for_task(limits, self.slot.control());
-        // Without a timeout, it does not matter when the request is read, so that is not tracked.
-        let mut is_unread = limits.timeout.is_some();
-
-        // The command must read the request within `--timeout` plus `--kill-after`. A process that has not replied yet
-        // gets no such deadline, because it may take any time to load.
-        let mut read_by = match deadline.due() {
-            Some(due) if program.replies() > 0 => due.checked_add(limits.kill_after),
-            _ => None,
-        };
-
+        let mut deadlines = Deadlines::start(self.slot, program);
         loop {
             self.unwritten = program.child().write(self.unwritten);
             if !program.child().is_connected() {
                 return Err(Problem::Disconnected);
             }
 
-            // No event says that the command has read the request, so that must be polled for.
-            let due = if is_unread {
-                Some(Instant::now() + READ_POLL_INTERVAL)
-            } else {
-                deadline.due()
-            };
-            let until = due.into_iter().chain([stall.next_check()]).min();
+            let timers = [deadlines.next_check(), Some(stall.next_check())];
+            let until = timers.into_iter().flatten().min();
             self.read_output(program, until);
 
             if self.decoder.has_reply() {
@@ -208,30 +248,34 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             }
 
             // Time in which the command was suspended counts towards no limit.
-            let pause = deadline.skip_suspension(self.slot.control());
-            read_by = read_by.map(|at| at + pause);
+            let pause = deadlines.skip_suspension(self.slot);
             stall.postpone(pause);
 
-            if is_unread {
-                // The timeout restarts in every iteration until the command has read the request.
-                deadline = Deadline::for_task(limits, self.slot.control());
-                is_unread = !self.was_read(program);
-            }
-
-            // Enforce `read_by` while the request is unread, and the timeout from then on.
-            if is_unread {
-                self.terminate_if_past(read_by)?;
-            } else {
-                deadline.enforce(self.slot.control());
-            }
-            if let Some(status) = deadline.timed_out() {
-                return Err(Problem::Failed(status));
-            }
+            self.enforce(&mut deadlines, program)?;
             if self.slot.control().is_interrupted() {
                 return Err(Problem::Interrupted);
             }
 
             self.check_for_stall(program, &mut stall)?;
+        }
+    }
+
+    /// Signals the command and fails if it is too late in reading the request, or in replying to it.
+    fn enforce(&self, deadlines: &mut Deadlines, program: &mut Program) -> Result<(), Problem> {
+        let control = self.slot.control();
+        if deadlines.awaits_read {
+            // The timeout starts anew at each check, until the command has read the request.
+            deadlines.reply = Deadline::for_task(self.slot.command().limits(), control);
+            if !self.was_read(program) {
+                return self.terminate_if_past(deadlines.read_by);
+            }
+            deadlines.awaits_read = false;
+        }
+
+        deadlines.reply.enforce(control);
+        match deadlines.reply.timed_out() {
+            Some(status) => Err(Problem::Failed(status)),
+            None => Ok(()),
         }
     }
 
@@ -333,65 +377,85 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
 
     /// Ends a program that cannot continue, and decides what that means for the task.
     fn shut_down(&mut self, mut program: Program, problem: Problem) -> Conclusion {
-        let is_first_task = program.replies() == 0;
         self.observe_before_closing(&mut program, &problem);
+        let closed = self.close(program);
 
-        let exited_by_itself = program.child().has_exited();
-        let was_read = self.was_read(&mut program);
-        let unread = self.unwritten.len() as u64 + program.child().unread_input();
-        let exit = program.close(self.slot, self);
-
-        let succeeded = exit.status == ExitStatus::Exit(0);
-        let has_crashed = exited_by_itself && !succeeded;
-        let refused = |reason: &str| Conclusion::Failed(ExitStatus::Refused(reason.to_owned()));
-
-        // Some problems decide the result by themselves. For the others, it depends on how the program has ended.
         match problem {
-            Problem::Failed(status) => return Conclusion::Failed(status),
-            _ if self.slot.control().is_interrupted() => {
-                return Conclusion::Failed(super::interrupted());
-            }
-            Problem::StoppedReading if !was_read => return Conclusion::Restarted,
-            Problem::StoppedReading => return refused(NO_REPLY),
+            Problem::Failed(status) => Conclusion::Failed(status),
+            _ if self.slot.control().is_interrupted() => Conclusion::Failed(super::interrupted()),
+            Problem::StoppedReading if !closed.has_read_request => Conclusion::Restarted,
+            Problem::StoppedReading => refused(NO_REPLY),
             // An unexpected line violates the protocol, unless the program has crashed right after it.
-            Problem::Stray(stray) if !has_crashed => {
-                return Conclusion::Stray(stray);
-            }
+            Problem::Stray(stray) if !closed.has_crashed => Conclusion::Stray(stray),
             Problem::Stray(_)
             | Problem::Disconnected
             | Problem::Unflushed
-            | Problem::Interrupted => {}
+            | Problem::Interrupted => match self.take_last_reply(&closed) {
+                Some(reply) => Conclusion::Replied(reply),
+                None => self.conclude_without_reply(closed, &problem),
+            },
+        }
+    }
+
+    fn close(&mut self, mut program: Program) -> Closed {
+        let earlier_replies = program.replies();
+        let has_exited_by_itself = program.child().has_exited();
+        let has_read_request = self.was_read(&mut program);
+        let unread = self.unwritten.len() as u64 + program.child().unread_input();
+
+        let exit = program.close(self.slot, self);
+        Closed {
+            has_crashed: has_exited_by_itself && exit.status != ExitStatus::Exit(0),
+            exit,
+            earlier_replies,
+            has_read_request,
+            unread,
+        }
+    }
+
+    /// Returns the reply that the program wrote before it ended, if there is one and it can be trusted.
+    fn take_last_reply(&mut self, closed: &Closed) -> Option<Reply> {
+        let has_reply_ids = !self.decoder.is_positional();
+        if has_reply_ids {
+            return self.decoder.take_reply();
         }
 
-        // The program may have replied before it ended. A reply with an ID is always trusted. Under `--lines`, the last
-        // line of a program that has failed is taken for a crash message, unless it starts with the NAK byte, which
-        // marks a deliberate failure reply.
-        let has_reply_ids = !self.decoder.is_positional();
-        let is_line_credible = was_read && (succeeded || self.decoder.is_refusal());
-        if has_reply_ids || is_line_credible {
-            if let Some(reply) = self.decoder.take_reply() {
-                return Conclusion::Replied(reply);
-            }
+        // Under `--lines`, the last line of a program that has failed is taken for a crash message, unless it starts
+        // with the NAK byte, which marks a deliberate failure reply.
+        let is_crash_message =
+            closed.exit.status != ExitStatus::Exit(0) && !self.decoder.is_refusal();
+        if is_crash_message || !closed.has_read_request {
+            return None;
         }
+        self.decoder.take_reply()
+    }
+
+    /// Decides what becomes of a task whose program has ended without replying.
+    fn conclude_without_reply(&mut self, closed: Closed, problem: &Problem) -> Conclusion {
+        let Exit { status, was_killed } = closed.exit;
 
         // A command that has never replied, and exits without reading anything, may be unable to run on this host.
-        let has_read_nothing = unread == self.request_size as u64;
-        if has_read_nothing && !exit.was_killed && !self.slot.command_has_replied() {
+        let has_read_nothing = closed.unread == self.request_size as u64;
+        if has_read_nothing && !was_killed && !self.slot.command_has_replied() {
             self.capture.mark_unread();
         }
 
         // Resend only a task that the program has not read. A task that was read may have had effects, even if the
         // program then exited with status 0.
-        if !is_first_task && !was_read {
-            Conclusion::Resend(exit.status)
+        if closed.earlier_replies > 0 && !closed.has_read_request {
+            Conclusion::Resend(status)
         } else if matches!(problem, Problem::Unflushed) {
             refused(SKIPPED_REPLY)
-        } else if exit.was_killed {
+        } else if was_killed {
             refused(CLOSED_PIPE)
-        } else if succeeded {
+        } else if status == ExitStatus::Exit(0) {
             refused(NO_REPLY)
         } else {
-            Conclusion::Failed(exit.status)
+            Conclusion::Failed(status)
         }
     }
+}
+
+fn refused(reason: &str) -> Conclusion {
+    Conclusion::Failed(ExitStatus::Refused(reason.to_owned()))
 }

@@ -1,6 +1,7 @@
 //! Starts, restarts and closes the persistent command of one slot.
 
 use super::accepted::{AcceptedReplies, report_suspects};
+use super::codec::Decoder;
 use super::exchange::{Conclusion, Exchange, STOPPED_READING, Stray};
 use super::idle_output::IdleOutput;
 use super::loading::{self, Wait};
@@ -24,6 +25,7 @@ use std::rc::Rc;
 use std::thread;
 use std::time::{Duration, Instant};
 use work_queue::base::{Backoff, Fault, Kind};
+use work_queue::task::Task;
 
 /// The minimum and the maximum delay before restarting a persistent command that has failed without ever replying.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
@@ -223,11 +225,7 @@ impl Runner<'_> {
             }
             self.wait_for_restart(|| self.slot.control().is_interrupted());
 
-            let encoded = match output_file::conflict(&job.task) {
-                Some(reason) => Err(reason),
-                None => codec::encode(self.protocol, &job.task),
-            };
-            let (request, decoder) = match encoded {
+            let (request, decoder) = match self.encode(&job.task) {
                 Ok(encoded) => encoded,
                 Err(reason) => return Ok(self.finish_unsendable_task(reason)),
             };
@@ -256,10 +254,7 @@ impl Runner<'_> {
             match conclusion {
                 Conclusion::Replied(reply) => {
                     self.record_reply(earlier_replies, started.elapsed());
-                    let has_succeeded = matches!(reply, Reply::Output(_));
-                    let accepted_position = if has_succeeded { position } else { None };
-                    let is_first_of_process = earlier_replies == 0;
-                    self.accepted.add(accepted_position, is_first_of_process);
+                    self.accept_reply(&reply, position, earlier_replies);
                     return Ok(capture_reply(reply, capture));
                 }
                 Conclusion::Failed(status) => {
@@ -267,17 +262,39 @@ impl Runner<'_> {
                     return Ok(status);
                 }
                 Conclusion::Stray(stray) => return self.handle_stray(stray, earlier_replies),
-                // The worker terminated the process because it did not read this task. The process may still have been
-                // saving the work of its previous task, so `--fail` must report a failure.
-                Conclusion::Restarted => {
-                    self.deferred_fault = Some(Fault::new(Kind::NotAccepted, STOPPED_READING));
-                }
-                Conclusion::Resend(ExitStatus::Exit(0)) => {}
-                Conclusion::Resend(status) => {
-                    let fault = self.record_late_failure(&status);
-                    self.warn(&fault);
-                }
+                Conclusion::Restarted => self.record_forced_restart(),
+                Conclusion::Resend(status) => self.report_exit_between_tasks(&status),
             }
+        }
+    }
+
+    /// Returns the request for `task`, and the decoder for its reply. Fails, with the reason, if it cannot be sent.
+    fn encode(&self, task: &Task) -> Result<(Vec<u8>, Decoder), String> {
+        match output_file::conflict(task) {
+            Some(reason) => Err(reason),
+            None => codec::encode(self.protocol, task),
+        }
+    }
+
+    /// Remembers the `position` of a successful task, in case its `reply` turns out to be suspect.
+    fn accept_reply(&mut self, reply: &Reply, position: Option<u64>, earlier_replies: u64) {
+        let has_succeeded = matches!(reply, Reply::Output(_));
+        let accepted_position = if has_succeeded { position } else { None };
+        let is_first_of_process = earlier_replies == 0;
+        self.accepted.add(accepted_position, is_first_of_process);
+    }
+
+    /// Records that the worker has terminated a process that did not read its task. The process may still have been
+    /// saving the work of its previous task, so `--fail` must report a failure.
+    fn record_forced_restart(&mut self) {
+        self.deferred_fault = Some(Fault::new(Kind::NotAccepted, STOPPED_READING));
+    }
+
+    /// Records and warns about a process that has exited after a reply, unless it has exited with status 0.
+    fn report_exit_between_tasks(&mut self, status: &ExitStatus) {
+        if *status != ExitStatus::Exit(0) {
+            let fault = self.record_late_failure(status);
+            self.warn(&fault);
         }
     }
 

@@ -68,9 +68,8 @@ impl StallDetector {
         WARN_AFTER.max(self.slowest_reply * SLOWNESS_FACTOR)
     }
 
-    /// Warns if the command is slow to read its task or to reply. Returns whether the command has read the task, and
-    /// now waits for more input instead of replying. If the command has never replied, that is reported only once the
-    /// worker is stopping.
+    /// Warns if the command is slow to read its task or to reply. Returns whether the command has skipped its reply: it
+    /// has read the task, and now waits for more input.
     pub fn warn_and_detect_skipped_reply(&mut self, slot: &Slot, child: &Child) -> bool {
         let now = Instant::now();
         if now < self.next_check {
@@ -87,25 +86,28 @@ impl StallDetector {
         }
 
         let waited = now - self.waiting_since;
-        if !slot.command_has_replied() {
-            // If the command has never replied, warn but do not fail the task. The command may merely buffer its
-            // output, in which case every task in the queue would be failed in turn.
-            if waited >= WARN_AFTER {
-                slot.warn_once(NOT_REPLYING);
-            }
-            if !slot.is_draining() {
-                return false;
-            }
+        let has_never_replied = !slot.command_has_replied();
+        if has_never_replied && waited >= WARN_AFTER {
+            slot.warn_once(NOT_REPLYING);
         }
 
-        // Without `--timeout` the worker may wait for ever, so it warns about a task far slower than the earlier ones.
+        // A command that has never replied may merely buffer its output. Failing its task would then fail every task in
+        // the queue in turn, so that is done only once the worker is stopping.
+        if has_never_replied && !slot.is_draining() {
+            return false;
+        }
+
+        self.warn_if_unusually_slow(slot, waited);
+        self.detect_wait_for_input(child)
+    }
+
+    /// Warns about a task that is far slower than the earlier ones, if no `--timeout` would ever end it.
+    fn warn_if_unusually_slow(&self, slot: &Slot, waited: Duration) {
         let has_earlier_replies = !self.slowest_reply.is_zero();
         let is_unusually_slow = has_earlier_replies && waited >= self.stall_timeout();
         if is_unusually_slow && slot.command().limits().timeout.is_none() {
             slot.warn_once(UNUSUALLY_SLOW);
         }
-
-        self.detect_wait_for_input(child)
     }
 
     fn schedule_next_check(&mut self, slot: &Slot, now: Instant) {

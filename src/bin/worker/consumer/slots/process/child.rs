@@ -71,17 +71,12 @@ impl Child {
     ) -> io::Result<Self> {
         // The command gets the `child_` end of each pipe, and the worker keeps the other end.
         let (child_stdin, stdin) = match source {
+            Stdin::Pipe | Stdin::RetainedPipe => Some(pipe()?).unzip(),
             Stdin::File(_) => (None, None),
-            Stdin::Pipe | Stdin::RetainedPipe => {
-                let (reader, writer) = pipe()?;
-                (Some(reader), Some(writer))
-            }
         };
-        let (stdout, child_stdout) = if inherited.is_some() {
-            (None, None)
-        } else {
-            let (reader, writer) = pipe()?;
-            (Some(reader), Some(writer))
+        let (stdout, child_stdout) = match inherited {
+            None => Some(pipe()?).unzip(),
+            Some(_) => (None, None),
         };
         let (stderr, child_stderr) = pipe()?;
         for end in stdin.iter().chain(&stdout).chain([&stderr]) {
@@ -101,16 +96,9 @@ impl Child {
             None => child_stdout.as_ref().map(AsFd::as_fd),
         };
 
-        // The process has no ID yet. If the worker dies during the spawn, the watchdog finds it by its stderr pipe.
         let stderr = File::from(stderr);
-        let stderr_inode = stderr.metadata()?.ino();
-        control.register(WatchdogEntry::Starting { stderr_inode });
-        let spawned = spawn([input, output, Some(child_stderr.as_fd())]);
-        if spawned.is_err() {
-            control.register(WatchdogEntry::Empty);
-        }
-        let pid = spawned?;
-        control.attach(pid);
+        let streams = [input, output, Some(child_stderr.as_fd())];
+        let pid = spawn_attached(control, &stderr, || spawn(streams))?;
 
         let retained = match source {
             Stdin::RetainedPipe => child_stdin,
@@ -187,19 +175,11 @@ impl Child {
     /// Waits until the process exits, accepts input (`OUT`) or has output (`IN`), or until `until`. May return
     /// earlier.
     pub fn poll(&mut self, interest: PollFlags, until: Option<Instant>) -> Readable {
-        let next_check = self.term_handler.as_mut().and_then(TermHandlerWatch::check);
-        let until = until.into_iter().chain(next_check).min();
-        let mut limit = until.map(|at| at.saturating_duration_since(Instant::now()));
-        // Without a pidfd, the exit does not end the `poll`, so it must be checked for at intervals.
-        if self.pidfd.is_none() {
-            self.has_exited = is_zombie(self.pid);
-            let interval = if self.has_exited {
-                Duration::ZERO
-            } else {
-                EXIT_POLL_INTERVAL
-            };
-            limit = Some(limit.map_or(interval, |limit| limit.min(interval)));
-        }
+        let handler_check = self.term_handler.as_mut().and_then(TermHandlerWatch::check);
+        let next_timer = until.into_iter().chain(handler_check).min();
+        let until_timer = next_timer.map(|at| at.saturating_duration_since(Instant::now()));
+        let until_exit_check = self.check_exit_without_pidfd();
+        let limit = until_timer.into_iter().chain(until_exit_check).min();
 
         let mut fds = Vec::with_capacity(4);
         // The descriptor that signals the process's exit (the pidfd) comes first, so that `poll` checks it before the
@@ -218,6 +198,21 @@ impl Child {
         Readable {
             stdout: is_ready(stdout),
             stderr: is_ready(stderr),
+        }
+    }
+
+    /// Checks whether the process has exited, and returns how long [`Self::poll`] may wait before the next check. Does
+    /// nothing if there is a pidfd, because the exit then ends the wait by itself.
+    fn check_exit_without_pidfd(&mut self) -> Option<Duration> {
+        if self.pidfd.is_some() {
+            return None;
+        }
+
+        self.has_exited = is_zombie(self.pid);
+        if self.has_exited {
+            Some(Duration::ZERO)
+        } else {
+            Some(EXIT_POLL_INTERVAL)
         }
     }
 
@@ -263,6 +258,28 @@ impl Child {
     pub fn close(self) {
         for pipe in self.stdout.iter().chain(&self.stderr) {
             discard_in_background(pipe);
+        }
+    }
+}
+
+/// Calls `spawn`, and attaches the new process to `control`. `stderr` is the worker's end of the process's stderr pipe.
+fn spawn_attached(
+    control: &Control,
+    stderr: &File,
+    spawn: impl FnOnce() -> io::Result<Pid>,
+) -> io::Result<Pid> {
+    // The process has no ID yet. If the worker dies during the spawn, the watchdog finds it by its stderr pipe.
+    let stderr_inode = stderr.metadata()?.ino();
+    control.register(WatchdogEntry::Starting { stderr_inode });
+
+    match spawn() {
+        Ok(pid) => {
+            control.attach(pid);
+            Ok(pid)
+        }
+        Err(error) => {
+            control.register(WatchdogEntry::Empty);
+            Err(error)
         }
     }
 }
