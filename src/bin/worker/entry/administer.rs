@@ -92,34 +92,32 @@ fn on_job(
         let connector = config.connector.without_retries();
         let _ = run::note_next_step(job, common, &args.given, &connector, report);
     };
-    // `--watch` runs until it is interrupted, so its advice comes first.
-    if matches!(action, AdminAction::Status(Refresh::Watch)) {
-        print_next_step(report);
-    }
 
-    // A change for all workers is also stored, for the workers that join the job later.
-    if let AdminAction::Steer(Steering::Concurrency { slots, workers }) = &action {
-        if workers.is_empty() {
+    match &action {
+        // `--watch` runs until it is interrupted, so its advice comes first.
+        AdminAction::Status(Refresh::Watch) => print_next_step(report),
+        // A change for all workers is also stored, for the workers that join the job later.
+        AdminAction::Steer(Steering::Concurrency { slots, workers }) if workers.is_empty() => {
             // An error is ignored, because it does not concern the workers that the user can see.
             let _ = AddedWorkers::of(job).set_slots(*slots);
         }
-    }
-
-    let is_status = matches!(action, AdminAction::Status(Refresh::Once));
-    let is_wait = matches!(action, AdminAction::Wait(_));
-    // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
-    if is_wait {
-        let is_done = run::note_if_done(job, &config.connector, report);
-        if is_done {
-            report.json_event("idle", || json!({ "queue": job.name.as_str(), "dead": 0 }));
-            report.flush();
-            return report.result().map(|()| ExitCode::DONE);
+        // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
+        AdminAction::Wait(_) => {
+            let is_done = run::note_if_done(job, &config.connector, report);
+            if is_done {
+                return report_idle(job, report);
+            }
         }
+        _ => {}
     }
 
+    let ends_with_advice = matches!(
+        action,
+        AdminAction::Status(Refresh::Once) | AdminAction::Wait(_)
+    );
     let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
     match carry_out(action, &config, common, report) {
-        Ok(code) if is_status || is_wait => {
+        Ok(code) if ends_with_advice => {
             run::note_if_done(job, &config.connector, report);
             print_next_step(report);
             Ok(code)
@@ -133,6 +131,13 @@ fn on_job(
         }
         result => result,
     }
+}
+
+/// Ends a `worker wait` for a `job` that is already done.
+fn report_idle(job: &Job, report: &mut Report) -> Result<ExitCode, Fault> {
+    report.json_event("idle", || json!({ "queue": job.name.as_str(), "dead": 0 }));
+    report.flush();
+    report.result().map(|()| ExitCode::DONE)
 }
 
 fn carry_out(

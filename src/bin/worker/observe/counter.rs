@@ -8,7 +8,7 @@ use super::readers::readers;
 use super::snapshot::Snapshot;
 use crate::requests::WorkerStatus;
 use std::collections::BTreeSet;
-use std::mem::take;
+use std::mem::{replace, take};
 use std::time::Duration;
 use work_queue::amqp::{Connection, Declared};
 use work_queue::base::{Fault, Kind};
@@ -73,11 +73,31 @@ impl Counter {
 
     /// Counts the workers, then the delay queues, then the work queue and its dead letters: the order in which a failed
     /// task passes through them. The returned snapshot has no status replies from workers.
-    ///
-    /// If the broker is far away, time is saved by counting the tasks while the list of delay queues is being reread.
-    /// If that list turns out to name a new delay queue, the tasks are counted again.
     pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
-        let scope = plan.scope;
+        let (workers, early_tasks) = self.count_workers_and_update_index(connection, plan)?;
+        let tasks = match early_tasks {
+            Some(tasks) => tasks,
+            None => self.count_tasks(connection, plan)?,
+        };
+
+        Ok(Snapshot {
+            roster: workers.roster,
+            paused: workers.paused,
+            unlisted: workers.unlisted,
+            delays: tasks.delays.with_index(&self.delays.index.content),
+            ..tasks
+        })
+    }
+
+    /// Counts the workers, and rereads the list of delay queues.
+    ///
+    /// If the broker is far away, time is saved by counting the tasks meanwhile. That early count is returned too,
+    /// unless the list turns out to name a new delay queue.
+    fn count_workers_and_update_index(
+        &mut self,
+        connection: &Connection,
+        plan: Plan,
+    ) -> Result<(WorkerCounts, Option<Snapshot>), Fault> {
         let knows_delay_queues = self.has_counted && self.delays.index.content.indexed().is_some();
         self.has_counted = true;
         let counts_tasks_early = knows_delay_queues && connection.hide_latency();
@@ -86,41 +106,26 @@ impl Counter {
         // afterwards.
         let work = self.work.clone();
         let mut worker_lists = take(&mut self.worker_lists);
-        let mut delay_index = self.delays.index.clone();
+        let mut new_index = self.delays.index.clone();
 
-        let count_workers_and_reread_index = |connection: &mut Connection| {
-            let (workers, ()) = connection.overlap(
-                |connection| count_workers(connection, &work, &mut worker_lists, scope),
-                |connection| delay_index.update(connection, scope),
-            );
-            workers
-        };
-        let count_tasks_if_early = |connection: &mut Connection| {
-            if counts_tasks_early {
-                Some(self.count_tasks(connection, plan))
-            } else {
-                None
-            }
-        };
-        let (workers, early_tasks) =
-            connection.overlap(count_workers_and_reread_index, count_tasks_if_early);
+        let ((workers, ()), early_tasks) = connection.overlap(
+            |connection| {
+                connection.overlap(
+                    |connection| count_workers(connection, &work, &mut worker_lists, plan.scope),
+                    |connection| new_index.update(connection, plan.scope),
+                )
+            },
+            |connection| counts_tasks_early.then(|| self.count_tasks(connection, plan)),
+        );
 
-        let early_count_is_complete = delay_index.adds_nothing_to(&self.delays.index.content);
-        self.delays.index = delay_index;
         self.worker_lists = worker_lists;
-        let workers = workers?;
+        let old_index = replace(&mut self.delays.index, new_index);
 
-        let tasks = match early_tasks {
-            Some(tasks) if early_count_is_complete => tasks?,
-            _ => self.count_tasks(connection, plan)?,
-        };
-        Ok(Snapshot {
-            roster: workers.roster,
-            paused: workers.paused,
-            unlisted: workers.unlisted,
-            delays: tasks.delays.with_index(&self.delays.index.content),
-            ..tasks
-        })
+        if self.delays.index.adds_nothing_to(&old_index.content) {
+            Ok((workers?, early_tasks.transpose()?))
+        } else {
+            Ok((workers?, None))
+        }
     }
 
     /// Returns a snapshot with only the counts of the delay queues, the work queue and the dead-letter queues. If the
@@ -160,7 +165,6 @@ impl Counter {
 }
 
 /// The numbers of workers that have registered on the broker. See the fields of the same names in [`Snapshot`].
-#[derive(Default)]
 struct WorkerCounts {
     roster: Option<u32>,
     paused: u64,
@@ -174,35 +178,57 @@ fn count_workers(
     connection: &Connection,
     work: &QueueName,
     presence: &mut Presence,
-    mut scope: Scope,
+    scope: Scope,
 ) -> Result<WorkerCounts, Fault> {
-    // An error on a live connection concerns only that queue, whose count is then unknown (`None`).
-    let consumers = |counted: Result<Option<Declared>, Fault>| match counted {
+    let roster_queue = Auxiliary::Roster.name(work);
+    let counts_roster = scope == Scope::Known && presence.is_due(&roster_queue, scope);
+    let roster = if counts_roster {
+        // `Scope::Listed` looks for the queue even if it was missing before.
+        let counted = presence.count(connection, &roster_queue, Scope::Listed);
+        consumers(connection, counted)?
+    } else {
+        None
+    };
+
+    // If the roster shows no worker, only the other two queues can show that a worker exists. So look for them even if
+    // they were missing before.
+    let is_roster_empty = counts_roster && roster.unwrap_or(0) == 0;
+    let scope_of_others = if is_roster_empty {
+        Scope::Listed
+    } else {
+        scope
+    };
+
+    let queues = [Auxiliary::Paused, Auxiliary::Unlisted].map(|queue| queue.name(work));
+    let results = presence.count_all(
+        connection,
+        queues.iter().map(String::as_str),
+        scope_of_others,
+    );
+    let mut counts = results
+        .into_iter()
+        .map(|counted| consumers(connection, counted));
+    let paused = counts.next().unwrap_or(Ok(None))?;
+    let unlisted = counts.next().unwrap_or(Ok(None))?;
+
+    Ok(WorkerCounts {
+        roster,
+        paused: paused.unwrap_or(0).into(),
+        unlisted: unlisted.unwrap_or(0).into(),
+    })
+}
+
+/// Returns the number of consumers of a queue that was `counted`: 0 if the queue is missing, and `None` after an error
+/// that concerns only that queue. Fails if the connection is lost.
+fn consumers(
+    connection: &Connection,
+    counted: Result<Option<Declared>, Fault>,
+) -> Result<Option<u32>, Fault> {
+    match counted {
         Ok(found) => Ok(Some(found.unwrap_or_default().consumers)),
         Err(_) if connection.is_alive() => Ok(None),
         Err(fault) => Err(fault),
-    };
-
-    let mut workers = WorkerCounts::default();
-    let roster = Auxiliary::Roster.name(work);
-    if scope == Scope::Known && presence.is_due(&roster, scope) {
-        workers.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
-
-        // If the roster shows no worker, only the other two queues can show that a worker exists. So widen the scope,
-        // to look for them even if they were missing before.
-        let is_roster_empty = workers.roster.unwrap_or(0) == 0;
-        if is_roster_empty {
-            scope = Scope::Listed;
-        }
     }
-
-    let names = [Auxiliary::Paused, Auxiliary::Unlisted].map(|queue| queue.name(work));
-    let results = presence.count_all(connection, names.iter().map(String::as_str), scope);
-    let totals = [&mut workers.paused, &mut workers.unlisted];
-    for (total, counted) in totals.into_iter().zip(results) {
-        *total = consumers(counted)?.unwrap_or(0).into();
-    }
-    Ok(workers)
 }
 
 /// Stores the total of the dead-letter `queues` in `snapshot`. The total is a lower bound if a queue cannot be counted

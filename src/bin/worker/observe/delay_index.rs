@@ -71,6 +71,7 @@ impl DelayIndex {
             return Ok(());
         }
 
+        // `Scope::Listed` looks for the queue even if it was missing before.
         let Some(counts) = self.presence.count(connection, &name, Scope::Listed)? else {
             // The index queue does not exist.
             self.content = DelayQueues::default();

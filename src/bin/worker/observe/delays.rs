@@ -15,6 +15,9 @@ use work_queue::queues::{Destination, GUESSED_DELAYS, QueueName, inspect_all};
 /// broker's log.
 const GUESS_INTERVAL: Duration = Duration::from_secs(30);
 
+/// The delay for which there is never a queue.
+const NO_DELAY: u64 = 0;
+
 /// The maximum number of delays that are remembered from the workers' replies, as delay queues to look for.
 const MAX_HINTS: usize = 1000;
 
@@ -114,44 +117,60 @@ impl DelayFinder {
         queues.broker_hold_time = Some(hold_time(connection));
         self.known.extend(&queues.listed);
 
-        // Collect the delays, in milliseconds, whose queues are looked for. A wider scope adds less likely delays.
-        let mut candidates = self.known.clone();
-        if scope >= Scope::Listed {
-            candidates.extend(&self.hints);
+        match scope {
+            Scope::Known => self.count_only(connection, self.known.clone(), &mut queues)?,
+            Scope::Listed => self.count_only(connection, &self.known | &self.hints, &mut queues)?,
+            Scope::Guessed => self.count_with_guesses(connection, &mut queues)?,
         }
-        let is_guessing = scope == Scope::Guessed;
-        if is_guessing {
-            candidates.extend(GUESSED_DELAYS.map(milliseconds));
-            candidates.extend(self.known.iter().copied().flat_map(successors));
+        Ok(queues)
+    }
+
+    /// Counts the queues of `delays` (in milliseconds), and looks for no others.
+    fn count_only(
+        &mut self,
+        connection: &Connection,
+        mut delays: BTreeSet<u64>,
+        queues: &mut DelayQueues,
+    ) -> Result<(), Fault> {
+        delays.remove(&NO_DELAY);
+        if delays.is_empty() {
+            return Ok(());
         }
+        self.count_batch(connection, &delays, queues)
+    }
+
+    /// Counts the queues of all known, hinted and commonly used delays, and of the delays that those suggest.
+    fn count_with_guesses(
+        &mut self,
+        connection: &Connection,
+        queues: &mut DelayQueues,
+    ) -> Result<(), Fault> {
+        let mut candidates = &self.known | &self.hints;
+        candidates.extend(GUESSED_DELAYS.map(milliseconds));
 
         // If the list of delay queues is lost, sweep: try all round delays. That is slow, so it is done only once.
-        let is_sweep_due = self.may_sweep && !self.has_swept;
-        let is_sweeping = is_guessing && is_sweep_due && queues.has_lost_index();
+        let is_sweeping = self.may_sweep && !self.has_swept && queues.has_lost_index();
         if is_sweeping {
             candidates.extend(round_delays());
         }
 
-        // There is no queue for a delay of 0, so that delay counts as tried.
-        let mut tried = BTreeSet::from([0]);
-        while !candidates.is_subset(&tried) {
+        let mut tried = BTreeSet::from([NO_DELAY]);
+        loop {
+            // Each queue that is found joins `known`, and so suggests further delays for the next round.
+            candidates.extend(self.known.iter().copied().flat_map(successors));
             let untried = &candidates - &tried;
-            self.count_batch(connection, &untried, &mut queues)?;
-            tried.extend(untried);
-
-            // The queues that were just found are now in `known`, and suggest further delays.
-            if is_guessing {
-                candidates.extend(self.known.iter().copied().flat_map(successors));
+            if untried.is_empty() {
+                break;
             }
+            self.count_batch(connection, &untried, queues)?;
+            tried.extend(untried);
         }
 
-        if is_guessing {
-            self.guessed_at = Some(Instant::now());
-        }
+        self.guessed_at = Some(Instant::now());
         if is_sweeping && queues.count_fault.is_none() {
             self.has_swept = true;
         }
-        Ok(queues)
+        Ok(())
     }
 
     fn count_batch(

@@ -141,30 +141,25 @@ impl Observer {
 
         let mut read_senders_and_survey = || client_steps.run();
         let mut count = || self.counter.count(connection, plan);
-        let (ClientResults { senders, survey }, mut count_result) = if is_concurrent {
+        let (ClientResults { senders, survey }, first_count) = if is_concurrent {
             concurrently(read_senders_and_survey, count)
         } else {
             (read_senders_and_survey(), count())
         };
 
+        let has_new_queue = match &survey {
+            Some(Ok(survey)) => self.remember_queues_of(survey),
+            _ => false,
+        };
         // Count again if a worker's reply has named a queue that the counts should have covered.
-        let named_before = self.counter.named_queues();
-        if let Some(Ok(survey)) = &survey {
-            for worker in survey.workers() {
-                self.counter.remember_queues(worker);
-            }
-        }
-        let has_new_queue = self.counter.named_queues() > named_before;
         let covers_named_queues = plan.scope > Scope::Known;
-        if count_result.is_ok() && has_new_queue && covers_named_queues {
-            count_result = self.counter.count(connection, plan);
-        }
+        let count_result = match first_count {
+            Ok(_) if has_new_queue && covers_named_queues => self.counter.count(connection, plan),
+            result => result,
+        };
 
         // After a failure, the next count may use another connection, and must reread the list of delay queues.
-        if count_result.is_err() {
-            self.counter.delays.index.forget();
-        }
-        let mut snapshot = count_result?;
+        let mut snapshot = count_result.inspect_err(|_| self.counter.delays.index.forget())?;
 
         match survey {
             Some(Err(fault)) if fault.kind == Kind::Interrupted => return Err(fault),
@@ -178,6 +173,15 @@ impl Observer {
         };
         snapshot.lost_sender = self.lost_sender.take();
         Ok(snapshot)
+    }
+
+    /// Remembers the queues that the workers in `survey` use. Returns whether any of them is new.
+    fn remember_queues_of(&mut self, survey: &Survey) -> bool {
+        let named_before = self.counter.named_queues();
+        for worker in survey.workers() {
+            self.counter.remember_queues(worker);
+        }
+        self.counter.named_queues() > named_before
     }
 
     /// Returns the senders that are still sending.

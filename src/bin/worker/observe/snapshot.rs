@@ -244,50 +244,19 @@ impl Snapshot {
 
     /// Returns the facts in this snapshot that decide whether the job is finished.
     pub fn observation(&self) -> Observation<'_> {
-        // If the list of delay queues, a delay queue or a dead-letter queue is unreachable, report that as a lost
-        // cluster node. The wait for a lost node has a time limit, which is needed because the queue may never return.
         let delayed = self.in_delay_queues();
-        let is_delayed_inexact = delayed.exact().is_none();
-        let has_lost_delays =
-            is_delayed_inexact && self.delays.fault().is_some_and(Fault::is_unavailable);
-        let has_lost_dead = self.dead_fault.as_ref().is_some_and(Fault::is_unavailable);
-        let lost_queue_node = if has_lost_delays || has_lost_dead {
-            Some(LostNode {
-                consumers: 0,
-                is_certain: true,
-            })
-        } else {
-            None
-        };
-
-        // A consumer that the broker counts, but that the status request did not cover, may hold tasks.
-        let lost_consumers = self.lost_node.map_or(0, |node| node.consumers);
-        let connected_consumers = u64::from(self.work.consumers).saturating_sub(lost_consumers);
-        let surveyed_consumers = self
-            .total(|worker| worker.consumers)
-            .saturating_add(self.silent);
-        let has_unsurveyed_consumers =
-            self.saw_movement || connected_consumers > surveyed_consumers;
-
-        // A suspected leader election also sets `work_fault`, but is reported separately.
-        let is_work_queue_uncounted = self.work_fault.is_some() && !self.may_lack_leader;
-        let delay_fault = self.delays.count_fault.as_ref();
-        let is_delay_queue_uncounted = delay_fault.is_some_and(Fault::is_unavailable);
-        let has_unknown_count =
-            is_work_queue_uncounted || is_delay_queue_uncounted || self.has_uncounted_consumers;
-
         Observation {
             workers: &self.workers,
             misses_workers: self.misses_workers(),
-            lost_node: self.lost_node.or(lost_queue_node),
+            lost_node: self.lost_node.or(self.node_of_lost_queue()),
             delayed: delayed.minimum(),
             delay_queues: self.delays.found.len(),
-            misses_delay_queues: is_delayed_inexact && !has_lost_delays,
+            misses_delay_queues: delayed.exact().is_none() && !self.has_lost_delays(),
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,
-            has_unsurveyed_consumers,
-            has_unknown_count,
+            has_unsurveyed_consumers: self.has_unsurveyed_consumers(),
+            has_unknown_count: self.has_unknown_count(),
             dead: self.dead.exact(),
             has_dead_reader: self.has_dead_reader,
             unacknowledged: self.stats.map(|stats| stats.unacknowledged),
@@ -296,6 +265,44 @@ impl Snapshot {
             held_until: None,
             reconnected_at: None,
         }
+    }
+
+    /// Whether delayed tasks may be uncounted because a delay queue, or the list of these queues, is unreachable.
+    fn has_lost_delays(&self) -> bool {
+        let is_inexact = self.in_delay_queues().exact().is_none();
+        is_inexact && self.delays.fault().is_some_and(Fault::is_unavailable)
+    }
+
+    /// Describes unreachable delay queues or dead-letter queues as a lost cluster node. The wait for a lost node has a
+    /// time limit, which is needed because such a queue may never return.
+    fn node_of_lost_queue(&self) -> Option<LostNode> {
+        let has_lost_dead = self.dead_fault.as_ref().is_some_and(Fault::is_unavailable);
+        if self.has_lost_delays() || has_lost_dead {
+            Some(LostNode {
+                consumers: 0,
+                is_certain: true,
+            })
+        } else {
+            None
+        }
+    }
+
+    /// Whether there may be consumers that the status request did not cover. They may hold tasks.
+    fn has_unsurveyed_consumers(&self) -> bool {
+        let lost = self.lost_node.map_or(0, |node| node.consumers);
+        let connected = u64::from(self.work.consumers).saturating_sub(lost);
+        let replied = self.total(|worker| worker.consumers);
+        let surveyed = replied.saturating_add(self.silent);
+        self.saw_movement || connected > surveyed
+    }
+
+    /// Whether the work queue, a delay queue or the consumers could not be counted.
+    fn has_unknown_count(&self) -> bool {
+        // A suspected leader election also sets `work_fault`, but is reported separately.
+        let is_work_queue_uncounted = self.work_fault.is_some() && !self.may_lack_leader;
+        let delay_fault = self.delays.count_fault.as_ref();
+        let is_delay_queue_uncounted = delay_fault.is_some_and(Fault::is_unavailable);
+        is_work_queue_uncounted || is_delay_queue_uncounted || self.has_uncounted_consumers
     }
 
     pub fn is_paused(&self) -> Option<bool> {

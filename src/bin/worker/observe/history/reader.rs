@@ -17,9 +17,20 @@ const MAX_TASKS: usize = 3_000_000;
 
 /// Identifies the last message that was read from the history stream. Its first line is kept with its offset, because
 /// if the stream is deleted and created again, a different message may have the same offset.
+#[derive(PartialEq, Eq)]
 struct Position {
     offset: u64,
     first_line: Vec<u8>,
+}
+
+impl Position {
+    fn of(offset: u64, message: &[u8]) -> Self {
+        let first_line = message.split(|byte| *byte == b'\n').next();
+        Self {
+            offset,
+            first_line: first_line.unwrap_or_default().to_vec(),
+        }
+    }
 }
 
 /// Reads a queue's history incrementally: each read continues where the previous read ended.
@@ -98,36 +109,34 @@ impl Reader {
     ) -> Result<bool, Fault> {
         let last_offset = self.position.as_ref().map(|position| position.offset);
         let start_offset = last_offset.or(first);
-        // A first read has nothing to continue from. Any other read must begin with the message that was read last.
-        let mut is_continuous = self.position.is_none();
+        // Unless this is the first read, it must begin with the message that was read last.
+        let mut expects_last_read = self.position.is_some();
 
+        let stream = self.stream.clone();
         let on_message = |offset: u64, message: &[u8]| {
-            let first_line = message.split(|byte| *byte == b'\n').next();
-            let first_line = first_line.unwrap_or_default();
-
-            // The message that was read last is only compared, not added again.
-            if !is_continuous {
-                let is_last_read =
-                    |last: &Position| last.offset == offset && last.first_line == first_line;
-                is_continuous = self.position.as_ref().is_some_and(is_last_read);
-                return if is_continuous {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                };
+            let position = Position::of(offset, message);
+            if expects_last_read {
+                if self.position != Some(position) {
+                    return ControlFlow::Break(());
+                }
+                expects_last_read = false;
+                return ControlFlow::Continue(());
             }
 
-            let lacks_older_messages = self.position.is_none() && offset > 0;
-            if lacks_older_messages {
-                self.accounts.mark_trimmed();
-            }
-
-            let first_line = first_line.to_vec();
-            self.position = Some(Position { offset, first_line });
+            self.advance_to(position);
             self.accounts.add(message, &mut *on_attempt)
         };
-        read_from(connection, &self.stream, start_offset, on_message)?;
-        Ok(is_continuous)
+        read_from(connection, &stream, start_offset, on_message)?;
+        Ok(!expects_last_read)
+    }
+
+    /// Records that the message at `position` was read. If older messages were never read, the history is trimmed.
+    fn advance_to(&mut self, position: Position) {
+        let lacks_older_messages = self.position.is_none() && position.offset > 0;
+        if lacks_older_messages {
+            self.accounts.mark_trimmed();
+        }
+        self.position = Some(position);
     }
 }
 

@@ -35,6 +35,15 @@ impl Totals {
     }
 }
 
+/// The numbers of sent tasks, by what the senders have recorded about them.
+struct SentTasks {
+    with_sender: u64,
+    /// The tasks that a worker has seen, but whose batch no sender has recorded.
+    without_sender: u64,
+    /// The tasks that were published, but neither confirmed by the broker nor seen by a worker.
+    unconfirmed: u64,
+}
+
 impl Accounts {
     /// Returns the task totals, and every reason why the history is incomplete. `workers` are the workers that are
     /// running now.
@@ -42,40 +51,60 @@ impl Accounts {
     /// With `--since`, the totals cover all tasks of the batches that began after that time, and any other task that
     /// has had an attempt after that time.
     pub fn account(&self, workers: &[WorkerStatus]) -> (Totals, Vec<Gap>) {
-        let (mut totals, mut tasks_per_batch) = self.count_tasks();
-        let start_ms = self.scope_start_ms();
-        let is_trimmed = self.may_be_trimmed(start_ms);
-        let mut gaps = self.worker_gaps(workers, start_ms);
+        let (mut totals, tasks_per_batch) = self.count_tasks();
+        let sent = self.count_sent(tasks_per_batch);
+        totals.sent = sent.with_sender.saturating_add(sent.without_sender);
 
-        // Add up the sent tasks batch by batch. Afterwards, `tasks_per_batch` has only the batches without a sender.
+        let gaps = self.gaps(workers, &sent);
+        totals.knows_all_sent = totals.sent > 0 && !gaps.iter().any(may_hide_sent_tasks);
+        (totals, gaps)
+    }
+
+    /// Adds up the sent tasks, from the senders' records and the number of attempted tasks in each batch.
+    fn count_sent(&self, mut tasks_per_batch: HashMap<u64, u64>) -> SentTasks {
+        let mut with_sender = 0_u64;
         let mut unconfirmed = 0_u64;
         for (sender, batch) in self.senders() {
             let attempted = batch_number(batch).and_then(|id| tasks_per_batch.remove(&id));
-            let mut sent = attempted.unwrap_or(0);
-            if self.covers_batch_of(sender) {
-                sent = sent.max(batch.confirmed);
-                // Only a sender's last message has its final counts.
-                if sender.header.last {
-                    unconfirmed = unconfirmed.saturating_add(batch.published.saturating_sub(sent));
-                }
+            let attempted = attempted.unwrap_or(0);
+            if !self.covers_batch_of(sender) {
+                with_sender = with_sender.saturating_add(attempted);
+                continue;
             }
 
-            totals.sent = totals.sent.saturating_add(sent);
+            let sent = attempted.max(batch.confirmed);
+            with_sender = with_sender.saturating_add(sent);
+            // Only a sender's last message has its final counts.
+            if sender.header.last {
+                unconfirmed = unconfirmed.saturating_add(batch.published.saturating_sub(sent));
+            }
+        }
+
+        SentTasks {
+            with_sender,
+            // The loop has removed every batch that has a sender.
+            without_sender: tasks_per_batch.into_values().sum(),
+            unconfirmed,
+        }
+    }
+
+    /// Returns every reason why the history is incomplete, sorted.
+    fn gaps(&self, workers: &[WorkerStatus], sent: &SentTasks) -> Vec<Gap> {
+        let start_ms = self.scope_start_ms();
+        let mut gaps = self.worker_gaps(workers, start_ms);
+        for (sender, batch) in self.senders() {
             gaps.extend(self.sender_gaps(sender, batch));
         }
 
-        let without_sender: u64 = tasks_per_batch.into_values().sum();
-        totals.sent = totals.sent.saturating_add(without_sender);
-
         // Report tasks that no sender has recorded, unless the broker has trimmed old records, because the sender's
         // records may have been among those.
-        if is_trimmed {
+        if self.may_be_trimmed(start_ms) {
             gaps.push(Gap::Trimmed);
-        } else if without_sender > 0 {
-            gaps.push(Gap::NoSender(without_sender));
+        } else if sent.without_sender > 0 {
+            gaps.push(Gap::NoSender(sent.without_sender));
         }
-        if unconfirmed > 0 {
-            gaps.push(Gap::Unconfirmed(unconfirmed));
+        if sent.unconfirmed > 0 {
+            gaps.push(Gap::Unconfirmed(sent.unconfirmed));
         }
         if self.ambiguous > 0 {
             gaps.push(Gap::Ambiguous(self.ambiguous));
@@ -83,10 +112,9 @@ impl Accounts {
         if self.unreadable > 0 {
             gaps.push(Gap::Unreadable(self.unreadable));
         }
-        gaps.sort();
 
-        totals.knows_all_sent = totals.sent > 0 && !gaps.iter().any(may_hide_sent_tasks);
-        (totals, gaps)
+        gaps.sort();
+        gaps
     }
 
     /// Returns the reasons why the records of `sender` do not account for its whole `batch`.
