@@ -159,24 +159,32 @@ impl<'a> Attempt<'a> {
     /// attempt has completed that output first (has superseded this attempt). Removes what is no longer needed.
     pub fn finish(self, command: CommandEnd, warnings: &mut Vec<Warning>) -> AttemptEnd {
         let after = self.target.survey();
-        let had_older_output = matches!(self.found, Found::File | Found::Directory);
-
-        // A successful commit cleans up by itself. A failed commit is handled below, like a failed command.
-        let mut commit_error = None;
-        if command == CommandEnd::Succeeded && !self.is_superseded() {
-            match self.commit(&after, warnings) {
-                Ok(()) if had_older_output => return AttemptEnd::Replaced,
-                Ok(()) => return AttemptEnd::Created,
-                Err(error) => commit_error = Some(error),
-            }
+        if command == CommandEnd::Failed || self.is_superseded() {
+            return self.finish_uncommitted(None, &after, warnings);
         }
 
-        // Check again, because another attempt may have finished while this attempt tried to commit.
+        let had_older_output = matches!(self.found, Found::File | Found::Directory);
+        match self.commit(&after, warnings) {
+            Ok(()) if had_older_output => AttemptEnd::Replaced,
+            Ok(()) => AttemptEnd::Created,
+            Err(error) => self.finish_uncommitted(Some(error), &after, warnings),
+        }
+    }
+
+    /// Ends an attempt that has not committed its output, and cleans up. `commit_error` is `None` if no commit was
+    /// tried.
+    fn finish_uncommitted(
+        &self,
+        commit_error: Option<CommitError>,
+        after: &Survey,
+        warnings: &mut Vec<Warning>,
+    ) -> AttemptEnd {
+        // Another attempt may have finished at any time, even while this attempt tried to commit.
         let end = if self.is_superseded() {
-            self.dispose(&after, Output::Complete, warnings);
+            self.dispose(after, Output::Complete, warnings);
             AttemptEnd::Superseded
         } else {
-            self.fail(commit_error, &after, warnings)
+            self.fail(commit_error, after, warnings)
         };
 
         self.leftovers.remove();
@@ -192,25 +200,23 @@ impl<'a> Attempt<'a> {
         after: &Survey,
         warnings: &mut Vec<Warning>,
     ) -> AttemptEnd {
-        let mut obstacle = None;
-        let reason = match commit_error {
-            None => None,
-            Some(CommitError::Other(text)) => Some(text),
+        let (reason, file_in_the_way) = match commit_error {
+            None => (None, None),
+            Some(CommitError::Other(text)) => (Some(text), None),
             Some(CommitError::InTheWay(file)) => {
-                obstacle = Some(Obstacle::InTheWay(file));
-                Some(format!("cannot store its output `{}`", self.target))
+                let text = format!("cannot store its output `{}`", self.target);
+                (Some(text), Some(Obstacle::InTheWay(file)))
             }
         };
 
-        // Only one obstacle is reported, so each of these replaces the earlier obstacle.
-        if let Some(stray_output) = self.mark_stray_output() {
-            obstacle = Some(stray_output);
-        }
-        let disposal = self.dispose(after, Output::Missing, warnings);
-        if disposal == Disposal::KeepAndBlock {
-            obstacle = Some(leftovers::block(self.staging.directory(), self.target));
-        }
+        let stray_output = self.mark_stray_output();
+        let kept_directory = match self.dispose(after, Output::Missing, warnings) {
+            Disposal::KeepAndBlock => Some(leftovers::block(self.staging.directory(), self.target)),
+            Disposal::Keep | Disposal::Delete => None,
+        };
 
+        // Only one obstacle is reported.
+        let obstacle = kept_directory.or(stray_output).or(file_in_the_way);
         AttemptEnd::Failed {
             reason,
             obstacle: obstacle.map(|obstacle| obstacle.to_string()),
@@ -317,9 +323,7 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// Stamps the command's `result`, and returns whether that was possible. The stamp has the input files as they are
-    /// `after` the command, because a command that edits its input must not run twice. It also has the files that the
-    /// command has consumed, which shows that the result cannot be made again.
+    /// Stamps the command's `result`, and returns whether that was possible.
     fn stamp(
         &self,
         result: &FileInfo,
@@ -327,27 +331,13 @@ impl<'a> Attempt<'a> {
         loss: Loss,
         first_extra: Option<OsString>,
     ) -> bool {
-        // A command that has had only copies cannot have edited anything, so a change must make its output outdated.
-        let after = if self.target.settings.works_on_copies {
-            &self.before
+        let inputs = if self.target.settings.works_on_copies {
+            // The command cannot have edited an input file, so any change must make the output outdated.
+            self.versions_to_stamp(&self.before, loss)
         } else {
-            after
+            // A command that edits its input must not run twice.
+            self.versions_to_stamp(after, loss)
         };
-
-        // Take the latest version of each input file. A consumed file has only its version from before the command.
-        let mut version_by_position = BTreeMap::new();
-        for input in self.before.input_files().chain(after.input_files()) {
-            version_by_position.insert(input.index, input.file.version);
-        }
-        let mut inputs: Vec<_> = version_by_position.into_values().collect();
-
-        // If a file is gone although all input files remain, it was taken out of an input directory. A placeholder
-        // stands for such files in the stamp.
-        let is_any_file_gone = loss == Loss::Name;
-        let all_inputs_remain = inputs.len() == after.input_files().count();
-        if is_any_file_gone && all_inputs_remain {
-            inputs.push(TAKEN_FILES);
-        }
 
         let stamp = Stamp {
             role: Role::Output,
@@ -357,6 +347,25 @@ impl<'a> Attempt<'a> {
             next: first_extra,
         };
         stamp.write(self.path(), result)
+    }
+
+    /// Returns the versions of the input files in `survey`, and of the files that the command has consumed. A consumed
+    /// file in a stamp shows that the output cannot be made again.
+    fn versions_to_stamp(&self, survey: &Survey, loss: Loss) -> Vec<Version> {
+        // A consumed file keeps its version from before the command.
+        let mut version_by_position = BTreeMap::new();
+        for input in self.before.input_files().chain(survey.input_files()) {
+            version_by_position.insert(input.index, input.file.version);
+        }
+        let mut versions: Vec<_> = version_by_position.into_values().collect();
+
+        // If a file is gone although all input files remain, it was taken out of an input directory.
+        let is_any_file_gone = loss == Loss::Name;
+        let all_inputs_remain = versions.len() == survey.input_files().count();
+        if is_any_file_gone && all_inputs_remain {
+            versions.push(TAKEN_FILES);
+        }
+        versions
     }
 
     /// Syncs the result and renames it, after the `extras` that are to be kept.

@@ -135,46 +135,61 @@ impl<'a> Target<'a> {
 
     /// Gathers what `rules::judge` needs to decide whether the command must run.
     pub(super) fn facts(&self, survey: &Survey) -> Facts {
-        let mut facts = Facts {
-            found: Found::Nothing,
-            origin: None,
-            is_older_than_input: false,
-            is_input: !survey.own_inputs.is_empty(),
-            holds_input: false,
-            is_forced: self.settings.is_forced,
-        };
+        let is_input = !survey.own_inputs.is_empty();
+        let is_forced = self.settings.is_forced;
         let Some(output) = &survey.output else {
-            return facts;
+            return Facts {
+                found: Found::Nothing,
+                origin: None,
+                is_older_than_input: false,
+                is_input,
+                holds_input: false,
+                is_forced,
+            };
         };
 
-        if output.is_file() {
-            facts.found = Found::File;
-        } else if output.is_directory() && tree::is_empty(&self.path) {
-            facts.found = Found::EmptyDirectory;
-        } else if output.is_directory() {
-            facts.found = Found::Directory;
-            let is_inside_output = |source: &Source| tree::contains(&self.path, &source.path);
-            facts.holds_input =
-                self.settings.is_forced && survey.sources.iter().any(is_inside_output);
-        }
+        let found = self.classify(output);
+        let is_inside_output = |source: &Source| tree::contains(&self.path, &source.path);
+        let holds_input =
+            is_forced && found == Found::Directory && survey.sources.iter().any(is_inside_output);
 
-        let inputs = survey.input_versions();
         let is_newer_than_output =
-            |input: &Version| is_older(output.version.modified, input.modified);
-        facts.is_older_than_input = inputs.iter().any(is_newer_than_output);
-
-        // An output that is a link to an input file has the stamp of that file, if any.
-        let is_link_to_input = survey
-            .sources
-            .iter()
-            .any(|source| source.file.identity == output.identity);
-        if !is_link_to_input {
-            facts.origin = valid_stamp(&self.path, output).map(|stamp| Origin {
-                inputs: stamp.compare(&inputs),
-                is_same_command: stamp.maker == self.settings.command_digest,
-            });
+            |input: &Source| is_older(output.version.modified, input.file.version.modified);
+        Facts {
+            found,
+            origin: self.origin(output, survey),
+            is_older_than_input: survey.input_files().any(is_newer_than_output),
+            is_input,
+            holds_input,
+            is_forced,
         }
-        facts
+    }
+
+    fn classify(&self, output: &FileInfo) -> Found {
+        if output.is_file() {
+            Found::File
+        } else if !output.is_directory() {
+            Found::Nothing
+        } else if tree::is_empty(&self.path) {
+            Found::EmptyDirectory
+        } else {
+            Found::Directory
+        }
+    }
+
+    /// Returns how `output` was made, if it has a valid stamp of its own.
+    fn origin(&self, output: &FileInfo, survey: &Survey) -> Option<Origin> {
+        // An output that is a link to an input file has the stamp of that file, if any.
+        let is_linked_to_output = |source: &Source| source.file.identity == output.identity;
+        if survey.sources.iter().any(is_linked_to_output) {
+            return None;
+        }
+
+        let stamp = valid_stamp(&self.path, output)?;
+        Some(Origin {
+            inputs: stamp.compare(&survey.input_versions()),
+            is_same_command: stamp.maker == self.settings.command_digest,
+        })
     }
 
     /// Whether replacing the output would replace the file at `name`, which leads to the same `file` as the output. It

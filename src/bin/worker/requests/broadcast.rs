@@ -265,32 +265,14 @@ impl<'a> Broadcast<'a> {
                     let Some(reply) = Reply::decode(&delivery.body) else {
                         continue;
                     };
-                    // A reply to an earlier round is kept, but does not count towards completing this round.
-                    let is_for_this_round =
-                        delivery.properties.correlation_id() == Some(&self.round.id);
-                    if is_for_this_round {
-                        self.count_reply(&reply.status);
-                    }
-                    let has_enough_replies = self.store_reply(reply).is_break();
+                    let has_enough_replies = self.on_reply(reply, &delivery.properties).is_break();
                     if has_enough_replies {
                         break;
                     }
-
-                    // The next reply is now due within the repeat interval. But a missing confirm keeps its own
-                    // deadline, unless the request is hurried.
-                    let awaits_confirm = self.headcount.routing() == Routing::Unconfirmed;
-                    let keeps_confirm_deadline = awaits_confirm && !self.timing.is_hurried;
-                    if !keeps_confirm_deadline {
-                        deadline = self.last_reply + self.repeat_interval();
-                    }
+                    deadline = self.deadline_after_reply(deadline);
                 }
                 ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
-                    if !self.was_confirmed {
-                        self.was_confirmed = true;
-                        // Restart the reply timeout at the first confirm, because the broker may
-                        // have routed the request late.
-                        self.last_reply = Instant::now();
-                    }
+                    self.restart_timeout_at_first_confirm();
                     self.headcount.on_confirm(confirm);
                     deadline = Instant::now() + self.repeat_interval();
                 }
@@ -311,6 +293,35 @@ impl<'a> Broadcast<'a> {
             }
         }
         Ok(Some(BroadcastOutcome::Finished))
+    }
+
+    /// Stores `reply`, which has arrived with `properties`. Breaks if no further reply is wanted.
+    fn on_reply(&mut self, reply: Reply, properties: &Properties) -> ControlFlow<()> {
+        // A reply to an earlier round is kept, but does not count towards completing this round.
+        let is_for_this_round = properties.correlation_id() == Some(&self.round.id);
+        if is_for_this_round {
+            self.count_reply(&reply.status);
+        }
+        self.store_reply(reply)
+    }
+
+    /// Returns when the next reply is due. A missing confirm keeps the `current` deadline, unless the request is
+    /// hurried.
+    fn deadline_after_reply(&self, current: Instant) -> Instant {
+        let awaits_confirm = self.headcount.routing() == Routing::Unconfirmed;
+        if awaits_confirm && !self.timing.is_hurried {
+            current
+        } else {
+            self.last_reply + self.repeat_interval()
+        }
+    }
+
+    /// The broker may have routed the request late, so the reply timeout starts anew at the first confirm.
+    fn restart_timeout_at_first_confirm(&mut self) {
+        if !self.was_confirmed {
+            self.was_confirmed = true;
+            self.last_reply = Instant::now();
+        }
     }
 
     fn count_reply(&mut self, worker: &WorkerStatus) {

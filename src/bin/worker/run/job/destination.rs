@@ -36,6 +36,34 @@ struct Output {
     is_appended: bool,
 }
 
+impl Output {
+    /// Whether the output went to a pipe, or to a file that has been emptied since.
+    fn may_be_lost(&self) -> bool {
+        match &self.to {
+            Destination::File(path) => {
+                // This run may already have written to its own stdout, so for that file the size at startup counts too.
+                let was_empty_at_startup = self.is_current_stdout() && *WAS_EMPTY;
+                was_empty_at_startup || is_empty(path.to_path().metadata())
+            }
+            Destination::Pipe => true,
+            Destination::Terminal | Destination::Other => false,
+        }
+    }
+
+    /// Whether the latest run that has opened the file, which may be this run, has used `>>`.
+    fn was_last_opened_to_append(&self) -> bool {
+        if self.is_current_stdout() {
+            is_stdout_appended()
+        } else {
+            self.is_appended
+        }
+    }
+
+    fn is_current_stdout(&self) -> bool {
+        self.to == Destination::of_stdout()
+    }
+}
+
 impl Destination {
     fn of_stdout() -> Self {
         match stdout_path() {
@@ -56,6 +84,11 @@ pub fn note_size() {
 /// Warns if the output that earlier runs of `job` printed is lost or may be lost. That warning is printed only once.
 /// Also warns if an unfinished job that wrote to a file now prints to the terminal.
 pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
+    warn_about_lost_redirection(job, report);
+    warn_about_lost_output(job, totals, report);
+}
+
+fn warn_about_lost_redirection(job: &Job, report: &Report) {
     let has_lost_redirection = job.record.stdout.is_some() && io::stdout().is_terminal();
     if has_lost_redirection && job.record.end.is_none() {
         report.warn(&format!(
@@ -64,48 +97,30 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
             redirection(job).trim_start()
         ));
     }
+}
 
-    // The remaining warnings concern the output that earlier runs have printed.
+fn warn_about_lost_output(job: &Job, totals: Totals, report: &Report) {
     let Some(output) = read(job) else {
         return;
     };
-    let count = printed(totals).saturating_sub(output.after);
-    if count == 0 {
+    let printed_there = printed(totals).saturating_sub(output.after);
+    if printed_there == 0 || !output.may_be_lost() {
         return;
     }
 
-    let inputs = counted(count, "finished input");
+    let inputs = counted(printed_there, "finished input");
     match &output.to {
-        Destination::File(path) => {
-            let is_current_stdout = output.to == Destination::of_stdout();
-            let is_empty_now = is_empty(path.to_path().metadata());
-            // This run may already have written to its own stdout, so for that file the size at startup counts too.
-            let was_emptied = is_empty_now || (*WAS_EMPTY && is_current_stdout);
-            if !was_emptied {
-                return;
-            }
-
-            // Do not warn if the output file was opened with `>>`. That never truncates a file, so the file is empty
-            // because something else, such as log rotation, has emptied it.
-            let is_appended = if is_current_stdout {
-                is_stdout_appended()
-            } else {
-                output.is_appended
-            };
-            if !is_appended {
-                report.warn_always(&format!(
-                    "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; \
-                     next time, append with `>>`",
-                    display(std::slice::from_ref(path))
-                ));
-            }
-        }
+        // `>>` never truncates a file, so an appended file was emptied by something else, such as log rotation.
+        Destination::File(path) if !output.was_last_opened_to_append() => report.warn_always(&format!(
+            "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; \
+             next time, append with `>>`",
+            display(std::slice::from_ref(path))
+        )),
         Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
             "the output of {inputs} went to a pipe, and is not printed again; it is lost unless the program after \
              the pipe has saved it"
         )),
-        Destination::Pipe => {}
-        Destination::Terminal | Destination::Other => return,
+        _ => {}
     }
 
     // Forget the destination, so that the next run does not repeat the warning.

@@ -6,6 +6,7 @@ use super::store::Job;
 use crate::run::line::name::{Name, is_one_of};
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::path::{self, Path, PathBuf};
@@ -26,7 +27,7 @@ pub fn exec_in_directory(
 ) -> Fault {
     let directory = job.record.list_directory();
 
-    let exec = || -> io::Result<io::Error> {
+    let exec = || -> io::Result<Infallible> {
         let mut command = Command::new(env::current_exe()?);
         command.args(call).args(options_to_pass_on(job, given)?);
         if !words.is_empty() {
@@ -37,11 +38,10 @@ pub fn exec_in_directory(
             command.env("AMQP_URL", common.url());
         }
         command.env_remove(CONCEALED).env("PWD", &directory);
-        Ok(command.current_dir(&directory).exec())
+        Err(command.current_dir(&directory).exec())
     };
 
-    // `exec` returns only on failure, so `Ok` holds its error, and `Err` holds an error from an earlier step.
-    let (Ok(error) | Err(error)) = exec();
+    let Err(error) = exec();
     let text = format!(
         "cannot run job {} in {}: {error}",
         job.name,
@@ -80,48 +80,72 @@ fn options_to_pass_on(job: &Job, given: &[GivenOption]) -> io::Result<Vec<OsStri
 /// If the job runs on hosts (`-S`), `--workdir` normally names the directory on those hosts. For such a job, a new
 /// local working directory is recorded only if the old local directory is gone.
 pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>, Fault> {
-    let mut given = given.to_vec();
-    let Some(workdir) = Name::Workdir.value(&given).map(PathBuf::from) else {
-        return Ok(given);
+    let Some(workdir) = Name::Workdir.value(given).map(Path::new) else {
+        return Ok(given.to_vec());
     };
 
-    let mut work = job.record.work();
-    work.override_with(&given);
-    let hosts = within(&work.options, &[Scope::Hosts]);
+    let hosts = hosts_when_resumed(job, given);
     if !hosts.is_empty() && job.record.list_directory().is_dir() {
-        return Ok(given);
+        return Ok(given.to_vec());
     }
 
     // The host `:` is this machine.
-    let runs_only_here = hosts.iter().all(|option| option.value() == ":");
-    let mut recorded = job.record.work();
-    let directory = if runs_only_here {
-        // `--workdir` becomes the job's new directory, so it is no longer an option to apply.
-        Name::Workdir.remove_from(&mut given);
-        let directory = canonical_directory(&workdir)?;
-        move_workdir(&mut recorded, &job.record.directory(), &directory);
-        directory
-    } else if workdir.is_absolute() && workdir.is_dir() {
-        // `--workdir` still applies to the hosts. It also exists on this machine, so it replaces the lost directory.
-        workdir
+    let has_remote_hosts = hosts.iter().any(|host| host.value() != ":");
+    if has_remote_hosts {
+        replace_lost_directory(job, workdir)?;
+        return Ok(given.to_vec());
+    }
+
+    // `--workdir` becomes the job's directory, so it is no longer an option to apply.
+    move_local_job(job, workdir)?;
+    let mut other_options = given.to_vec();
+    Name::Workdir.remove_from(&mut other_options);
+    Ok(other_options)
+}
+
+/// Returns the options that name the hosts of `job`, once the `given` options are applied.
+fn hosts_when_resumed(job: &Job, given: &[GivenOption]) -> Vec<GivenOption> {
+    let mut work = job.record.work();
+    work.override_with(given);
+    within(&work.options, &[Scope::Hosts])
+}
+
+/// Gives a job with remote hosts a new local directory: the hosts' `workdir` if this machine has it too, and otherwise
+/// the current directory.
+fn replace_lost_directory(job: &mut Job, workdir: &Path) -> Result<(), Fault> {
+    let directory = if workdir.is_absolute() && workdir.is_dir() {
+        workdir.to_owned()
     } else {
-        // `--workdir` applies only to the hosts, so the current directory replaces the lost directory.
         working_directory()?
     };
 
-    // A `--joblog` file inside the old directory moves with that directory.
-    let joblog = job.record.joblog().map(|path| {
-        let relative = path.strip_prefix(job.record.directory());
-        let moved = relative.map_or_else(|_| path.clone(), |relative| directory.join(relative));
-        moved.into_os_string().into()
-    });
+    let work = job.record.work();
+    record_directory(job, directory, work)
+}
+
+/// Makes `workdir` the directory of a job that runs only on this machine.
+fn move_local_job(job: &mut Job, workdir: &Path) -> Result<(), Fault> {
+    let directory = canonical_directory(workdir)?;
+
+    let mut work = job.record.work();
+    move_workdir(&mut work, &job.record.directory(), &directory);
+    record_directory(job, directory, work)
+}
+
+/// Records that `job` now does `work` in `directory`. A `--joblog` file inside the old directory moves with it.
+fn record_directory(job: &mut Job, directory: PathBuf, work: Work) -> Result<(), Fault> {
+    let old_directory = job.record.directory();
+    let moved = |path: PathBuf| match path.strip_prefix(&old_directory) {
+        Ok(relative) => directory.join(relative),
+        Err(_) => path,
+    };
+    let joblog = job.record.joblog().map(moved);
 
     job.advance(Transition::Relocated {
         directory: directory.into_os_string().into(),
-        work: recorded,
-        joblog,
-    })?;
-    Ok(given)
+        work,
+        joblog: joblog.map(|path| path.into_os_string().into()),
+    })
 }
 
 /// If `work` has a `--workdir` below the directory `from`, rewrites it to the same relative path below `to`.

@@ -18,6 +18,7 @@ use super::job::store::Job;
 use super::line::call::CallOptions;
 use super::line::name::{Name, is_one_of};
 use super::line::scope::{Scope, within};
+use super::line::work::Work;
 
 use crate::admin::{self, ProgressDisplay};
 use crate::consumer::{self, JobEnd};
@@ -170,12 +171,27 @@ fn work_in_rounds(
 /// Returns the options of a worker that joins `job`: those `given`, and those of the job unless they suit only the
 /// workers that `worker run` starts itself.
 fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<CallOptions, Fault> {
-    let mut work = job.record.work();
+    let mut work = inherited_work(job);
     if Name::Transfer.is_in(given) && !work.transfers() {
         let text = "--transfer cannot be added with --job, because an added worker must run inputs in the same way as \
             the job";
         return Err(Fault::new(Kind::Config, text));
     }
+
+    // The host `:` is this machine.
+    let given_hosts = within(given, &[Scope::Hosts]);
+    let has_remote_hosts = given_hosts.iter().any(|host| host.value() != ":");
+    if has_remote_hosts {
+        work.override_with(given);
+        CallOptions::new(&work, &broker.options, &job.name)
+    } else {
+        local_options(work, given, broker, &job.name)
+    }
+}
+
+/// Returns the command and the options that an added worker takes over from `job`.
+fn inherited_work(job: &Job) -> Work {
+    let mut work = job.record.work();
 
     // These options suit only the workers that `worker run` starts itself.
     work.options
@@ -185,33 +201,35 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
     if let Some(slots) = AddedWorkers::of(job).slots() {
         work.override_with(&[Name::Concurrency.with_value(slots.to_string())]);
     }
+    work
+}
 
-    // The host `:` is this machine.
-    let given_hosts = within(given, &[Scope::Hosts]);
-    let has_remote_hosts = given_hosts.iter().any(|host| host.value() != ":");
-    if has_remote_hosts {
-        work.override_with(given);
-        return CallOptions::new(&work, &broker.options, &job.name);
-    }
-
-    // The commands run on this machine, so drop the job's hosts and the options that are meant for those hosts.
+/// Returns the options of an added worker that does the `work` of the job `name` only on this machine.
+fn local_options(
+    mut work: Work,
+    given: &[GivenOption],
+    broker: &Broker,
+    name: &QueueName,
+) -> Result<CallOptions, Fault> {
     let job_workdir = work
         .local_workdir()
         .map_err(|text| Fault::new(Kind::Config, text))?;
+
+    // Drop the job's hosts, and the options that are meant for those hosts.
     work.options
         .retain(|option| !Scope::Hosts.has(&option.name) && !Name::Workdir.matches(option));
-    if given_hosts.is_empty() {
+    if within(given, &[Scope::Hosts]).is_empty() {
         Name::Env.remove_from(&mut work.options);
     }
     work.override_with(given);
 
-    // Use the job's `--workdir` unless another was given. Under `--transfer`, the job's `--workdir` is only a place for
-    // scratch directories on its hosts.
-    let uses_job_workdir = !work.has(Name::Workdir) && !work.transfers();
+    let has_given_workdir = work.has(Name::Workdir);
+    // Under `--transfer`, the job's `--workdir` is only a place for scratch directories on its hosts.
+    let is_for_scratch = work.transfers();
     match job_workdir {
-        Some(directory) if uses_job_workdir => {
-            CallOptions::in_directory(&work, &broker.options, &job.name, directory)
+        Some(directory) if !has_given_workdir && !is_for_scratch => {
+            CallOptions::in_directory(&work, &broker.options, name, directory)
         }
-        _ => CallOptions::new(&work, &broker.options, &job.name),
+        _ => CallOptions::new(&work, &broker.options, name),
     }
 }

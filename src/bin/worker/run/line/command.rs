@@ -25,27 +25,18 @@ impl Work {
     /// none. `lists` is the number of input lists, such as two in `::: a b ::: 1 2`. Fails with a usage error.
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
         let mut command = self.command_args()?;
-
-        // Enable `{1}`, `{2}` and `{%}` if an input has several values, or if the command seems to use them.
-        let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
-        if lists > 1 || appends_columns || unfilled_placeholder(&command).is_some() {
+        if self.wants_numbered_values(&command, lists) {
             command.number_values(lists);
         }
 
-        // A shell command line always gets those placeholders.
         let uses_shell = self.command.is_empty() || needs_shell(&command, self.has_hosts());
         if uses_shell {
+            // A shell command line gets `{1}`, `{2}` and `{%}` in any case.
             command.number_values(lists);
             command.use_shell();
         }
 
-        // Refuse text that looks like a placeholder, and that would still be passed literally.
-        if has_perl(&command) {
-            return Err(PERL_TIP.to_owned());
-        }
-        if let Some(hint) = unfilled_placeholder(&command) {
-            return Err(hint);
-        }
+        refuse_literal_placeholders(&command)?;
         self.append_placeholder(&mut command)?;
 
         self.record_placeholders(&command);
@@ -53,6 +44,13 @@ impl Work {
             self.options.push(Name::InternalShell.flag());
         }
         Ok(())
+    }
+
+    /// Whether `command` needs the placeholders `{1}`, `{2}` and `{%}`, because an input has several values or the
+    /// command seems to use them.
+    fn wants_numbered_values(&self, command: &CommandArgs, lists: usize) -> bool {
+        let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
+        lists > 1 || appends_columns || unfilled_placeholder(command).is_some()
     }
 
     /// Appends the placeholder that `command` lacks, if any. Fails if a shell would not take it as an argument.
@@ -229,4 +227,15 @@ pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
     }
 
     functions
+}
+
+/// Fails if `command` has text that looks like a placeholder, but would be passed literally.
+fn refuse_literal_placeholders(command: &CommandArgs) -> Result<(), String> {
+    if has_perl(command) {
+        return Err(PERL_TIP.to_owned());
+    }
+    match unfilled_placeholder(command) {
+        Some(hint) => Err(hint),
+        None => Ok(()),
+    }
 }

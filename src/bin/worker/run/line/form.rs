@@ -15,54 +15,75 @@ pub fn disambiguate(
     is_job: impl Fn(&QueueName) -> bool,
     mut parse: impl FnMut(&[OsString]) -> Result<RunArgs, bool>,
 ) -> Result<Vec<OsString>, String> {
-    let mut arguments = arguments.to_vec();
-    let Some(resume_index) = arguments.iter().position(|word| word == "--resume") else {
-        return Ok(arguments);
+    let Some((before, after)) = split_after_resume(arguments) else {
+        return Ok(arguments.to_vec());
     };
-    let (before, after) = arguments.split_at(resume_index + 1);
-    let word = after.first().map(|word| word.to_string_lossy());
-    let Some(word) = word.filter(|word| !word.starts_with('-')) else {
-        return Ok(arguments);
-    };
-
     // Change nothing if the word `--resume` is part of the user's command, rather than an option of `worker run`.
     let Some(options) = parse(before).ok().filter(RunArgs::resumes_unnamed_job) else {
-        return Ok(arguments);
+        return Ok(arguments.to_vec());
     };
 
+    let word = after[0].to_string_lossy();
     let names_job = word.parse().is_ok_and(|name| is_job(&name));
     let is_named_by_option = RunRequest::new(&options).name.is_some();
     let has_separator = after.iter().any(|word| is_separator(word));
     let starts_command =
         is_named_by_option || has_separator || (!names_job && looks_like_command(&word, after));
     if starts_command {
-        arguments.insert(before.len(), "--".into());
-        return Ok(arguments);
+        return Ok([before, &["--".into()], after].concat());
     }
 
     // The word is taken as a job's name. Check that the rest of the line fits that reading.
-    let (has_command, has_list) = match parse(&arguments) {
-        Ok(args) => {
-            let request = RunRequest::new(&args);
-            (request.has_command(), request.form == Form::Long)
+    match AfterName::of(parse(arguments)) {
+        AfterName::Command | AfterName::List if !names_job => Err(no_such_job(&word)),
+        AfterName::Command if is_program(word.as_ref().as_ref()) => {
+            Err(both_job_and_program(&word))
         }
-        // A usage error counts as a command, because the words after the name may be options of that command.
-        Err(is_usage_error) => (is_usage_error, false),
-    };
+        _ => Ok(arguments.to_vec()),
+    }
+}
 
+/// Splits `arguments` after `--resume`. Returns `None` unless a word follows that is not an option.
+fn split_after_resume(arguments: &[OsString]) -> Option<(&[OsString], &[OsString])> {
+    let resume_index = arguments.iter().position(|word| word == "--resume")?;
+    let (before, after) = arguments.split_at(resume_index + 1);
+
+    let is_option = after.first()?.to_string_lossy().starts_with('-');
+    (!is_option).then_some((before, after))
+}
+
+/// What a command line has after `--resume NAME`, apart from options.
+enum AfterName {
+    Nothing,
+    Command,
+    /// An input list without a command.
+    List,
+}
+
+impl AfterName {
+    fn of(parsed: Result<RunArgs, bool>) -> Self {
+        match parsed.map(|args| RunRequest::new(&args)) {
+            Ok(request) if request.has_command() => Self::Command,
+            Ok(request) if request.form == Form::Long => Self::List,
+            // The words that have caused a usage error may be options of a command.
+            Err(is_usage_error) if is_usage_error => Self::Command,
+            _ => Self::Nothing,
+        }
+    }
+}
+
+fn no_such_job(word: &str) -> String {
     let shown = escape(word.as_bytes());
-    if !names_job && (has_command || has_list) {
-        return Err(format!("there is no job `{shown}`; {}", as_command(&word)));
-    }
-    if has_command && is_program(word.as_ref().as_ref()) {
-        let name = quoted(word.as_bytes());
-        return Err(format!(
-            "`{shown}` is both a job and a program; write `--resume -q {name}` for the job, or `--resume -- {name}` \
-             for the program"
-        ));
-    }
+    format!("there is no job `{shown}`; {}", as_command(word))
+}
 
-    Ok(arguments)
+fn both_job_and_program(word: &str) -> String {
+    let shown = escape(word.as_bytes());
+    let name = quoted(word.as_bytes());
+    format!(
+        "`{shown}` is both a job and a program; write `--resume -q {name}` for the job, or `--resume -- {name}` \
+         for the program"
+    )
 }
 
 /// Whether `words`, of which `first` is the first, have a space, a slash or a placeholder where a command would.

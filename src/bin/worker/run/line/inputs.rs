@@ -60,23 +60,24 @@ pub fn sender(
     given: &[GivenOption],
     lists: &[CombinedList],
 ) -> Result<Option<NewTaskArgs>, String> {
-    let mut options = within(given, &[Scope::List]);
     let file_option = [Name::File, Name::Csv]
         .into_iter()
         .find(|name| name.is_in(given));
+    if let (Some(option), [_, ..]) = (file_option, lists) {
+        return Err(format!(
+            "the inputs come from `:::`, `::::` and -a, or from --{}, not both",
+            option.as_str()
+        ));
+    }
+
     let is_empty =
         |list: &CombinedList| matches!(&list.source, ValueSource::Words(words) if words.is_empty());
-
-    if let Some(file_option) = file_option {
-        if !lists.is_empty() {
-            return Err(format!(
-                "the inputs come from `:::`, `::::` and -a, or from --{}, not both",
-                file_option.as_str()
-            ));
-        }
-    } else if lists.iter().any(is_empty) {
+    if lists.iter().any(is_empty) {
         return Ok(None);
-    } else {
+    }
+
+    let mut options = within(given, &[Scope::List]);
+    if file_option.is_none() {
         options.push(list_option(lists));
     }
 

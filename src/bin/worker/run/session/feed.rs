@@ -213,79 +213,138 @@ impl Feed {
     /// is sent, and a counter of the job's inputs. `sink` records which inputs the list has. It may be `None` for a
     /// job's first list, which simply has all inputs in order.
     pub fn into_parts(
-        self,
+        mut self,
         job: &Job,
         command: &CommandArgs,
-        mut digests: DigestFile,
+        digests: DigestFile,
         sink: Option<LedgerSink>,
         report: &Report,
     ) -> Result<(List, Filter, Arc<AtomicU64>), Fault> {
-        let Self {
-            mut list,
-            mut matcher,
-            mut ahead,
-            review,
-            mut partial_files,
-            inputs_before,
-            ..
-        } = self;
-
         if command.display()?.contains_body() {
-            list.pass_as_arguments();
+            self.list.pass_as_arguments();
         }
-        let outputs = command
-            .output_settings()
-            .map(|settings| Outputs::open(job, settings));
-        let mut outputs = outputs.transpose()?;
-
-        let inputs = Arc::new(AtomicU64::new(inputs_before));
-        let shared_count = Arc::clone(&inputs);
-        let job = job.clone();
-        let report = report.for_thread(Verbosity::Normal);
-
-        // The sender calls the filter with each chunk of records that it reads. The filter removes the inputs that need
-        // not run, numbers the rest, and stores their digests for a later `--resume`.
-        let mut is_holding = false;
-        let filter = move |records: &mut VecDeque<ListRecord>, lookahead| {
-            partial_files.leave_out(records, &report);
-            matcher
-                .assign(records, &mut review.observer())
-                .map_err(refusal)?;
-            // Put the records that were read ahead or held in front of the new records.
-            if !ahead.is_empty() {
-                ahead.append(records);
-                *records = mem::take(&mut ahead);
-            }
-
-            // Once an output may replace a later input, hold all records until the lookahead is over, so that their
-            // outputs are claimed together.
-            if let Some(outputs) = &mut outputs {
-                let may_replace_input = |record| outputs.may_replace_later_input(record);
-                let may_hold = lookahead == Lookahead::Allowed;
-                is_holding = may_hold && (is_holding || records.iter().any(may_replace_input));
-                if is_holding {
-                    ahead = mem::take(records);
-                    return Ok(Filtered::Held);
-                }
-                outputs.claim(records)?;
-            }
-
-            let recorded = digests.append(&matcher.take_new());
-            recorded.map_err(|error| job.cannot_write(&error))?;
-
-            let previous_count = shared_count.swap(matcher.inputs(), Ordering::SeqCst);
-            let has_just_passed_limit = (previous_count..matcher.inputs()).contains(&MAX_DIGESTS);
-            if has_just_passed_limit {
-                refuse_or_warn_too_long(&job, &report)?;
-            }
-
-            if let Some(sink) = &sink {
-                sink.admit(records, &matcher.take_removed());
-            }
-            Ok(Filtered::Passed)
+        let outputs = match command.output_settings() {
+            Some(settings) => Some(Outputs::open(job, settings)?),
+            None => None,
         };
 
-        Ok((list, Box::new(filter), inputs))
+        let input_count = Arc::new(AtomicU64::new(self.inputs_before));
+        let mut selector = Selector {
+            partial_files: self.partial_files,
+            matcher: self.matcher,
+            review: self.review,
+            ahead: self.ahead,
+            outputs,
+            is_holding: false,
+        };
+        let mut recorder = Recorder {
+            job: job.clone(),
+            digests,
+            input_count: Arc::clone(&input_count),
+            sink,
+        };
+        let report = report.for_thread(Verbosity::Normal);
+
+        // The sender calls the filter with each chunk of records that it reads.
+        let filter = move |records: &mut VecDeque<ListRecord>, lookahead| {
+            selector.select(records, &report)?;
+            if selector.must_hold(records, lookahead) {
+                selector.hold(records);
+                return Ok(Filtered::Held);
+            }
+
+            selector.release(records)?;
+            recorder.record(records, &mut selector.matcher, &report)?;
+            Ok(Filtered::Passed)
+        };
+        Ok((self.list, Box::new(filter), input_count))
+    }
+}
+
+/// Decides which records of a list that is being sent must run, and when they may be sent.
+struct Selector {
+    partial_files: PartialFiles,
+    matcher: Matcher,
+    review: Review,
+    /// The records that were read ahead or are held.
+    ahead: VecDeque<ListRecord>,
+    outputs: Option<Outputs>,
+    is_holding: bool,
+}
+
+impl Selector {
+    /// Removes the `records` that need not run, and numbers the rest. Puts the records that were read ahead or held in
+    /// front of them.
+    fn select(&mut self, records: &mut VecDeque<ListRecord>, report: &Report) -> Result<(), Fault> {
+        self.partial_files.leave_out(records, report);
+        self.matcher
+            .assign(records, &mut self.review.observer())
+            .map_err(refusal)?;
+
+        if !self.ahead.is_empty() {
+            self.ahead.append(records);
+            *records = mem::take(&mut self.ahead);
+        }
+        Ok(())
+    }
+
+    /// Once an output may replace a later input, all records are held until the lookahead is over, so that their
+    /// outputs are claimed together.
+    fn must_hold(&self, records: &VecDeque<ListRecord>, lookahead: Lookahead) -> bool {
+        let Some(outputs) = &self.outputs else {
+            return false;
+        };
+
+        let may_replace_input = |record| outputs.may_replace_later_input(record);
+        let may_hold = lookahead == Lookahead::Allowed;
+        may_hold && (self.is_holding || records.iter().any(may_replace_input))
+    }
+
+    fn hold(&mut self, records: &mut VecDeque<ListRecord>) {
+        self.is_holding = true;
+        self.ahead = mem::take(records);
+    }
+
+    /// Stops holding records, and claims the outputs of `records`, which are about to be sent.
+    fn release(&mut self, records: &mut VecDeque<ListRecord>) -> Result<(), Fault> {
+        self.is_holding = false;
+        if let Some(outputs) = &mut self.outputs {
+            outputs.claim(records)?;
+        }
+        Ok(())
+    }
+}
+
+/// Records the inputs of a list that is being sent, for the job's ledger and for a later `--resume`.
+struct Recorder {
+    job: Job,
+    digests: DigestFile,
+    input_count: Arc<AtomicU64>,
+    sink: Option<LedgerSink>,
+}
+
+impl Recorder {
+    /// Records the inputs that `matcher` has seen since the previous call. Of those, `records` are about to be sent.
+    fn record(
+        &mut self,
+        records: &mut VecDeque<ListRecord>,
+        matcher: &mut Matcher,
+        report: &Report,
+    ) -> Result<(), Fault> {
+        let appended = self.digests.append(&matcher.take_new());
+        appended.map_err(|error| self.job.cannot_write(&error))?;
+
+        let count = matcher.inputs();
+        let previous_count = self.input_count.swap(count, Ordering::SeqCst);
+        let has_just_passed_limit = previous_count <= MAX_DIGESTS && count > MAX_DIGESTS;
+        if has_just_passed_limit {
+            refuse_or_warn_too_long(&self.job, report)?;
+        }
+
+        if let Some(sink) = &self.sink {
+            sink.admit(records, &matcher.take_removed());
+        }
+        Ok(())
     }
 }
 

@@ -48,6 +48,15 @@ pub struct LaterList {
     pub line_lock: Option<LineLock>,
 }
 
+/// What is left of the input list that a [`LaterList`] replaces.
+struct PreviousList {
+    batch: String,
+    leftovers: Leftovers,
+    /// Whether the tasks that are running on added workers continue, and count for the new list.
+    carries_over: bool,
+    other_outcomes: Others,
+}
+
 impl LaterList {
     /// Sends the inputs that have not succeeded, and runs them.
     pub fn send(
@@ -65,43 +74,71 @@ impl LaterList {
             self.move_to_broker(request, &broker, &config, connection, report)
         })?;
         self.announce(report);
-
-        // Wind up the previous list: stop its tasks or let them carry over, and collect its outcomes.
-        let carries_over = has_workers && self.stop_earlier_tasks(&config, report)?;
-        let mut other_outcomes = self.other_outcomes(leftovers, &config, report)?;
-        let earlier_batch = self.job.record.batches().latest().to_owned();
+        // The origin depends on the job's record as it is before the new list.
         let origin = self.origin();
 
-        // Switch the job to the new list.
-        let leftovers = leftovers.unwrap_or_default();
+        let mut previous = self.wind_up_previous_list(has_workers, leftovers, &config, report)?;
         self.replace_line(has_workers, &signals)?;
-        begin_list(
-            &self.job,
-            self.feed.inputs_before(),
-            &other_outcomes,
-            report,
-        )?;
-        other_outcomes.missing.warn(report);
-        AddedWorkers::of(&self.job).forget_successes();
-
-        let has_leftovers = !leftovers.is_empty();
-        self.job.advance(Transition::BatchBegun { has_leftovers })?;
-
-        // Deal with what the previous list has left in the broker: clear its dead letters, and record the running tasks
-        // that carry over. Those can be recorded only once the added workers have seen the new list, so wait first.
-        if carries_over {
-            sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
-        }
-        if leftovers.dead > 0 {
-            clear_dead_letters(earlier_batch, &config, report)?;
-        }
-        if carries_over {
-            let missing = carry_over::record(&mut self.job, &config)?;
-            other_outcomes.missing.extend(&missing);
-            other_outcomes.missing.warn(report);
-        }
+        self.begin_batch(&mut previous, report)?;
+        self.settle_leftovers(previous, &config, &signals, report)?;
 
         Session::new(self.job, self.lock, &broker, &signals).run(origin, Some(self.feed), report)
+    }
+
+    /// Stops the tasks of the job's previous list or lets them carry over, and collects that list's outcomes.
+    fn wind_up_previous_list(
+        &self,
+        has_workers: bool,
+        leftovers: Option<Leftovers>,
+        config: &admin::Config,
+        report: &Report,
+    ) -> Result<PreviousList, Fault> {
+        let carries_over = has_workers && self.stop_earlier_tasks(config, report)?;
+        let other_outcomes = self.other_outcomes(leftovers, config, report)?;
+
+        Ok(PreviousList {
+            batch: self.job.record.batches().latest().to_owned(),
+            leftovers: leftovers.unwrap_or_default(),
+            carries_over,
+            other_outcomes,
+        })
+    }
+
+    /// Stores the other workers' outcomes of the `previous` list, and records that the job's new list begins.
+    fn begin_batch(&mut self, previous: &mut PreviousList, report: &Report) -> Result<(), Fault> {
+        let inputs_before = self.feed.inputs_before();
+        begin_list(&self.job, inputs_before, &previous.other_outcomes, report)?;
+        previous.other_outcomes.missing.warn(report);
+        AddedWorkers::of(&self.job).forget_successes();
+
+        let has_leftovers = !previous.leftovers.is_empty();
+        self.job.advance(Transition::BatchBegun { has_leftovers })
+    }
+
+    /// Clears the dead letters of the `previous` list, and records its running tasks if they carry over.
+    fn settle_leftovers(
+        &mut self,
+        previous: PreviousList,
+        config: &admin::Config,
+        signals: &Signals,
+        report: &Report,
+    ) -> Result<(), Fault> {
+        if previous.carries_over {
+            // Until the added workers have seen the new list, they may start further tasks of the previous list.
+            sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
+        }
+
+        if previous.leftovers.dead > 0 {
+            clear_dead_letters(previous.batch, config, report)?;
+        }
+
+        if previous.carries_over {
+            let newly_missing = carry_over::record(&mut self.job, config)?;
+            let mut missing_files = previous.other_outcomes.missing;
+            missing_files.extend(&newly_missing);
+            missing_files.warn(report);
+        }
+        Ok(())
     }
 
     fn origin(&self) -> Origin {

@@ -245,10 +245,15 @@ impl<'a> Session<'a> {
             .broker
             .connector(RetryFor::Forever, &self.signals.first, None)?;
         let mut verdict = Verdict::default();
-        let mut has_workers_verdict = false;
+        let mut have_workers_found_end = false;
 
         while !sink.is_halted() {
-            match self.queue_state(sink, sending, has_workers_verdict, &connector, report) {
+            let state = if have_workers_found_end {
+                self.confirm_end(sending, &connector, report)
+            } else {
+                self.queue_state(sink, &connector, report)
+            };
+            match state {
                 Ok(QueueState::Finished(leftovers)) => {
                     verdict.leftovers = leftovers;
                     return Ok(Some(verdict));
@@ -272,30 +277,34 @@ impl<'a> Session<'a> {
                 JobEnd::Finished => {}
             }
 
-            // Workers that were told to exit, because every input has an outcome, have not checked the queue. The next
-            // iteration then counts the queue. Otherwise it relies on the workers, which have found the job finished.
+            // Workers that were told to exit, because every input has an outcome, have not checked the queue.
             let were_told_to_exit = sink.was_complete();
-            has_workers_verdict = !were_told_to_exit;
+            have_workers_found_end = !were_told_to_exit;
         }
         Ok(None)
+    }
+
+    /// Checks the workers' finding that the job is finished. That finding is final unless the list may still bring
+    /// tasks.
+    fn confirm_end(
+        &self,
+        sending: Option<&Sending>,
+        connector: &Connector,
+        report: &Report,
+    ) -> Result<QueueState, Fault> {
+        match sending {
+            Some(sending) => self.await_tasks(sending, connector, report),
+            None => Ok(QueueState::Finished(None)),
+        }
     }
 
     /// Finds out whether the job is finished, or has tasks for which workers must be started.
     fn queue_state(
         &self,
         sink: &LedgerSink,
-        sending: Option<&Sending>,
-        has_workers_verdict: bool,
         connector: &Connector,
         report: &Report,
     ) -> Result<QueueState, Fault> {
-        // The workers have found the job finished. That is final unless the list may still bring tasks.
-        if has_workers_verdict {
-            return match sending {
-                Some(sending) => self.await_tasks(sending, connector, report),
-                None => Ok(QueueState::Finished(None)),
-            };
-        }
         if !sink.is_complete() {
             return Ok(QueueState::HasTasks);
         }

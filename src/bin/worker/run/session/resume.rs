@@ -170,18 +170,17 @@ fn apply_options(
     let mut work = job.record.work();
     work.override_with(given);
 
-    // A new command brings its own needs (the variables and functions that it uses). Otherwise this shell must meet
-    // those of the old command.
-    let mut correction = None;
-    if request.has_command() {
+    let correction = if request.has_command() {
         work.replace_command(&request.words).map_err(unusable)?;
-        correction = Some(Correction {
+        Some(Correction {
             needs: Needs::of(&work),
             keeps_ledger: job.has_digests(),
-        });
+        })
     } else {
+        // The old command stays, so this shell must have the variables and functions that it uses.
         job.record.needs.require_in_environment(&job.name)?;
-    }
+        None
+    };
 
     work.check_transfer().map_err(unusable)?;
     let worker = CallOptions::recorded(&work).map_err(unusable)?.worker;

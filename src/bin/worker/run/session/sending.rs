@@ -11,7 +11,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use work_queue::amqp::connector::RetryFor;
+use work_queue::amqp::connector::{Connector, RetryFor};
 use work_queue::base::{
     Fault, Kind, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, sleep_until, spawn,
 };
@@ -48,7 +48,7 @@ impl Sending {
     /// list from a file to its end, because `--resume NAME` can only run inputs that have reached the broker. It
     /// abandons a file at a second signal, or if the user's private local broker keeps refusing tasks.
     pub fn start(
-        (list, filter, inputs): (List, Filter, Arc<AtomicU64>),
+        (list, filter, input_count): (List, Filter, Arc<AtomicU64>),
         review: Review,
         job: &Job,
         sink: LedgerSink,
@@ -58,50 +58,34 @@ impl Sending {
         review.begin(job);
         sink.report_successes_to(review.clone());
 
-        // A signal, or the caller through `stop`, requests that the sending is interrupted.
-        let may_stall = list.may_stall();
-        let (stop, requests) = unbounded();
-        let stop_at_signal = stop.clone();
-        let signalled = on_signal(SignalEscalation::BESIDE_WORKER, move || {
-            let _ = stop_at_signal.send(());
-        })?;
-        let interrupt = interrupt_on_request(requests, may_stall, broker.watch.clone())?;
+        // Each signal is a request to stop, and `finish` may add further requests.
+        let is_pipe = list.may_stall();
+        let (stop, stop_requests) = unbounded();
+        let first_signal = request_stop_at_signal(stop.clone())?;
+        let interrupt = interrupt_on_request(stop_requests, is_pipe, broker.watch.clone())?;
         let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;
 
         report.detail("sending the list; the job cannot end before the list does");
-        let progress = report.for_thread(Verbosity::Verbose);
-        let mut report = report.for_thread(Verbosity::Normal);
-        let mut job = job.clone();
-        let (sender, result) = bounded(1);
+        let mut sender = ListSender {
+            job: job.clone(),
+            review,
+            sink,
+            input_count,
+            connector,
+            first_signal,
+            progress: report.for_thread(Verbosity::Verbose),
+            report: report.for_thread(Verbosity::Normal),
+        };
 
+        let (on_sent, result) = bounded(1);
         spawn("list", move || {
-            let target = (work_queue(&job.name), job.record.batches().latest_number());
-            // `send` calls this at the end of the list.
-            let on_end = || {
-                review.warn_about_changes();
-                let count = inputs.load(Ordering::SeqCst);
-                // Ctrl+C may have ended the pipe's writer. Wait for that signal before the list counts as complete.
-                if may_stall {
-                    sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
-                }
-                record_end(&mut job, count, &sink, &progress)
-            };
-
-            let (published, result) = list.send(target, filter, &connector, &mut report, on_end);
-            review.finish(&job);
-            if result.is_ok() {
-                // Only now is it known which running tasks of the previous list are not in this list.
-                carry_over::cancel(sink.unlisted_tasks(), &job, &connector, &report);
-            }
-
-            let inputs = result.map(|()| inputs.load(Ordering::SeqCst));
-            let _ = sender.send(Sent { published, inputs });
+            let sent = sender.send(list, filter);
+            let _ = on_sent.send(sent);
         })?;
-
         Ok(Self {
             result,
             stop,
-            is_pipe: may_stall,
+            is_pipe,
         })
     }
 
@@ -132,6 +116,68 @@ impl Sending {
             )),
         })
     }
+}
+
+/// The state of the thread that sends the input list.
+struct ListSender {
+    job: Job,
+    review: Review,
+    sink: LedgerSink,
+    /// The number of the job's inputs so far. The list's filter keeps it up to date.
+    input_count: Arc<AtomicU64>,
+    connector: Connector,
+    first_signal: WhenInterrupted,
+    progress: Report,
+    report: Report,
+}
+
+impl ListSender {
+    fn send(&mut self, list: List, filter: Filter) -> Sent {
+        let target = (
+            work_queue(&self.job.name),
+            self.job.record.batches().latest_number(),
+        );
+        let is_pipe = list.may_stall();
+        let at_end_of_list = || {
+            self.review.warn_about_changes();
+            let count = self.input_count.load(Ordering::SeqCst);
+            // Ctrl+C may have ended the pipe's writer. Wait for that signal before the list counts as complete.
+            if is_pipe {
+                sleep_until(Instant::now() + SIGNAL_DELAY, &self.first_signal)?;
+            }
+            record_end(&mut self.job, count, &self.sink, &self.progress)
+        };
+
+        let (published, result) = list.send(
+            target,
+            filter,
+            &self.connector,
+            &mut self.report,
+            at_end_of_list,
+        );
+        self.review.finish(&self.job);
+        if result.is_ok() {
+            // Only now is it known which running tasks of the previous list are not in this list.
+            carry_over::cancel(
+                self.sink.unlisted_tasks(),
+                &self.job,
+                &self.connector,
+                &self.report,
+            );
+        }
+
+        Sent {
+            published,
+            inputs: result.map(|()| self.input_count.load(Ordering::SeqCst)),
+        }
+    }
+}
+
+/// Sends a request on `stop` at each signal. Returns a channel that disconnects at the first signal.
+fn request_stop_at_signal(stop: Sender<()>) -> Result<WhenInterrupted, Fault> {
+    on_signal(SignalEscalation::BESIDE_WORKER, move || {
+        let _ = stop.send(());
+    })
 }
 
 /// Records that the whole list has been sent, and that `job` now has `count` inputs.

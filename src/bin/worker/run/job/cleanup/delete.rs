@@ -7,7 +7,7 @@ use crate::run::job::broker::{admin_config, deletion_config, store_of, with_conn
 use crate::run::job::lookup::{Reach, find_job};
 use crate::run::job::progress::other_workers::Others;
 use crate::run::job::record::transition::Transition;
-use crate::run::job::store::Job;
+use crate::run::job::store::{Job, Lock};
 use crate::run::line::name::Name;
 use serde_json::json;
 use work_queue::amqp::connector::Connector;
@@ -85,19 +85,19 @@ fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
     }
 }
 
-/// Deletes the queues of `job` and, for [`Extent::WholeJob`], its files too. Fails if the job has been started again
-/// meanwhile, or if tasks from outside its input list would be lost unexpectedly.
-fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> Result<(), Fault> {
-    let lock = job.lock()?;
-    // Read the job's record again now that the job is locked. Since the first read, a new job may have taken the name,
-    // or the job may have been resumed with a new input list.
-    let has_same_start = |reloaded: &Job| reloaded.record.started_ms == job.record.started_ms;
-    let reloaded = job.reload()?.filter(has_same_start);
-    let (Some(lock), Some(mut current)) = (lock, reloaded) else {
-        return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
-    };
+/// Deletes the queues of a job and, for [`Extent::WholeJob`], its files too. `shown` is the job as the user has seen
+/// it. Fails if the job has been started again meanwhile, or if tasks from outside its input list would be lost
+/// unexpectedly.
+fn delete(
+    shown: &Job,
+    extent: Extent,
+    connector: &Connector,
+    report: &Report,
+) -> Result<(), Fault> {
+    let (lock, mut current) = lock_unless_restarted(shown)?;
 
-    if job.record.has_succeeded() && has_added_tasks(job, connector, report)? {
+    // The user does not expect tasks in a job that was shown as done.
+    if shown.record.has_succeeded() && has_added_tasks(shown, connector, report)? {
         let text = "its queue has tasks that were added later; `worker delete` deletes the job together with those \
             tasks";
         return Err(Fault::new(Kind::Other, text));
@@ -107,22 +107,37 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
     if extent == Extent::Queues && current.record.end.is_none() {
         complete_ledger(&current, connector, report)?;
     }
-
-    let config = deletion_config(connector, job, report)?;
-    let mut silent = report.for_thread(Verbosity::Quiet);
-    let deleted = admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent);
-    if let Err(fault) = deleted {
-        let was_already_gone = has_no_queue(&fault);
-        if !was_already_gone {
-            return Err(fault);
-        }
-    }
+    delete_remaining_queues(shown, connector, report)?;
 
     match extent {
         Extent::Queues => current.advance(Transition::QueuesDeleted)?,
-        Extent::WholeJob => job.remove(lock),
+        Extent::WholeJob => shown.remove(lock),
     }
     Ok(())
+}
+
+/// Locks `job`, and returns the job as it is now. Fails if the job is running, if a new job has taken its name, or if
+/// it has been resumed with a new input list.
+fn lock_unless_restarted(job: &Job) -> Result<(Lock, Job), Fault> {
+    let lock = job.lock()?;
+    match (lock, job.reload()?) {
+        (Some(lock), Some(current)) if current.record.started_ms == job.record.started_ms => {
+            Ok((lock, current))
+        }
+        _ => Err(Fault::new(Kind::Other, "it has been started meanwhile")),
+    }
+}
+
+/// Deletes the queues of `job` without any message. Succeeds if they are already gone.
+fn delete_remaining_queues(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
+    let config = deletion_config(connector, job, report)?;
+    let mut silent = report.for_thread(Verbosity::Quiet);
+
+    match admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent) {
+        Ok(_) => Ok(()),
+        Err(fault) if has_no_queue(&fault) => Ok(()),
+        Err(fault) => Err(fault),
+    }
 }
 
 /// Prepares the unfinished `job` for the loss of its queues, by storing the outcomes that only its history has. Fails

@@ -5,6 +5,7 @@ use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::record::word::Word;
 use crate::run::job::record::{Kinship, Record};
 use crate::run::job::store::Job;
+use work_queue::base::Fault;
 use work_queue::new_task::joblog::has_content;
 
 /// Returns those `jobs` of the command line `line` whose deletion changes no later `--resume`. `jobs` must be sorted
@@ -19,30 +20,34 @@ pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
         return Vec::new();
     }
 
-    // Collect the inputs of the jobs in `merger`, from the latest job to the oldest. Their outcomes are left out,
-    // because the latest job that has an input decides that input, whether it has succeeded or not.
-    let no_outcomes = Ledger::new(Order::AsFinished);
-    let mut merger = Merger::default();
+    let mut inputs_of_newer = Merger::default();
     let mut superseded = Vec::new();
     for (index, &job) in lasting.iter().enumerate() {
-        let inputs_before = merger.inputs();
-        let is_continued = false;
-        let read = job.read_digests(|digests| merger.add(digests, &no_outcomes, is_continued));
-        if read.is_err() {
+        let Ok(own_inputs) = add_inputs(&mut inputs_of_newer, job) else {
             break;
-        }
+        };
 
-        // The merger grows only if this job has an input that no newer job has.
-        let has_own_inputs = merger.inputs() > inputs_before;
-        let is_latest = index == 0;
         let newer = &lasting[..index];
-        let is_needed =
-            is_latest || has_own_inputs || hides_jobs(job, &jobs) || has_own_joblog(job, newer);
+        let is_needed = newer.is_empty()
+            || own_inputs > 0
+            || hides_jobs(job, &jobs)
+            || has_own_joblog(job, newer);
         if !is_needed {
             superseded.push(job);
         }
     }
     superseded
+}
+
+/// Adds the inputs of `job` to `merger`, and returns how many of them `merger` did not have yet.
+fn add_inputs(merger: &mut Merger, job: &Job) -> Result<usize, Fault> {
+    // The latest job that has an input decides that input, whether it has succeeded or not.
+    let no_outcomes = Ledger::new(Order::AsFinished);
+    let is_continued = false;
+
+    let count_before = merger.inputs();
+    job.read_digests(|digests| merger.add(digests, &no_outcomes, is_continued))?;
+    Ok(merger.inputs() - count_before)
 }
 
 /// Whether `job` stays with its command line until newer jobs supersede it. A job that the user has named does not

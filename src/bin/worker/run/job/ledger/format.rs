@@ -112,38 +112,53 @@ pub fn replay(
     from.rewind()?;
 
     let mut offset = 0;
-    while let Some(text) = read_text(from)? {
-        let Some((entry, size)) = parse(&text) else {
-            break;
-        };
-        let output_size = size.total;
-
-        let mut end = offset + text.len() as u64 + 1;
-        // Skip the stored output, and check that it is complete.
-        if matches!(entry, Entry::Held(..)) {
-            let is_truncated = output_size >= file_size.saturating_sub(end);
-            if is_truncated {
-                break;
-            }
-            from.seek_relative(output_size.try_into().map_err(io::Error::other)?)?;
-            let mut terminator = [0];
-            from.read_exact(&mut terminator)?;
-            if terminator != END_OF_OUTPUT {
-                break;
-            }
-            end += output_size + 1;
-        }
-
-        // A resumed job runs its dead letters again, so they are restored as failures.
-        let entry = match entry {
-            Entry::Settled(positions, Ending::Dead) => Entry::Failed(positions),
-            Entry::Held(position, Some(Ending::Dead)) => {
-                Entry::Failed(position..position.saturating_add(1))
-            }
-            other => other,
-        };
-        restore(&entry, offset);
-        offset = end;
+    while let Some((entry, length)) = read_entry(from, file_size.saturating_sub(offset))? {
+        restore(&dead_as_failed(entry), offset);
+        offset += length;
     }
     Ok(offset)
+}
+
+/// Reads an entry and skips its stored output. Returns the entry with its whole length in bytes, or `None` if it is
+/// incomplete. `bytes_left` is the size of the rest of the file.
+fn read_entry(
+    from: &mut (impl BufRead + Seek),
+    bytes_left: u64,
+) -> io::Result<Option<(Entry, u64)>> {
+    let Some(text) = read_text(from)? else {
+        return Ok(None);
+    };
+    let Some((entry, size)) = parse(&text) else {
+        return Ok(None);
+    };
+
+    let line_length = text.len() as u64 + 1;
+    if !matches!(entry, Entry::Held(..)) {
+        return Ok(Some((entry, line_length)));
+    }
+
+    let is_truncated = size.total >= bytes_left.saturating_sub(line_length);
+    if is_truncated {
+        return Ok(None);
+    }
+    from.seek_relative(size.total.try_into().map_err(io::Error::other)?)?;
+    let mut terminator = [0];
+    from.read_exact(&mut terminator)?;
+    if terminator != END_OF_OUTPUT {
+        return Ok(None);
+    }
+
+    let length = line_length + size.total + END_OF_OUTPUT.len() as u64;
+    Ok(Some((entry, length)))
+}
+
+/// Turns the entry of a dead letter into a failure, because a resumed job runs its dead letters again.
+fn dead_as_failed(entry: Entry) -> Entry {
+    match entry {
+        Entry::Settled(positions, Ending::Dead) => Entry::Failed(positions),
+        Entry::Held(position, Some(Ending::Dead)) => {
+            Entry::Failed(position..position.saturating_add(1))
+        }
+        other => other,
+    }
 }

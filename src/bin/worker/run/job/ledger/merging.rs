@@ -87,41 +87,54 @@ impl Merger {
         }
     }
 
-    /// Returns the inputs of one job, with equal inputs numbered from 0. `is_own` says whether that job is being
+    /// Returns the inputs of one job, with equal inputs numbered from 0. `is_continued` says whether that job is being
     /// resumed.
     fn occurrences(
         &self,
         digests: impl Iterator<Item = Digest>,
         ledger: &Ledger,
-        is_own: bool,
+        is_continued: bool,
     ) -> Vec<Input> {
-        let input = |(position, digest): (u32, Digest)| Input {
-            digest,
-            occurrence: 0,
-            job: self.jobs,
-            // In a job other than the resumed one, an input counts as done only if its output was also printed, because
-            // this run cannot print output that is stored with another job.
-            is_done: if is_own {
+        let is_done = |position: u32| {
+            if is_continued {
                 ledger.has_succeeded(position.into())
             } else {
+                // This run cannot print output that is stored with another job, so the output must be printed too.
                 ledger.is_delivered(position.into())
-            },
-            position,
-            is_own,
+            }
         };
 
-        let numbered = (1..).zip(digests).filter(|(_, digest)| *digest != LOST);
-        let mut inputs: Vec<Input> = numbered.map(input).collect();
-
-        // Every occurrence is still 0, so `key` sorts by digest alone. Among equal inputs, the done ones come first,
-        // and thus get the lowest numbers.
-        inputs.sort_unstable_by_key(|input| (input.key(), !input.is_done, input.position));
-        for equal in inputs.chunk_by_mut(|one, other| one.digest == other.digest) {
-            for (input, occurrence) in equal.iter_mut().zip(0..) {
-                input.occurrence = occurrence;
-            }
-        }
+        let mut inputs: Vec<Input> = (1..)
+            .zip(digests)
+            .filter(|(_, digest)| *digest != LOST)
+            .map(|(position, digest)| Input {
+                digest,
+                occurrence: 0,
+                job: self.jobs,
+                is_done: is_done(position),
+                position,
+                is_own: is_continued,
+            })
+            .collect();
+        number_occurrences(&mut inputs);
         inputs
+    }
+}
+
+/// Sorts `inputs` by digest, and numbers each run of equal inputs from 0. Inputs that are done get the lowest numbers.
+fn number_occurrences(inputs: &mut [Input]) {
+    inputs.sort_unstable_by_key(|input| {
+        (
+            u128::from_le_bytes(input.digest),
+            !input.is_done,
+            input.position,
+        )
+    });
+
+    for equal in inputs.chunk_by_mut(|one, other| one.digest == other.digest) {
+        for (input, occurrence) in equal.iter_mut().zip(0..) {
+            input.occurrence = occurrence;
+        }
     }
 }
 

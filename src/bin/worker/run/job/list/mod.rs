@@ -53,6 +53,14 @@ struct Row {
     has_queue: bool,
 }
 
+/// What `worker jobs` has found in the broker.
+struct Listing {
+    jobs: Vec<Row>,
+    other_queues: Vec<(QueueName, Leftovers)>,
+    /// Why the other work queues could not be listed, if so. It is reported after the table.
+    queues_fault: Option<Fault>,
+}
+
 /// Runs `worker jobs`: prints a table of the jobs and of the broker's other work queues, followed by advice. With
 /// `--delete-older-than`, prints the old jobs and deletes them. If `--job` has selected a job, `only` is its name.
 pub fn list_jobs(
@@ -61,10 +69,7 @@ pub fn list_jobs(
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    // Return early if the user has never run a job. A missing URL of the private local broker does not prove that,
-    // because job records remain when that broker's data is moved aside, so check for records too.
-    let has_no_jobs = || store(common, report).map_or(true, |store| store.jobs().is_empty());
-    if !common.has_url() && private::saved_url(report).is_none() && has_no_jobs() {
+    if has_never_run_job(common, report) {
         note_other_jobs(0, common, report)?;
         return Ok(ExitCode::DONE);
     }
@@ -78,55 +83,94 @@ pub fn list_jobs(
     let broker = broker?;
 
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
-    let connector = broker.connector(
-        admin::RETRY_FOR,
-        &interrupt,
-        api.as_ref().map(Address::scheme),
-    )?;
+    let api_scheme = api.as_ref().map(Address::scheme);
+    let connector = broker.connector(admin::RETRY_FOR, &interrupt, api_scheme)?;
 
-    let (jobs, queues, listed_names) = with_connection(&connector, report, |connection| {
+    let listing = read_listing(args, only, &broker, api.as_ref(), &connector, report)?;
+    print(&listing.jobs, &listing.other_queues, report);
+    report.result()?;
+
+    if args.delete_older_than.is_some() {
+        return Ok(delete_listed(
+            &listing.jobs,
+            args,
+            &broker,
+            &connector,
+            report,
+        )?);
+    }
+
+    note_other_jobs(listing.jobs.len(), common, report)?;
+    note_stopped_jobs(&listing.jobs, &broker, &connector, report);
+    note_old_jobs(&listing.jobs, &broker, report);
+
+    if let Some(fault) = listing.queues_fault {
+        // The user has asked for the other queues only if the management API was given.
+        if api.is_some() || fault.kind == Kind::Interrupted {
+            return Err(fault.into());
+        }
+        report.note(&format!("other work queues cannot be listed: {fault}"));
+    }
+    Ok(ExitCode::DONE)
+}
+
+/// Whether the user has neither a broker nor any job record.
+fn has_never_run_job(common: &Common, report: &Report) -> bool {
+    if common.has_url() || private::saved_url(report).is_some() {
+        return false;
+    }
+
+    // Job records remain when the data of the private local broker is moved aside.
+    store(common, report).map_or(true, |store| store.jobs().is_empty())
+}
+
+/// Counts the queues of the selected jobs. Unless `only` or `--delete-older-than` narrows the selection, also counts
+/// the broker's other work queues.
+fn read_listing(
+    args: &JobsArgs,
+    only: Option<&QueueName>,
+    broker: &Broker,
+    api: Option<&Address>,
+    connector: &Connector,
+    report: &Report,
+) -> Result<Listing, Fault> {
+    let lists_other_queues = only.is_none() && args.delete_older_than.is_none();
+
+    with_connection(connector, report, |connection| {
         // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
         // private local broker might stop itself as idle in that time.
-        let lists_other_queues = only.is_none() && args.delete_older_than.is_none();
-        let listed_names = if lists_other_queues {
-            queue_names(&broker, api.as_ref(), &connector, report)
+        let names = if lists_other_queues {
+            queue_names(broker, api, connector, report)
         } else {
             Ok(Vec::new())
         };
 
-        let jobs = selected_jobs(args, only, &broker);
-        let jobs = with_figures(jobs, &connector, connection, report)?;
-        // If the listing has failed, go on without other queues. The failure is reported after the table.
-        let names = listed_names.iter().flatten();
-        let queues = other_queues(names, &jobs, connection)?;
-        Ok((jobs, queues, listed_names))
-    })?;
+        let selected = selected_jobs(args, only, broker);
+        let jobs = with_figures(selected, connector, connection, report)?;
+        let known_names = names.as_deref().unwrap_or_default();
+        Ok(Listing {
+            other_queues: other_queues(known_names.iter(), &jobs, connection)?,
+            jobs,
+            queues_fault: names.err(),
+        })
+    })
+}
 
-    print(&jobs, &queues, report);
-    report.result()?;
-
-    if args.delete_older_than.is_some() {
-        let jobs: Vec<&Job> = jobs.iter().map(|row| &row.job).collect();
-        let consent = if args.yes {
-            Consent::Given
-        } else {
-            Consent::Missing
-        };
-        let extent = extent_of_deletion(&broker, report);
-        return Ok(delete_jobs(&jobs, extent, consent, &connector, report)?);
-    }
-
-    note_other_jobs(jobs.len(), common, report)?;
-    note_stopped_jobs(&jobs, &broker, &connector, report);
-    note_old_jobs(&jobs, &broker, report);
-
-    // A failure to list the other queues is an error only if the management API was given, or after a signal.
-    match listed_names {
-        Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
-        Err(fault) => report.note(&format!("other work queues cannot be listed: {fault}")),
-        Ok(_) => {}
-    }
-    Ok(ExitCode::DONE)
+fn delete_listed(
+    rows: &[Row],
+    args: &JobsArgs,
+    broker: &Broker,
+    connector: &Connector,
+    report: &mut Report,
+) -> Result<ExitCode, Fault> {
+    let jobs: Vec<&Job> = rows.iter().map(|row| &row.job).collect();
+    let consent = if args.yes {
+        Consent::Given
+    } else {
+        Consent::Missing
+    };
+    let extent = extent_of_deletion(broker, report);
+    delete_jobs(&jobs, extent, consent, connector, report)
 }
 
 /// Returns the jobs that `worker jobs` is asked to list or to delete, the latest first.

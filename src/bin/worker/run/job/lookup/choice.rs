@@ -110,48 +110,69 @@ pub fn latest(
     report: &Report,
 ) -> Result<Choice, Fault> {
     let directory = working_directory()?;
-    let mut fallback = None;
-    // The latest job that has finished and is newer than the chosen job.
-    let mut finished_since = None;
-    // The newer jobs that have not finished but cannot be resumed, each with the reason.
-    let mut skipped = Vec::new();
+    let mut newer = NewerJobs::default();
 
+    // Jobs come latest first.
     for job in broker.store.jobs() {
-        let has_ended = job.record.end.is_some();
-        // Jobs come latest first. Once a finished job has been seen, older jobs that have ended are of no interest.
-        if !job.record.belongs_to(&directory) || (has_ended && finished_since.is_some()) {
+        if !job.record.belongs_to(&directory) || !newer.is_of_interest(&job) {
             continue;
         }
 
         let leftovers = wait_and_count_leftovers(&job, broker, connection, report)?;
-        let has_tasks = leftovers.is_some_and(|leftovers| !leftovers.is_empty());
-        let can_resume = !has_ended && (has_tasks || job.read_ledger()?.totals().held > 0);
-        if can_resume {
-            for (name, reason) in skipped {
-                report.warn_always(&format!(
-                    "skipping the newer job {name}, which has no inputs left: {reason}"
-                ));
-            }
+        if can_resume(&job, leftovers)? {
+            newer.warn_about_unfinished(report);
             return Ok(Choice {
                 job,
                 leftovers,
-                finished_since,
+                finished_since: newer.latest_finished,
             });
         }
+        newer.add(job, leftovers);
+    }
 
-        // This job has nothing to resume. Remember why, in case an older job is chosen.
-        let is_queue_lost = leftovers.is_none() && !has_ended;
+    newer.latest.ok_or_else(|| no_job(None))
+}
+
+/// Whether `job` has not ended, and has tasks to run or stored output to print.
+fn can_resume(job: &Job, leftovers: Option<Leftovers>) -> Result<bool, Fault> {
+    if job.record.end.is_some() {
+        return Ok(false);
+    }
+
+    let has_tasks = leftovers.is_some_and(|leftovers| !leftovers.is_empty());
+    Ok(has_tasks || job.read_ledger()?.totals().held > 0)
+}
+
+/// The jobs that [`latest`] has passed over, because they have nothing to resume.
+#[derive(Default)]
+struct NewerJobs {
+    latest: Option<Choice>,
+    latest_finished: Option<QueueName>,
+    /// The jobs that have not finished, each with the reason why it has no inputs left.
+    unfinished: Vec<(QueueName, &'static str)>,
+}
+
+impl NewerJobs {
+    /// Once a finished job has been seen, an `older` job that has ended is of no interest.
+    fn is_of_interest(&self, older: &Job) -> bool {
+        self.latest_finished.is_none() || older.record.end.is_none()
+    }
+
+    /// Adds a job that is older than all jobs added so far.
+    fn add(&mut self, job: Job, leftovers: Option<Leftovers>) {
+        let name = job.name.clone();
+        let is_queue_lost = leftovers.is_none() && job.record.end.is_none();
         let is_list_incomplete = job.record.sent.is_none();
         if is_queue_lost {
-            skipped.push((job.name.clone(), "its queue is gone"));
+            self.unfinished.push((name, "its queue is gone"));
         } else if is_list_incomplete {
-            skipped.push((job.name.clone(), INCOMPLETE));
-        } else if finished_since.is_none() {
-            finished_since = Some(job.name.clone());
+            self.unfinished.push((name, INCOMPLETE));
+        } else if self.latest_finished.is_none() {
+            self.latest_finished = Some(name);
         }
 
-        if fallback.is_none() {
-            fallback = Some(Choice {
+        if self.latest.is_none() {
+            self.latest = Some(Choice {
                 job,
                 leftovers,
                 finished_since: None,
@@ -159,7 +180,13 @@ pub fn latest(
         }
     }
 
-    fallback.ok_or_else(|| no_job(None))
+    fn warn_about_unfinished(&self, report: &Report) {
+        for (name, reason) in &self.unfinished {
+            report.warn_always(&format!(
+                "skipping the newer job {name}, which has no inputs left: {reason}"
+            ));
+        }
+    }
 }
 
 /// Counts the tasks that `job` has left in the broker. If the user's private local broker has just started, this first

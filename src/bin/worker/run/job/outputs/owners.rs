@@ -168,22 +168,31 @@ impl Owners {
             return Vec::new();
         }
 
-        // Reserve the parent directories too, so that no other input makes a file with a directory's name. A directory
-        // that is already reserved needs no second claim, but the claim to the output itself is always stored.
+        self.reserve(&name, output, claimant)
+    }
+
+    /// Reserves the file `name` for `claimant`, and returns the claims to store. `output` is the digest of `name`.
+    fn reserve(&mut self, name: &Path, output: OutputDigest, claimant: Owner) -> Vec<Claim> {
+        let claim_to = |digest| Claim {
+            output: digest,
+            input: claimant.input,
+            position: claimant.position,
+        };
+
+        // Reserve the parent directories too, so that no other input makes a file with a directory's name.
         let mut claims = Vec::new();
-        for digest in parents(&name).map(as_parent).chain([output]) {
-            let is_free = self.is_free(digest);
-            if is_free {
-                self.by_name.insert(digest, claimant);
-            }
-            if is_free || digest == output {
-                claims.push(Claim {
-                    output: digest,
-                    input: claimant.input,
-                    position: claimant.position,
-                });
+        for parent in parents(name).map(as_parent) {
+            if self.is_free(parent) {
+                self.by_name.insert(parent, claimant);
+                claims.push(claim_to(parent));
             }
         }
+
+        if self.is_free(output) {
+            self.by_name.insert(output, claimant);
+        }
+        // The claim to the output is stored even if an equal input has reserved the output before.
+        claims.push(claim_to(output));
         claims
     }
 

@@ -68,25 +68,12 @@ impl Figures {
     /// and how many tasks were added from outside the input list.
     pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
         let Totals { inputs, added, .. } = totals;
-        let done = match record.sent {
-            // Release 0.4.0 kept no outcomes of a job that had succeeded, so every sent input counts as done.
-            Some(sent) if record.has_succeeded() && record.source.is_none() => sent,
-            _ => inputs.done,
-        };
-        let unfinished = record.sent.map_or(0, |sent| {
-            sent.saturating_sub(done + inputs.discarded + inputs.unlisted)
-        });
+        let unfinished = unfinished_inputs(record, totals);
 
-        let has_ended = progress == Progress::Exhausted || record.end.is_some();
-        // If no task in the broker can belong to an input, any task there was added from outside the list.
-        let has_no_input_tasks = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
-        let may_have_other_tasks = totals.is_shared || record.sent.is_none() || has_no_input_tasks;
-
-        // Use the broker's counts as they are only if the job may have tasks from outside its input list. Otherwise
-        // each task in the broker belongs to an input that is already counted in `unfinished`.
-        let (queued, dead) = if may_have_other_tasks {
+        let (queued, dead) = if may_have_other_tasks(record, totals, progress) {
             (leftovers.tasks, leftovers.dead)
         } else {
+            // Each task in the broker belongs to an input that is already counted in `unfinished`.
             (0, leftovers.dead.min(unfinished))
         };
 
@@ -101,23 +88,18 @@ impl Figures {
 
         let has_work_left = left > 0 || totals.held > 0;
         let has_failed = dead > 0 || discarded > 0 || record.end == Some(End::Failed);
-        let state = if progress == Progress::Running {
-            JobStatus::Running
-        } else if record.sent.is_none() {
-            JobStatus::Incomplete
-        } else if has_work_left {
-            JobStatus::Unfinished
-        } else if has_failed {
-            JobStatus::Failed
-        } else if has_ended {
-            JobStatus::Done
-        } else {
-            JobStatus::Unfinished
+        let state = match progress {
+            Progress::Running => JobStatus::Running,
+            _ if record.sent.is_none() => JobStatus::Incomplete,
+            _ if has_work_left => JobStatus::Unfinished,
+            _ if has_failed => JobStatus::Failed,
+            _ if has_ended(record, progress) => JobStatus::Done,
+            _ => JobStatus::Unfinished,
         };
 
         Self {
             state,
-            done: done + added.done,
+            done: done_inputs(record, totals) + added.done,
             left,
             dead,
             discarded,
@@ -156,6 +138,36 @@ impl Figures {
 
 /// The latest time that can be formatted as RFC 3339: the end of the year 9999, in milliseconds since 1970.
 const LATEST_MS: u64 = 253_402_300_799_000;
+
+fn done_inputs(record: &Record, totals: Totals) -> u64 {
+    match record.sent {
+        // Release 0.4.0 kept no outcomes of a job that had succeeded, so every sent input counts as done.
+        Some(sent) if record.has_succeeded() && record.source.is_none() => sent,
+        _ => totals.inputs.done,
+    }
+}
+
+/// Counts the inputs that are dead letters or have no outcome. Returns 0 until the whole list has been sent.
+fn unfinished_inputs(record: &Record, totals: Totals) -> u64 {
+    let finished = done_inputs(record, totals) + totals.inputs.discarded + totals.inputs.unlisted;
+    record.sent.map_or(0, |sent| sent.saturating_sub(finished))
+}
+
+/// Whether the broker may have tasks that [`unfinished_inputs`] does not count.
+fn may_have_other_tasks(record: &Record, totals: Totals, progress: Progress) -> bool {
+    if totals.is_shared || record.sent.is_none() {
+        return true;
+    }
+
+    // If no task in the broker can belong to an input, any task there was added from outside the list.
+    unfinished_inputs(record, totals) == 0
+        && has_ended(record, progress)
+        && !record.queues.has_stale_tasks
+}
+
+fn has_ended(record: &Record, progress: Progress) -> bool {
+    progress == Progress::Exhausted || record.end.is_some()
+}
 
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,7 @@ use crate::sink::Ending;
 use crate::table::Table;
 use std::collections::{BTreeSet, HashMap};
 use work_queue::base::{Fault, Kind, counted, refusal};
-use work_queue::history::{Attempt, Outcome};
+use work_queue::history::{Attempt, Header, Outcome};
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 
@@ -70,62 +70,76 @@ impl Others {
         config: &admin::Config,
         report: &Report,
     ) -> Result<Self, Fault> {
-        let mut others = Self::default();
-
         // A task ID encodes its input's position only up to `MAX_POSITION_OF_ID`. In a longer list, the encoded
         // positions repeat, so outcomes cannot be assigned to inputs.
         if record.sent > Some(MAX_POSITION_OF_ID) {
-            return Ok(others);
+            return Ok(Self::default());
         }
 
+        let mut others = Self::default();
+        let Err(fault) = others.note_history(record, config, report) else {
+            return Ok(others);
+        };
+
+        if config.is_history_lost(&fault) {
+            report.warn(&unreadable(&fault));
+            return Ok(Self::default());
+        }
+        if fault.is_transient() || fault.kind == Kind::Interrupted {
+            return Err(fault);
+        }
+
+        // After any other fault, the outcomes that were read before it still count.
+        if fault.reply().is_some_and(refusal::lacks_replica) {
+            report.warn_always(&unreadable(&fault));
+        } else if fault.kind == Kind::Refused {
+            // A restricted account gets this refusal at every call, which is not worth a mail from cron.
+            report.warn(&unreadable(&fault));
+        }
+        Ok(others)
+    }
+
+    /// Notes the outcome of each attempt in the job's history, until the history ends or cannot be read further.
+    fn note_history(
+        &mut self,
+        record: &Record,
+        config: &admin::Config,
+        report: &Report,
+    ) -> Result<(), Fault> {
         let mut notes = report.for_thread(Verbosity::Normal);
         let batches = record.batches();
-        let command = record.work().command_args();
-        let takes_input_as_argument =
-            command.is_ok_and(|command| command.display().is_ok_and(|line| line.contains_body()));
+        let expects_argument = takes_input_as_argument(record);
         let has_replaced_list = record.keeps_ledger && record.queues.later_lists > 0;
         let lists = has_replaced_list.then(|| batches.clone());
 
-        let read = admin::attempts(config, lists, &mut notes, |header, attempt| {
+        admin::attempts(config, lists, &mut notes, |header, attempt| {
             let Some(ending) = ending_of(attempt) else {
                 return;
             };
 
-            if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
-                // Skip attempts by the workers that `worker run` started itself, because it records their outcomes
-                // directly. If it has missed such an outcome, it has also lost the output, so the input must run again.
-                let is_own_worker = header.run;
-                if is_own_worker {
-                    return;
+            match position_of_id(&attempt.id, batches.latest()) {
+                // `worker run` records the outcomes of its own workers directly. If it has missed such an outcome, it
+                // has also lost the output, so the input must run again.
+                Some(_) if header.run => {}
+                Some(position) => {
+                    if expects_argument {
+                        self.note_use_of_stdin(header, ending);
+                    }
+                    self.note_input(position, ending, attempt);
                 }
-
-                let has_wrongly_used_stdin = header.stdin && takes_input_as_argument;
-                if has_wrongly_used_stdin && ending == Ending::Done {
-                    others.stdin_hosts.insert(header.host.clone());
-                }
-                others.note_input(position, ending, attempt);
-            } else if !record.keeps_ledger || is_added_since(attempt, record) {
                 // The task is not an input of the latest list, and counts as added from outside.
-                others.note_added_task(attempt.task_number(), ending);
+                None if !record.keeps_ledger || is_added_since(attempt, record) => {
+                    self.note_added_task(attempt.task_number(), ending);
+                }
+                None => {}
             }
-        });
+        })
+    }
 
-        match read {
-            Err(fault) if config.is_history_lost(&fault) => {
-                report.warn(&unreadable(&fault));
-                Ok(Self::default())
-            }
-            Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => Err(fault),
-            Err(fault) if fault.reply().is_some_and(refusal::lacks_replica) => {
-                report.warn_always(&unreadable(&fault));
-                Ok(others)
-            }
-            // A restricted account gets this refusal at every call, which is not worth a mail from cron.
-            Err(fault) if fault.kind == Kind::Refused => {
-                report.warn(&unreadable(&fault));
-                Ok(others)
-            }
-            _ => Ok(others),
+    /// Notes the host of the worker with this `header`, if that worker has succeeded with an input on stdin.
+    fn note_use_of_stdin(&mut self, header: &Header, ending: Ending) {
+        if header.stdin && ending == Ending::Done {
+            self.stdin_hosts.insert(header.host.clone());
         }
     }
 
@@ -169,42 +183,56 @@ impl Others {
     /// Adds the other workers' outcomes that `ledger` lacks to it, and passes each new entry to `store`. Returns how
     /// many successful inputs were added.
     pub fn add_to_ledger(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) -> Successes {
-        let mut add = |ledger: &mut Ledger, position, ending| {
-            let entry = Entry::settled(position, ending);
-            store(&entry);
-            ledger.apply(&entry);
-        };
+        let successes = self.settle_inputs(ledger, store);
+        self.settle_added_tasks(ledger, store);
+        successes
+    }
 
+    fn settle_inputs(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) -> Successes {
         let mut successes = Successes::default();
         for (position, ending) in self.inputs.iter_from(0) {
             let Some(ending) = ending else {
                 continue;
             };
-            let is_new = ledger.is_in_list(position) && !ledger.is_finished(position);
-            if is_new {
-                add(ledger, position, ending);
-                successes.all += u64::from(ending == Ending::Done);
-                successes.printed += u64::from(self.printed.get(position));
+            if !ledger.is_in_list(position) || ledger.is_finished(position) {
+                continue;
             }
-        }
 
-        // Tasks from outside the list have no fixed position, so only their number is brought up to date.
-        let recorded = ledger.totals().added;
-        for (ending, recorded_count) in [
-            (Ending::Done, recorded.done),
-            (Ending::Discarded, recorded.discarded),
-        ] {
-            let count = self
-                .added
-                .values()
-                .filter(|added| **added == ending)
-                .count();
-            for _ in recorded_count..count as u64 {
-                let next_free_position = ledger.position(None);
-                add(ledger, next_free_position, ending);
-            }
+            let entry = Entry::settled(position, ending);
+            store(&entry);
+            ledger.apply(&entry);
+            successes.all += u64::from(ending == Ending::Done);
+            successes.printed += u64::from(self.printed.get(position));
         }
         successes
+    }
+
+    /// Tasks from outside the list have no fixed position, so this brings only their number up to date.
+    fn settle_added_tasks(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) {
+        let recorded = ledger.totals().added;
+        let missing_done = self.count_added(Ending::Done).saturating_sub(recorded.done);
+        let missing_discarded = self
+            .count_added(Ending::Discarded)
+            .saturating_sub(recorded.discarded);
+
+        for (ending, missing) in [
+            (Ending::Done, missing_done),
+            (Ending::Discarded, missing_discarded),
+        ] {
+            for _ in 0..missing {
+                let next_free_position = ledger.position(None);
+                let entry = Entry::settled(next_free_position, ending);
+                store(&entry);
+                ledger.apply(&entry);
+            }
+        }
+    }
+
+    fn count_added(&self, ending: Ending) -> u64 {
+        self.added
+            .values()
+            .filter(|added| **added == ending)
+            .count() as u64
     }
 }
 
@@ -260,4 +288,11 @@ pub fn is_in_history(
         Err(fault) if fault.kind == Kind::Interrupted => Err(fault),
         _ => Ok(is_found),
     }
+}
+
+fn takes_input_as_argument(record: &Record) -> bool {
+    let Ok(command) = record.work().command_args() else {
+        return false;
+    };
+    command.display().is_ok_and(|line| line.contains_body())
 }

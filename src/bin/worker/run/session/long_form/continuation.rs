@@ -9,6 +9,8 @@ use crate::broker as private;
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, with_connection};
 use crate::run::job::destination;
+use crate::run::job::ledger::merging::Verdicts;
+use crate::run::job::ledger::{Ledger, Totals};
 use crate::run::job::progress::other_jobs::merge;
 use crate::run::job::record::End;
 use crate::run::job::store::{Job, Lock};
@@ -32,65 +34,41 @@ impl Call<'_> {
         mut repeats: Repeats,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        // From here on, a missing lock means a dry run.
         let lock = self.lock_unless_dry_run(&mut gathered, index, report)?;
-
-        // The line lock keeps out other calls with this command line. If only one job counts, that job's lock suffices.
         self.line.consults_others = consulted.len() > 1;
-        if !self.line.consults_others {
-            if let Some(line_lock) = self.line_lock.take() {
-                line_lock.release();
-            }
-        }
+        self.release_needless_line_lock();
 
-        // Read the job's outcomes, and warn about any output or successes that it has lost.
         let job = gathered.jobs[index].clone();
         let mut ledger = job.read_ledger()?;
-        let totals = ledger.totals();
-        if lock.is_some() {
-            destination::report_losses(&job, totals, report);
-        }
-        if let count @ 1.. = job.lost_successes(&ledger) {
-            repeats.warn_before_any_work(messages::damaged_ledger(&job, count));
-        }
+        let own_totals = ledger.totals();
+        self.warn_about_losses(&job, &ledger, &mut repeats, report);
 
-        // Merge the outcomes of the consulted jobs, and match the new list against them.
+        // Match the new list against the outcomes of all consulted jobs.
         let list = gathered.take_or_open_list(&self, report)?;
         let consulted_jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
         let own_index = consulted.iter().position(|job| *job == index).unwrap_or(0);
-        let verdicts = merge(&consulted_jobs, own_index, &ledger)?;
-        for entry in &verdicts.entries {
-            ledger.apply(entry);
-        }
+        let verdicts = merge_into(&mut ledger, &consulted_jobs, own_index)?;
 
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);
-
-        // The review warns about skipped inputs whose files have changed, and about inputs that run again.
-        let fingerprints = Fingerprints::load_for(&job, &consulted_jobs);
-        let changes = Changes::since(fingerprints, &self.line, &job, self.broker);
-        let review = Review::new(repeats, changes, report);
-
+        let review = self.review(&job, &consulted_jobs, repeats, report);
         let mut feed = list.into_feed(matcher, review);
+
+        // Only a dry run has no lock.
         let Some(lock) = lock else {
-            // A dry run only prints the commands that would run.
             return print_commands(&self.plan, feed.into_work(&ledger, report));
         };
 
         // Decide from the start of the list whether anything must be sent.
         let content = feed.read_ahead(&ledger, report)?;
         drop(ledger);
-        let has_ended = job.record.end.is_some();
-        // Leftovers take a request to the broker, and matter only if an unfinished job has no input left to run.
-        let do_leftovers_matter = content == Content::Done && !has_ended;
-        let step = decision::next_step(ListFacts {
-            content,
-            has_ended,
-            is_shared: totals.is_shared || self.plan.worker.passes_url(),
-            has_leftovers: do_leftovers_matter && self.has_leftovers(&job, report),
-        });
+        let step = self.next_step(&job, content, own_totals, report);
         if step == Step::Nothing {
-            report.note(&messages::empty_list(&job, feed.inputs_before(), totals));
+            report.note(&messages::empty_list(
+                &job,
+                feed.inputs_before(),
+                own_totals,
+            ));
             return Ok(ExitCode::DONE);
         }
 
@@ -116,6 +94,53 @@ impl Call<'_> {
         } else {
             later.conclude(self.broker, report)
         }
+    }
+
+    /// The line lock keeps out other calls with this command line. If only one job counts, that job's lock suffices.
+    fn release_needless_line_lock(&mut self) {
+        if self.line.consults_others {
+            return;
+        }
+        if let Some(line_lock) = self.line_lock.take() {
+            line_lock.release();
+        }
+    }
+
+    /// Warns about output that `job` has lost. Leaves the warning about lost successes to `repeats`.
+    fn warn_about_losses(
+        &self,
+        job: &Job,
+        ledger: &Ledger,
+        repeats: &mut Repeats,
+        report: &Report,
+    ) {
+        if !self.request.is_dry_run {
+            destination::report_losses(job, ledger.totals(), report);
+        }
+        if let count @ 1.. = job.lost_successes(ledger) {
+            repeats.warn_before_any_work(messages::damaged_ledger(job, count));
+        }
+    }
+
+    /// Prepares the warnings about skipped inputs whose files have changed, and about inputs that run again.
+    fn review(&self, job: &Job, consulted: &[&Job], repeats: Repeats, report: &Report) -> Review {
+        let fingerprints = Fingerprints::load_for(job, consulted);
+        let changes = Changes::since(fingerprints, &self.line, job, self.broker);
+        Review::new(repeats, changes, report)
+    }
+
+    /// Decides what to do with `job`, whose new list has this `content`.
+    fn next_step(&self, job: &Job, content: Content, totals: Totals, report: &Report) -> Step {
+        let has_ended = job.record.end.is_some();
+        // Leftovers take a request to the broker, and matter only if an unfinished job has no input left to run.
+        let do_leftovers_matter = content == Content::Done && !has_ended;
+
+        decision::next_step(ListFacts {
+            content,
+            has_ended,
+            is_shared: totals.is_shared || self.plan.worker.passes_url(),
+            has_leftovers: do_leftovers_matter && self.has_leftovers(job, report),
+        })
     }
 
     /// Locks `gathered.jobs[index]` and reads its record again. Returns `None` in a dry run, which takes no locks.
@@ -183,4 +208,13 @@ impl Call<'_> {
         };
         matches!(count(), Ok(Some(leftovers)) if leftovers.tasks + leftovers.dead > 0)
     }
+}
+
+/// Corrects `ledger`, which belongs to `jobs[continued]`, with the outcomes of the other `jobs`.
+fn merge_into(ledger: &mut Ledger, jobs: &[&Job], continued: usize) -> Result<Verdicts, Fault> {
+    let verdicts = merge(jobs, continued, ledger)?;
+    for entry in &verdicts.entries {
+        ledger.apply(entry);
+    }
+    Ok(verdicts)
 }

@@ -162,39 +162,45 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
             similar: Vec::new(),
         });
     }
-
-    // A list without a command is probably meant for the directory's latest job, if that job has a command.
-    if let Some(latest) = facts.latest_index(|job| job.is_here) {
-        if facts.line.lacks_command && !facts.jobs[latest].has_same_command {
-            return Err(Refusal::MissingCommand(latest));
-        }
-    }
-
-    // Find an unfinished job whose command the user may have meant to correct.
-    let is_stopped = |job: &JobFacts| !job.has_ended && !job.is_running;
-    let unfinished =
-        facts.latest_index(|job| job.is_here && is_stopped(job) && job.memory == Memory::Digests);
-
-    // Find a job of which this command is an edited version. Only a new job is compared in this way, so that two steps
-    // of one script do not warn every night. A step with a date in its command is a new job every night, so it is
-    // exempt too. It is recognized by an earlier job that differs in only one word.
-    let is_recurring = facts.jobs.iter().any(|job| job.is_here && job.is_variant);
-    let edited = if is_recurring {
-        None
-    } else {
-        facts.latest_index(|job| job.is_here && job.is_edited)
-    };
+    check_missing_command(facts)?;
 
     // List the jobs whose finished inputs the new job may repeat.
     let mut similar = Vec::new();
     similar.extend(obsolete.map(|index| (index, Similarity::EarlierRelease)));
     similar.extend(of_other_lines(facts));
-    similar.extend(edited.map(|index| (index, Similarity::Edited)));
+    if !is_recurring_step(facts) {
+        let edited = facts.latest_index(|job| job.is_here && job.is_edited);
+        similar.extend(edited.map(|index| (index, Similarity::Edited)));
+    }
 
     Ok(Action::Start {
-        unfinished,
+        unfinished: job_to_correct(facts),
         similar,
     })
+}
+
+/// Refuses a list without a command if the directory's latest job has a command, because the list is probably meant
+/// for that job.
+fn check_missing_command(facts: &Facts) -> Result<(), Refusal> {
+    let Some(latest) = facts.latest_index(|job| job.is_here) else {
+        return Ok(());
+    };
+    if facts.line.lacks_command && !facts.jobs[latest].has_same_command {
+        return Err(Refusal::MissingCommand(latest));
+    }
+    Ok(())
+}
+
+/// Whether the command seems to be a script's step with a date in it: an earlier job differs in only one word. Such a
+/// step is a new job every night, and must not warn each time that it resembles another step of the script.
+fn is_recurring_step(facts: &Facts) -> bool {
+    facts.jobs.iter().any(|job| job.is_here && job.is_variant)
+}
+
+/// Returns the index of an unfinished job whose command the user may have meant to correct.
+fn job_to_correct(facts: &Facts) -> Option<usize> {
+    let is_stopped = |job: &JobFacts| !job.has_ended && !job.is_running;
+    facts.latest_index(|job| job.is_here && is_stopped(job) && job.memory == Memory::Digests)
 }
 
 /// Decides which job of this command line to continue, and which other jobs' finished inputs may run again. `latest` is
@@ -202,47 +208,54 @@ fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
 fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     check_can_continue(facts, latest)?;
     let (consulted, hidden) = jobs_of_line(facts);
-
-    // Refuse to continue if a running job may share inputs with the new list, because those inputs could run twice at
-    // once.
-    let is_in_the_way = |index: &&usize| {
-        let job = &facts.jobs[**index];
-        job.is_running && (job.listed > 0 || facts.line.has_unseen_inputs)
-    };
-    if let Some(running) = consulted.iter().find(is_in_the_way) {
-        return Err(Refusal::Running(*running));
-    }
+    check_running_jobs(facts, &consulted)?;
     check_joblog(facts, &[&consulted[..], &hidden].concat())?;
 
-    // Choose which job to continue. Prefer a job with stored output that is not printed yet, because only resuming that
-    // job prints it. Otherwise prefer the job that has the most inputs of the new list, so that the user keeps seeing
-    // the same job name and input numbers.
-    let rank = |index: &usize| {
-        let job = &facts.jobs[*index];
-        let has_output_to_print = job.holds_output && job.listed > 0;
-        let recency = Reverse(*index);
-        (has_output_to_print, job.listed, recency)
-    };
-    let chosen = consulted.iter().copied().max_by_key(rank).unwrap_or(latest);
+    let chosen = best_to_continue(facts, &consulted).unwrap_or(latest);
 
     // For each related job, give the reason why an input that it has done may run again.
-    let similarity = |index: usize| {
-        if index != chosen && facts.jobs[index].holds_output {
+    let mut similar = Vec::new();
+    for &index in consulted.iter().chain(hidden.iter().take(MAX_SIMILAR)) {
+        let similarity = if index != chosen && facts.jobs[index].holds_output {
             Similarity::HeldOutput
         } else if index == latest {
             Similarity::Spelling
         } else {
             Similarity::StartedOver
-        }
-    };
-    let indexes = consulted.iter().chain(hidden.iter().take(MAX_SIMILAR));
-    let of_this_line = indexes.map(|index| (*index, similarity(*index)));
-    let similar = of_this_line.chain(of_other_lines(facts)).collect();
+        };
+        similar.push((index, similarity));
+    }
+    similar.extend(of_other_lines(facts));
 
     Ok(Action::Continue {
         job: chosen,
         consulted,
         similar,
+    })
+}
+
+/// Fails if a running job among `consulted` may share inputs with the new list. Those inputs could run twice at once.
+fn check_running_jobs(facts: &Facts, consulted: &[usize]) -> Result<(), Refusal> {
+    for &index in consulted {
+        let job = &facts.jobs[index];
+        let may_share_inputs = job.listed > 0 || facts.line.has_unseen_inputs;
+        if job.is_running && may_share_inputs {
+            return Err(Refusal::Running(index));
+        }
+    }
+    Ok(())
+}
+
+/// Chooses which of the `consulted` jobs to continue.
+fn best_to_continue(facts: &Facts, consulted: &[usize]) -> Option<usize> {
+    consulted.iter().copied().max_by_key(|&index| {
+        let job = &facts.jobs[index];
+        // Stored output is printed only if its own job is resumed.
+        let has_output_to_print = job.holds_output && job.listed > 0;
+        // With the job that has most of the list, the user keeps seeing the same job name and input numbers.
+        let shared_inputs = job.listed;
+        let recency = Reverse(index);
+        (has_output_to_print, shared_inputs, recency)
     })
 }
 

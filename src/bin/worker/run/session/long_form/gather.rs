@@ -37,43 +37,49 @@ impl Gathered {
     /// this is a dry run, also locks the latest job with the same command line, or notes that this job is running.
     pub fn new(call: &Call, report: &Report) -> Result<Self, Fault> {
         let joblog = call.request.output.joblog.as_deref();
-        let joblog = joblog.filter(|path| has_content(path));
+        let used_joblog = joblog.filter(|path| has_content(path));
 
         let mut gathered = Self::default();
         gathered.facts.line = LineFacts {
             is_named: call.name.is_some(),
             lacks_command: !call.request.has_command(),
             group: group(&call.line),
-            has_used_joblog: joblog.is_some(),
+            has_used_joblog: used_joblog.is_some(),
             has_unseen_inputs: false,
         };
-        gathered.find_jobs(call, joblog)?;
+        gathered.find_jobs(call, used_joblog)?;
 
-        let jobs = gathered.facts.jobs.iter().enumerate();
-        let jobs_of_line = jobs.filter(|(_, job)| job.is_of_line());
-        let jobs_of_line: Vec<usize> = jobs_of_line.map(|(index, _)| index).collect();
-
-        // Lock the latest job of this command line. Locking reads its record again, so its facts are renewed.
-        let job_to_lock = if call.request.is_dry_run {
-            None
-        } else {
-            jobs_of_line.first()
+        let jobs_of_line = gathered.jobs_of_line();
+        let Some(&latest) = jobs_of_line.first() else {
+            return Ok(gathered);
         };
-        if let Some(&latest) = job_to_lock {
+
+        if !call.request.is_dry_run {
             let Some(lock) = gathered.lock_and_reload(latest, report)? else {
                 gathered.facts.jobs[latest].is_running = true;
                 return Ok(gathered);
             };
-            let job = &gathered.jobs[latest];
-            gathered.facts.jobs[latest] = describe(job, Some(Kinship::SameLine), call, joblog);
             gathered.lock = Some((latest, lock));
+
+            // The job's record may have changed before the job was locked.
+            let reloaded = &gathered.jobs[latest];
+            gathered.facts.jobs[latest] =
+                describe(reloaded, Some(Kinship::SameLine), call, used_joblog);
         }
 
-        // With several such jobs, the input list decides which job is continued.
+        // With several jobs of this command line, the input list decides which job is continued.
         if jobs_of_line.len() > 1 {
             gathered.compare_with_list(&jobs_of_line, call, report)?;
         }
         Ok(gathered)
+    }
+
+    /// Returns the indexes of the jobs with the same command line, the latest first.
+    fn jobs_of_line(&self) -> Vec<usize> {
+        let jobs = &self.facts.jobs;
+        (0..jobs.len())
+            .filter(|index| jobs[*index].is_of_line())
+            .collect()
     }
 
     /// Locks a job and reads its record again. Returns `None` if the job is running, or has been deleted.
