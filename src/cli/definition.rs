@@ -82,46 +82,57 @@ pub(super) fn command<P: CommandLine>() -> Command {
 
 /// Builds the clap command for printing help, in which `-h` and the help of subcommands leave out most options.
 pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Command {
-    let command = P::describe(command::<P>());
-    let style = *command.get_styles().get_header();
-
-    let command = command.after_long_help(with_styled_headings(P::HELP, style));
-
-    let about = command.get_about().cloned().unwrap_or_default();
-    let examples = P::FIRST_EXAMPLES;
-    let command = command.about(format!("{about}\n\n{style}Examples:{style:#}\n{examples}"));
-
-    // `-h` must fit on one screen, so only `--help` has headings between the options.
     let is_long_help = arguments.iter().any(|word| word == "--help");
-    let strip_heading_in_short_help = |arg: Arg| {
+    // `-h` must fit on one screen, so only `--help` has headings between the options.
+    let adjust_heading = |arg: Arg| {
         if is_long_help {
             arg
         } else {
             arg.help_heading(None)
         }
     };
-    let command = command
-        .mut_args(strip_heading_in_short_help)
-        .mut_args(|arg| {
-            let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
-            arg.hide_short_help(!is_common)
-        });
 
-    // Give each subcommand its own copies of the shared options, so that its help can abridge or hide them.
+    let command = with_help_texts::<P>(P::describe(command::<P>()))
+        .mut_args(adjust_heading)
+        .mut_args(hide_in_short_help_unless_common::<P>);
+    with_shared_options_in_subcommands::<P>(command, adjust_heading)
+}
+
+/// Adds the first examples above the options, and the long help text below them.
+fn with_help_texts<P: CommandLine>(command: Command) -> Command {
+    let style = *command.get_styles().get_header();
+    let about = command.get_about().cloned().unwrap_or_default();
+    let examples = P::FIRST_EXAMPLES;
+
+    command
+        .about(format!("{about}\n\n{style}Examples:{style:#}\n{examples}"))
+        .after_long_help(with_styled_headings(P::HELP, style))
+}
+
+fn hide_in_short_help_unless_common<P: CommandLine>(arg: Arg) -> Arg {
+    let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
+    arg.hide_short_help(!is_common)
+}
+
+/// Gives each subcommand its own copies of the shared options, so that its help can abridge or hide them.
+/// `adjust_heading` is applied to the options of the standalone subcommands.
+fn with_shared_options_in_subcommands<P: CommandLine>(
+    command: Command,
+    adjust_heading: impl Fn(Arg) -> Arg,
+) -> Command {
     let global = command.get_arguments().filter(|arg| arg.is_global_set());
     let inherited: Vec<Arg> = global.cloned().map(abridged).collect();
     let hint = format!(
         "For TLS and other shared options, see `{} --help`.",
         command.get_name()
     );
+
     command.mut_subcommands(|subcommand| {
         let missing = missing_from(&subcommand, &inherited);
         let lists_only_own_options = P::STANDALONE_SUBCOMMANDS.contains(&subcommand.get_name());
         if lists_only_own_options {
             let hidden = missing.into_iter().map(|arg| arg.hide(true));
-            subcommand
-                .mut_args(strip_heading_in_short_help)
-                .args(hidden)
+            subcommand.mut_args(&adjust_heading).args(hidden)
         } else {
             subcommand.args(missing).after_help(&hint)
         }

@@ -24,26 +24,34 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
         Err(text) => (arguments.to_vec(), Some(text)),
     };
 
-    let clap_result = read::<P>(&mut command, &arguments);
-    let usage_error =
-        |text: String| Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command);
-
-    // A mistake that `disambiguate` has found takes precedence over clap's result.
-    if let Some(text) = ambiguity {
-        exit_with_help_or_error::<P>(usage_error(text), &command, &arguments);
-    }
-    let (parsed, matches) = match clap_result {
-        Ok(accepted) => accepted,
+    match read_and_check::<P>(&mut command, &arguments, ambiguity) {
+        Ok((parsed, matches)) => (parsed, month_note(&matches, &command)),
         Err(error) => exit_with_help_or_error::<P>(error, &command, &arguments),
-    };
-
-    // Check for the mistakes that clap's declarations cannot detect.
-    let mistake = misplaced_option(&matches, &command).or_else(|| parsed.mistake());
-    if let Some(text) = mistake {
-        exit_with_help_or_error::<P>(usage_error(text), &command, &arguments);
     }
+}
 
-    (parsed, month_note(&matches, &command))
+/// Parses `arguments`, and fails with the first of these mistakes: the `ambiguity` that `disambiguate` has found,
+/// clap's own error, or a mistake that clap's declarations cannot detect.
+fn read_and_check<P: CommandLine>(
+    command: &mut Command,
+    arguments: &[OsString],
+    ambiguity: Option<String>,
+) -> Result<(P, ArgMatches), Error> {
+    let clap_result = read::<P>(command, arguments);
+    if let Some(text) = ambiguity {
+        return Err(usage_error(text, command));
+    }
+    let (parsed, matches) = clap_result?;
+
+    let mistake = misplaced_option(&matches, command).or_else(|| parsed.mistake());
+    if let Some(text) = mistake {
+        return Err(usage_error(text, command));
+    }
+    Ok((parsed, matches))
+}
+
+fn usage_error(text: String, command: &Command) -> Error {
+    Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(command)
 }
 
 /// Prints the help if `error` is a request for help, and otherwise the clarified error. Then exits.
@@ -114,47 +122,60 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => return error,
     };
 
-    // Parse again, ignoring errors, to learn which subcommand was given.
-    let lenient = command
-        .clone()
-        .ignore_errors(true)
-        .try_get_matches_from(arguments);
-    let subcommand = lenient.as_ref().ok().and_then(ArgMatches::subcommand_name);
-    let word = match error.get(word_context) {
-        Some(ContextValue::String(word)) => Some(word),
-        _ => None,
-    };
+    let word = context_text(&error, word_context);
+    let subcommand = given_subcommand(command, arguments);
+    let subcommand = subcommand.as_deref();
 
-    // Prefer the program's own tip. Otherwise a stray word is a mistyped subcommand, or a command that lacks its `--`.
-    let own_tip = word.and_then(|word| P::tip(word, subcommand, arguments));
-    let has_own_tip = own_tip.is_some();
+    if let Some(tip) = word.and_then(|word| P::tip(word, subcommand, arguments)) {
+        // The program's own tip also replaces the "similar option" that clap suggests.
+        error.remove(ContextKind::SuggestedArg);
+        return with_tip(error, Some(tip));
+    }
+
     let tip = match word {
-        _ if has_own_tip => own_tip,
         Some(word) if !word.starts_with(DASHES) && subcommand.is_none() => {
             Some(stray_word_tip(command, word))
         }
         _ => None,
     };
 
-    // Hide the "similar option" that clap suggests if the program has its own tip. After `run`, also hide it unless the
-    // word is a typo of it, because the word may be an option of another program.
-    let is_typo = match (word, error.get(ContextKind::SuggestedArg)) {
-        (Some(word), Some(ContextValue::String(similar))) => {
-            similar.starts_with(word) || strsim::osa_distance(word, similar) == 1
-        }
-        _ => false,
-    };
-    if has_own_tip || (subcommand == Some("run") && !is_typo) {
+    // After `run`, the word may be an option of another program, so clap's "similar option" only helps with a typo.
+    let similar_option = context_text(&error, ContextKind::SuggestedArg);
+    let is_typo = word
+        .zip(similar_option)
+        .is_some_and(|(word, option)| is_typo_of(word, option));
+    if subcommand == Some("run") && !is_typo {
         error.remove(ContextKind::SuggestedArg);
     }
 
-    // Replace or remove clap's own tip, which is to put `--` before the unknown word. Following that tip would make the
-    // worker run a mistyped option as its command.
+    with_tip(error, tip)
+}
+
+fn context_text(error: &Error, kind: ContextKind) -> Option<&str> {
+    match error.get(kind) {
+        Some(ContextValue::String(text)) => Some(text),
+        _ => None,
+    }
+}
+
+/// Returns the subcommand in `arguments`, even if they have errors.
+fn given_subcommand(command: &Command, arguments: &[OsString]) -> Option<String> {
+    let lenient = command.clone().ignore_errors(true);
+    let matches = lenient.try_get_matches_from(arguments).ok()?;
+    matches.subcommand_name().map(str::to_owned)
+}
+
+fn is_typo_of(word: &str, option: &str) -> bool {
+    option.starts_with(word) || strsim::osa_distance(word, option) == 1
+}
+
+/// Replaces or removes clap's own tip, which is to put `--` before the unknown word. Following that tip would make the
+/// worker run a mistyped option as its command.
+fn with_tip(mut error: Error, tip: Option<String>) -> Error {
     let tip = tip.map_or(ContextValue::None, |text| {
         ContextValue::StyledStrs(vec![StyledStr::from(text)])
     });
     error.insert(ContextKind::Suggested, tip);
-
     error
 }
 

@@ -52,6 +52,25 @@ struct Shared {
     keeps_connection: bool,
 }
 
+impl Shared {
+    fn take_request(&mut self) -> WriteRequest {
+        WriteRequest {
+            is_last: self.buffer.is_finished(),
+            is_suspended: self.is_suspended,
+            awaited_by: self.awaited_by.take(),
+            keeps_connection: self.keeps_connection,
+        }
+    }
+}
+
+/// What [`Shared`] asks of the next write. This is a copy, so that the lock is not held during the write.
+struct WriteRequest {
+    is_last: bool,
+    is_suspended: bool,
+    awaited_by: Option<Sender<()>>,
+    keeps_connection: bool,
+}
+
 /// The handle through which a process adds records to the history. A background thread sends them, so adding a record
 /// never waits for the broker.
 pub struct Writer {
@@ -222,34 +241,17 @@ impl Sink {
                 return Ok(());
             }
 
-            // Read the shared state, and release its lock before any write.
-            let mut shared = lock(&self.shared);
-            let awaited_by = shared.awaited_by.take();
-            if shared.buffer.is_finished() {
-                drop(shared);
+            let request = lock(&self.shared).take_request();
+            if request.is_last {
                 return self.write_last();
             }
-            let is_suspended = shared.is_suspended;
-            let keeps_connection = shared.keeps_connection;
-            drop(shared);
 
-            let write_fault = if is_suspended {
-                None
-            } else {
-                self.write().err()
-            };
-            // Ignore a transient fault, such as an outage, because the next write sends the records again.
-            let refusal = write_fault.filter(|fault| !fault.is_transient() || fault.is_limit());
-
-            if is_suspended || !keeps_connection {
-                // Disconnect until the next write.
-                self.connection = OptionalConnection::default();
-            }
+            let refusal = self.write_unless_suspended(&request);
             // This wakes the caller of `resume_and_wait`, if there is one.
-            drop(awaited_by);
+            drop(request.awaited_by);
 
             // Write less often if each write needs a new connection, or if the broker refuses the writes.
-            let slows_down = !keeps_connection || refusal.is_some();
+            let slows_down = !request.keeps_connection || refusal.is_some();
             interval = if slows_down { SLOW_INTERVAL } else { INTERVAL };
 
             if let Some(fault) = refusal {
@@ -258,6 +260,26 @@ impl Sink {
                 }
             }
         }
+    }
+
+    /// Makes one periodic write. Returns the fault if the broker refuses the write.
+    fn write_unless_suspended(&mut self, request: &WriteRequest) -> Option<Fault> {
+        if request.is_suspended {
+            self.disconnect();
+            return None;
+        }
+
+        let fault = self.write().err();
+        if !request.keeps_connection {
+            self.disconnect();
+        }
+
+        // Ignore a transient fault, such as an outage, because the next write sends the records again.
+        fault.filter(|fault| !fault.is_transient() || fault.is_limit())
+    }
+
+    fn disconnect(&mut self) {
+        self.connection = OptionalConnection::default();
     }
 
     fn write_last(&mut self) -> Result<(), Fault> {
@@ -279,7 +301,7 @@ impl Sink {
 
         if result.is_err() {
             // Drop the connection, so that the next write reconnects and declares the stream again.
-            self.connection = OptionalConnection::default();
+            self.disconnect();
         }
         result
     }
@@ -288,11 +310,12 @@ impl Sink {
     fn publish_all(&mut self) -> Result<(), Fault> {
         let name = Auxiliary::History.name(&self.queue.name);
         check_name(&name)?;
+
         while let Some(message) = self.messages.front() {
-            // `get` connects unless the current connection is alive.
-            let current = self.connection.current();
-            let is_connected = current.is_some_and(|connection| connection.is_alive());
-            let is_new_connection = !is_connected;
+            let is_new_connection = !self
+                .connection
+                .current()
+                .is_some_and(|current| current.is_alive());
             let connection = self.connection.get(&self.connector)?;
 
             // `hide_latency` turns on pipelining if the broker is distant.
@@ -308,10 +331,10 @@ impl Sink {
             let is_routed =
                 connection.publish(&name, Properties::persistent(), message, CONFIRM_TIMEOUT)?;
             if !is_routed {
-                // On an older connection the error is transient, because the next one may declare the stream again.
                 let kind = if is_new_connection {
                     Kind::Queue
                 } else {
+                    // This kind is transient, because the next connection may declare the stream again.
                     Kind::Lost
                 };
                 return Err(Fault::new(kind, format!("there is no stream `{name}`")));

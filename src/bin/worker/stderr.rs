@@ -26,18 +26,13 @@ pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
         return kept.split(|byte| *byte == b'\n').next().map(Cow::from);
     }
 
-    // Take the last lines that have a letter or a digit, in their original order.
-    let mut lines: Vec<&[u8]> = stderr
-        .rsplit(|byte| b"\n\r".contains(byte))
-        .filter(|line| String::from_utf8_lossy(line).contains(char::is_alphanumeric))
-        .take(MAX_LINES)
-        .collect();
-    lines.reverse();
+    let lines = last_lines_with_text(stderr);
 
     // Walk backwards from the last line, skipping indented lines and closing remarks.
     let mut fallback = *lines.last()?;
     let mut remaining = &lines[..];
     while let [earlier_lines @ .., line] = remaining {
+        // An error of the R language has its own format.
         if let Some(r_error) = r_script::error(remaining) {
             return Some(r_error.into());
         }
@@ -52,6 +47,17 @@ pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
         }
     }
     Some(fallback.trim_ascii().into())
+}
+
+/// Returns the last `MAX_LINES` lines of `stderr` that have a letter or a digit, in their original order.
+fn last_lines_with_text(stderr: &[u8]) -> Vec<&[u8]> {
+    let mut lines: Vec<&[u8]> = stderr
+        .rsplit(|byte| b"\n\r".contains(byte))
+        .filter(|line| String::from_utf8_lossy(line).contains(char::is_alphanumeric))
+        .take(MAX_LINES)
+        .collect();
+    lines.reverse();
+    lines
 }
 
 fn is_indented(line: &[u8]) -> bool {

@@ -89,11 +89,11 @@ pub fn read_from(
     mut on_message: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
 ) -> Result<(), Fault> {
     let channel = connection.channel()?;
-    let end = end_offset(connection, &channel, name)?;
-    let is_empty = end.is_none();
-    // `None` compares as less than any offset, so reading from the oldest message never starts after the end.
-    let starts_after_end = start > end;
-    if is_empty || starts_after_end {
+    let Some(end) = end_offset(connection, &channel, name)? else {
+        // The stream is empty.
+        return Ok(());
+    };
+    if start.is_some_and(|start| start > end) {
         return Ok(());
     }
 
@@ -103,10 +103,9 @@ pub fn read_from(
     };
 
     loop {
-        let delivery = receive_and_ack(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?
-            .ok_or_else(timed_out)?;
-        let position = offset(&delivery);
-        let flow = on_message(position.unwrap_or(0), &delivery.body);
+        let delivery = receive_expected(&mut consumer)?;
+        let position = offset(&delivery).unwrap_or(0);
+        let flow = on_message(position, &delivery.body);
         if flow.is_break() || position >= end {
             consumer.abandon();
             return Ok(());
@@ -172,8 +171,7 @@ pub fn read_recent(
         if offset(&delivery) >= end {
             break;
         }
-        let received = receive_and_ack(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?;
-        next = Some(received.ok_or_else(timed_out)?);
+        next = Some(receive_expected(&mut consumer)?);
     }
 
     consumer.abandon();
@@ -210,6 +208,11 @@ fn end_offset(
     // consumer returns the remaining messages.
     let rest = consumer.cancel()?;
     Ok(rest.last().and_then(offset).or(first_offset))
+}
+
+/// Receives and acknowledges a message that is known to exist. Fails if it does not arrive within `STREAM_TIMEOUT`.
+fn receive_expected(consumer: &mut Consuming<'_>) -> Result<Delivery, Fault> {
+    receive_and_ack(consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)
 }
 
 /// Receives one message from a stream and acknowledges it, so that the broker sends more. Returns `None` on timeout, or

@@ -54,11 +54,12 @@ fn try_append(
     flag::announce(connection, work)?;
 
     // Workers accept a privileged change only through the stream's own exchange, which has the stream's name.
-    let mut exchange = "";
-    if change.is_privileged() {
+    let exchange = if change.is_privileged() {
         connection.channel()?.bind(&name, &name)?;
-        exchange = &name;
-    }
+        name.as_str()
+    } else {
+        ""
+    };
 
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -77,12 +78,11 @@ fn try_append(
         }
     }
 
-    // A new stream needs time to reach the disk. A cancellation is final at the next whole second, so that tasks
-    // sent afterwards have a later timestamp and are not cancelled.
-    let wait = match record.change {
-        _ if is_new => NEW_QUEUE_SYNC_TIME,
-        Change::Cancel(_) => Duration::from_secs(record.at + 1).saturating_sub(now),
-        Change::Pause { .. } | Change::Resume => Duration::ZERO,
+    let wait = if is_new {
+        // A new stream needs time to reach the disk.
+        NEW_QUEUE_SYNC_TIME
+    } else {
+        time_until_final(&record, now)
     };
     let final_at = Instant::now() + wait;
 
@@ -95,4 +95,13 @@ fn try_append(
         id: record.id,
         final_at,
     })
+}
+
+/// Returns how long it takes from `now`, a time since the Unix epoch, until `record` counts as final.
+fn time_until_final(record: &StreamRecord, now: Duration) -> Duration {
+    match record.change {
+        // From the next whole second on, new tasks have a later timestamp than the record, and are not cancelled.
+        Change::Cancel(_) => Duration::from_secs(record.at + 1).saturating_sub(now),
+        Change::Pause { .. } | Change::Resume => Duration::ZERO,
+    }
 }

@@ -117,9 +117,38 @@ pub(super) struct HostSetup {
     cacert: Option<Vec<u8>>,
 }
 
+/// Returns each of the broker's `urls` together with its endpoint.
+fn parse_nodes(urls: &str) -> Result<Vec<(String, Endpoint)>, Fault> {
+    split_urls(urls)
+        .into_iter()
+        .map(|url| Ok((url.to_owned(), Endpoint::parse(url)?)))
+        .collect()
+}
+
+/// Returns the options for the workers: all that were `given`, except those that only concern this process. If `report`
+/// prints in colour, the workers are told to use colour too.
+fn worker_options(given: &[GivenOption], report: &Report) -> Vec<GivenOption> {
+    let is_launcher_option =
+        |option: &GivenOption| LAUNCHER_OPTIONS.split(' ').any(|name| name == option.name);
+    let mut options = given.to_vec();
+    options.retain(|option| !is_launcher_option(option));
+
+    if !report.highlight_style().is_plain() {
+        options.push(GivenOption::with_value("color", "always"));
+    }
+    options
+}
+
+/// Returns the cache directory that the workers' `environment` sets.
+fn cache_directory(environment: &[(OsString, OsString)]) -> Option<&str> {
+    let (_, path) = environment
+        .iter()
+        .find(|(name, _)| name == "XDG_CACHE_HOME")?;
+    path.to_str()
+}
+
 impl HostSetup {
-    /// Builds the settings for the workers on `hosts` from the command line of `worker -S`. If `report` prints in
-    /// colour, the workers are told to use colour too.
+    /// Builds the settings for the workers on `hosts` from the command line of `worker -S`.
     pub fn new(config: &LaunchConfig, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;
         let [_password_file, (_, cacert), (_, cert), _key] = common.files();
@@ -130,30 +159,13 @@ impl HostSetup {
         }
 
         let urls = common.url_with_password()?;
-        let nodes: Result<Vec<_>, Fault> = split_urls(&urls)
-            .into_iter()
-            .map(|url| Ok((url.to_owned(), Endpoint::parse(url)?)))
-            .collect();
         let (connect_timeout, heartbeat) = common.timeouts()?;
-
-        // The workers get all options except those that only concern this process.
-        let is_launcher_option =
-            |option: &GivenOption| LAUNCHER_OPTIONS.split(' ').any(|name| name == option.name);
-        let mut options = config.options.to_vec();
-        options.retain(|option| !is_launcher_option(option));
-        if !report.highlight_style().is_plain() {
-            options.push(GivenOption::with_value("color", "always"));
-        }
 
         let environment = environment(&config.args.env, report);
         let installer = if hosts.iter().all(Host::is_local) {
             None
         } else {
-            let cache_directory = environment
-                .iter()
-                .find(|(name, _)| name == "XDG_CACHE_HOME")
-                .and_then(|(_, path)| path.to_str());
-            Some(Installer::new(cache_directory)?)
+            Some(Installer::new(cache_directory(&environment))?)
         };
 
         Ok(Self {
@@ -165,8 +177,8 @@ impl HostSetup {
             connect_timeout,
             heartbeat,
             has_several_hosts: hosts.len() > 1,
-            nodes: nodes?,
-            options,
+            nodes: parse_nodes(&urls)?,
+            options: worker_options(config.options, report),
             command: config.command.to_vec(),
             workdir: config.args.workdir.clone(),
             directory: working_directory()?,

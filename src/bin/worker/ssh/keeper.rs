@@ -37,6 +37,23 @@ struct Held {
     until: Option<Instant>,
 }
 
+impl Held {
+    fn is_needed(&self) -> bool {
+        match self.until {
+            Some(until) => Instant::now() < until && is_open(&self.socket),
+            None => is_alive(self.session),
+        }
+    }
+}
+
+/// What the keeper process receives from its parent.
+enum Message {
+    /// Keep `connection` open, but outlive the parent by no more than `limit`.
+    Share { connection: Held, limit: Duration },
+    /// Keep the connections of the closed ssh `session` open for `time`.
+    Hold { session: Pid, time: Duration },
+}
+
 /// A handle to the keeper, a helper process that keeps the hosts' tunnelled broker connections open if this process
 /// dies. `socket` is connected to the keeper's stdin.
 pub(super) struct Keeper {
@@ -100,34 +117,28 @@ pub fn keep_connections() {
     let mut held = Vec::<Held>::new();
     let mut max_hold_time = Duration::ZERO;
 
-    // While the parent lives, each message either shares a socket or says how long to hold the sockets of a session.
-    while let Some((session, hold_time, socket)) = receive() {
+    while let Some(message) = receive() {
         held.retain(|connection| is_open(&connection.socket));
 
-        if let Some(socket) = socket {
-            // The time that comes with a socket limits how long this process outlives its parent.
-            max_hold_time = hold_time;
-            held.push(Held {
-                socket,
-                session,
-                until: None,
-            });
-        } else {
-            for connection in &mut held {
-                if connection.session == session {
-                    connection.until = Some(Instant::now() + hold_time);
+        match message {
+            Message::Share { connection, limit } => {
+                held.push(connection);
+                max_hold_time = limit;
+            }
+            Message::Hold { session, time } => {
+                for connection in &mut held {
+                    if connection.session == session {
+                        connection.until = Some(Instant::now() + time);
+                    }
                 }
             }
         }
     }
 
-    // The parent is gone. Close each socket when its time is up or, if it has no time, when its `ssh` has exited.
+    // The parent is gone.
     let deadline = Instant::now() + max_hold_time;
     while !held.is_empty() && Instant::now() < deadline {
-        held.retain(|connection| match connection.until {
-            Some(until) => Instant::now() < until && is_open(&connection.socket),
-            None => is_alive(connection.session),
-        });
+        held.retain(Held::is_needed);
         thread::sleep(POLL_INTERVAL);
     }
 }
@@ -139,9 +150,8 @@ fn is_alive(process: Pid) -> bool {
     test_kill_process(process).is_ok() && !stat.is_ok_and(|stat| stat.contains(") Z "))
 }
 
-/// Receives the parent process's next message from stdin: the ID of an `ssh` process, how long to keep its broker
-/// connections open, and possibly a socket. Returns `None` once the parent is gone.
-fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
+/// Receives the parent process's next message from stdin. Returns `None` once the parent is gone.
+fn receive() -> Option<Message> {
     let mut space = [MaybeUninit::uninit(); SPACE];
     let mut id = [0; 4];
     let mut milliseconds = [0; 4];
@@ -157,7 +167,19 @@ fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
     // At the end of the stream, nothing was read and `id` is still 0, so this returns `None`.
     let session = Pid::from_raw(i32::from_ne_bytes(id))?;
     let time = Duration::from_millis(u32::from_ne_bytes(milliseconds).into());
-    Some((session, time, socket))
+
+    let Some(socket) = socket else {
+        return Some(Message::Hold { session, time });
+    };
+    let connection = Held {
+        socket,
+        session,
+        until: None,
+    };
+    Some(Message::Share {
+        connection,
+        limit: time,
+    })
 }
 
 /// Whether `socket` is still open. `poll` reports a connection that both sides have shut down, even if no events

@@ -114,23 +114,30 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
                     }
                 }
             }
-            // Skip a shell's name before the script, as in `busybox sh -c ...`.
-            name if !is_script_next && SHELLS.contains(&name) => {}
-            // Any other word before `-c` names a script file, so there is no script to check.
-            _ if !is_script_next => return None,
-            script if syntax.has_placeholder(script) => return Some(ScriptMistake::RunsTask),
-            script => {
-                // The first word after the script becomes `$0`, so a placeholder there may have been meant as `$1`.
-                let argument_count = words.len();
-                let name = words.next().unwrap_or_default();
-                let lacks_name =
-                    syntax.has_placeholder(name) && is_off_by_one(script, argument_count);
-                return lacks_name.then_some(ScriptMistake::LacksName);
+            script if is_script_next => {
+                let script_arguments: Vec<&[u8]> = words.collect();
+                return check_script(script, &script_arguments, syntax);
             }
+            // Skip a shell's name before the script, as in `busybox sh -c ...`.
+            name if SHELLS.contains(&name) => {}
+            // Any other word before `-c` names a script file, so there is no script to check.
+            _ => return None,
         }
     }
 
     None
+}
+
+/// Checks the `script` of `sh -c`, and the `arguments` that follow it.
+fn check_script(script: &[u8], arguments: &[&[u8]], syntax: &Syntax) -> Option<ScriptMistake> {
+    if syntax.has_placeholder(script) {
+        return Some(ScriptMistake::RunsTask);
+    }
+
+    // The first word after the script becomes `$0`, so a placeholder there may have been meant as `$1`.
+    let name = arguments.first().copied().unwrap_or_default();
+    let lacks_name = syntax.has_placeholder(name) && is_off_by_one(script, arguments.len());
+    lacks_name.then_some(ScriptMistake::LacksName)
 }
 
 /// Whether the `sh -c` `script` seems to assume that the `count` arguments after it start at `$1`. In fact the first

@@ -7,39 +7,14 @@ use work_queue::task::line;
 pub struct TagTemplate(Option<Arguments>);
 
 impl TagTemplate {
-    /// Builds the template for the prefix that `--tag` prints before each output line. The prefix uses the command's
-    /// placeholder `syntax`. If the command takes no placeholders (a persistent command), the prefix may still use the
-    /// standard placeholders such as `{}`.
+    /// Builds the template for the prefix that `--tag` prints before each output line, for a command with this
+    /// placeholder `syntax`.
     pub fn new(tag: &Tag, syntax: &Syntax) -> Self {
-        let syntax = match syntax.without_output() {
-            Syntax::Literal => &Syntax::Standard,
-            // The syntax of one input list adds `{%}` and `{1}` to the standard placeholders.
-            Syntax::Standard => &Syntax::Lists {
-                count: 1,
-                separator: None,
-                custom: None,
-            },
-            other => other,
-        };
-
-        let template = match tag {
-            Tag::Template(text) => Some(Arguments::parse(&[unescaped(text).into()], syntax)),
-            Tag::Input => match *syntax {
-                // With several input lists, the task's body holds one quoted value from each list. Use the template
-                // `{}`, which expands to the unquoted values, so that the tag shows no quotes.
-                Syntax::Lists { count, .. } if count > 1 => {
-                    let plain_lists = Syntax::Lists {
-                        count,
-                        separator: None,
-                        custom: None,
-                    };
-                    Some(Arguments::parse(&["{}".into()], &plain_lists))
-                }
-                // The tag is the task's body, which needs no template.
-                _ => None,
-            },
-        };
-        Self(template)
+        let syntax = syntax.without_output();
+        Self(match tag {
+            Tag::Template(text) => Some(custom_template(text, syntax)),
+            Tag::Input => input_template(syntax),
+        })
     }
 
     /// Returns the tag for `input`. Control characters are escaped in the input, but not in the template's own text.
@@ -50,6 +25,37 @@ impl TagTemplate {
             .as_ref()
             .and_then(|template| template.as_text(input).ok());
         filled.unwrap_or_else(|| line(input.body))
+    }
+}
+
+/// Parses the user's template `text`, which may use the placeholders of the command.
+fn custom_template(text: &str, command_syntax: &Syntax) -> Arguments {
+    let tag_syntax = match command_syntax {
+        // A persistent command takes no placeholders, but its tag may still use `{}` and its relatives.
+        Syntax::Literal => &Syntax::Standard,
+        // The syntax of one input list adds `{%}` and `{1}` to the standard placeholders.
+        Syntax::Standard => &plain_lists(1),
+        other => other,
+    };
+    Arguments::parse(&[unescaped(text).into()], tag_syntax)
+}
+
+/// Returns the template that shows a task's input, or `None` if the task's body can be shown as it is.
+fn input_template(command_syntax: &Syntax) -> Option<Arguments> {
+    match *command_syntax {
+        // With several input lists, the body holds one quoted value from each list. `{}` removes the quotes.
+        Syntax::Lists { count, .. } if count > 1 => {
+            Some(Arguments::parse(&["{}".into()], &plain_lists(count)))
+        }
+        _ => None,
+    }
+}
+
+fn plain_lists(count: usize) -> Syntax {
+    Syntax::Lists {
+        count,
+        separator: None,
+        custom: None,
     }
 }
 

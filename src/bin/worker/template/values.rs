@@ -76,13 +76,7 @@ impl<'a> Values<'a> {
     pub fn of(&self, segment: &Segment) -> Result<Vec<Vec<u8>>, String> {
         let value = match segment {
             Segment::Body(modifier) if matches!(self.syntax, Syntax::Lists { .. }) => {
-                if self.columns().nth(MAX_COLUMNS).is_some() {
-                    return Err(format!("the task has more than {MAX_COLUMNS} columns"));
-                }
-                return Ok(self
-                    .columns()
-                    .map(|column| modifier(column).to_vec())
-                    .collect());
+                return self.all_columns(*modifier);
             }
             Segment::Text(text) => text.clone(),
             Segment::Body(modifier) => modifier(self.input.body).to_vec(),
@@ -96,14 +90,31 @@ impl<'a> Values<'a> {
             }
             Segment::Number => self.input.number.ok_or(NO_NUMBER)?.to_string().into_bytes(),
             Segment::Slot => (self.input.slot + 1).to_string().into_bytes(),
-            // `{out}` is the temporary path of a running attempt, and otherwise the output's final name.
-            Segment::Out(modifier) => match (self.staged, self.output) {
-                (None, Some(template)) => modifier(&self.output_name(template)?).to_vec(),
-                (staged, _) => modifier(staged.unwrap_or_default()).to_vec(),
-            },
+            Segment::Out(modifier) => modifier(&self.out_path()?).to_vec(),
         };
 
         Ok(vec![value])
+    }
+
+    fn all_columns(&self, modifier: impl Fn(&[u8]) -> &[u8]) -> Result<Vec<Vec<u8>>, String> {
+        if self.columns().nth(MAX_COLUMNS).is_some() {
+            return Err(format!("the task has more than {MAX_COLUMNS} columns"));
+        }
+        Ok(self
+            .columns()
+            .map(|column| modifier(column).to_vec())
+            .collect())
+    }
+
+    /// Returns the path for `{out}`: the temporary path of a running attempt, and otherwise the output's final name.
+    fn out_path(&self) -> Result<Cow<'a, [u8]>, String> {
+        if let Some(staged) = self.staged {
+            return Ok(staged.into());
+        }
+        match self.output {
+            Some(template) => Ok(self.output_name(template)?.into()),
+            None => Ok(Cow::default()),
+        }
     }
 
     /// Returns the body's JSON fields, if `--fields` is given and the body is a valid JSON object.

@@ -91,6 +91,27 @@ struct Later {
     earlier: Earlier,
 }
 
+/// Starts tracking the inputs that run again after an interruption, unless the job has `--output` or a persistent
+/// command.
+fn open_restarts(job: &Job, options: &CallOptions) -> Option<Restarts> {
+    let command = &options.worker.command;
+    if command.output().is_some() || command.is_persistent() {
+        return None;
+    }
+    Restarts::open(job)
+}
+
+/// Returns which `--output` files the workers must report, so that the sink can check that they are visible here.
+fn wanted_files(options: &CallOptions) -> WantedFiles {
+    let has_output = options.worker.command.output().is_some();
+    // `--transfer` brings the files to this machine, so they need no check.
+    if has_output && !options.worker.transfers() {
+        WantedFiles::OfHosts
+    } else {
+        WantedFiles::None
+    }
+}
+
 impl LedgerSink {
     /// Loads the stored outcomes of `job`, and opens their file for this run.
     pub fn open(
@@ -102,12 +123,7 @@ impl LedgerSink {
     ) -> Result<Self, Fault> {
         let (ledger, journal) = job.open_ledger()?;
 
-        let command = &options.worker.command;
-        let restarts = if command.output().is_some() || command.is_persistent() {
-            None
-        } else {
-            Restarts::open(job)
-        };
+        let restarts = open_restarts(job, options);
         let arrivals = Arrivals::resume(job, &ledger, report);
         let observed = Observed {
             done_before: ledger.totals().inputs.done,
@@ -118,10 +134,7 @@ impl LedgerSink {
         let settings = JobSettings {
             wants_attempts: joblog.is_some(),
             wants_starts: restarts.is_some(),
-            wanted_files: match command.output() {
-                Some(_) if !options.worker.transfers() => WantedFiles::OfHosts,
-                _ => WantedFiles::None,
-            },
+            wanted_files: wanted_files(options),
             ..options.run.settings(job.record.batches(), has_terminal)
         };
 

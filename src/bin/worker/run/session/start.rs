@@ -179,9 +179,10 @@ impl NewJob<'_> {
             };
 
             if let Err(fault) = request.work_queue(&job.name).open(connection) {
-                // Without a reply from the broker, the queue may exist. The record then stays, for the next attempt or for
-                // `--resume`.
-                if fault.is_transient() || fault.kind == Kind::Interrupted {
+                // Without a reply from the broker, it is unknown whether the queue was created.
+                let may_have_queue = fault.is_transient() || fault.kind == Kind::Interrupted;
+                if may_have_queue {
+                    // Keep the record, for the next call of this closure or for `--resume`.
                     recorded = Some((job, lock));
                 } else {
                     job.remove(lock);

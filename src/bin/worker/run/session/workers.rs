@@ -32,21 +32,21 @@ pub fn run(
     let added = AddedWorkers::of(job);
 
     report.detail("starting the workers");
-    let end = if worker.has_hosts() {
-        // Pass the verdicts of added workers on to the sink. The thread that does so runs until this handle is dropped.
-        let _forwarding = forward_verdicts(added.clone(), added.verdict(), sink.clone())?;
-        consumer::run_job(worker, sink, report)
+    let forwarding = if worker.has_hosts() {
+        Some(forward_verdicts(
+            added.clone(),
+            added.verdict(),
+            sink.clone(),
+        )?)
     } else {
-        consumer::run_job(worker, sink, report)
+        None
     };
+    let end = consumer::run_job(worker, sink, report);
+    drop(forwarding);
 
     // If this run has lost its own workers, those that were added with `--job` may still finish the job.
-    let lacks_workers = match &end {
-        Ok(end) => *end == JobEnd::Stopped,
-        Err(error) => matches!(kind_of(error), Kind::NoHost | Kind::Relayed(_)),
-    };
     let must_stop = sink.is_halted() || is_interrupted(signal);
-    let waits_for_added = lacks_workers && !must_stop && added.are_working();
+    let waits_for_added = has_lost_own_workers(&end) && !must_stop && added.are_working();
     if !waits_for_added {
         return end;
     }
@@ -59,6 +59,14 @@ pub fn run(
         Ok(JobEnd::Finished)
     } else {
         end
+    }
+}
+
+/// Whether `end` means that this run's workers have stopped or failed before the job was finished.
+fn has_lost_own_workers(end: &anyhow::Result<JobEnd>) -> bool {
+    match end {
+        Ok(end) => *end == JobEnd::Stopped,
+        Err(error) => matches!(kind_of(error), Kind::NoHost | Kind::Relayed(_)),
     }
 }
 
@@ -88,11 +96,10 @@ fn await_verdict(
     signal: &WhenInterrupted,
     report: &Report,
 ) -> bool {
-    // An earlier verdict may be out of date. If it still holds, the added worker repeats it while this run waits.
     let added = AddedWorkers::of(job);
+    // An earlier verdict may be out of date. If it still holds, the added worker repeats it while this run waits.
     let mut seen_verdict = added.verdict();
-    let mut checked_at = Instant::now();
-    let mut connected_at = checked_at;
+    let mut absence = AbsenceTimer::start();
 
     loop {
         // Look for workers first, so that the verdict of a worker that has just left is not missed.
@@ -100,19 +107,49 @@ fn await_verdict(
         if added.has_new_verdict(&mut seen_verdict) {
             return true;
         }
-        if !are_working || sleep_until(Instant::now() + POLL_INTERVAL, signal).is_err() {
+        if !are_working {
             return false;
         }
 
-        if checked_at.elapsed() >= COUNT_INTERVAL {
-            checked_at = Instant::now();
-            if has_connected_workers(job, connector, report) {
-                connected_at = checked_at;
-            } else if connected_at.elapsed() >= ABSENCE_TIMEOUT {
-                report.note("no added worker is connected to the broker; no longer waiting");
-                return false;
-            }
+        if sleep_until(Instant::now() + POLL_INTERVAL, signal).is_err() {
+            return false;
         }
+
+        if absence.has_expired(|| has_connected_workers(job, connector, report)) {
+            report.note("no added worker is connected to the broker; no longer waiting");
+            return false;
+        }
+    }
+}
+
+/// Measures how long no worker has been connected to the broker.
+struct AbsenceTimer {
+    checked_at: Instant,
+    connected_at: Instant,
+}
+
+impl AbsenceTimer {
+    fn start() -> Self {
+        let now = Instant::now();
+        Self {
+            checked_at: now,
+            connected_at: now,
+        }
+    }
+
+    /// Whether no worker has been connected for `ABSENCE_TIMEOUT`. Calls `is_any_connected` at most once per
+    /// `COUNT_INTERVAL`, and returns `false` in between.
+    fn has_expired(&mut self, is_any_connected: impl FnOnce() -> bool) -> bool {
+        if self.checked_at.elapsed() < COUNT_INTERVAL {
+            return false;
+        }
+        self.checked_at = Instant::now();
+
+        if is_any_connected() {
+            self.connected_at = self.checked_at;
+            return false;
+        }
+        self.connected_at.elapsed() >= ABSENCE_TIMEOUT
     }
 }
 

@@ -21,6 +21,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::net::TcpListener;
+use std::ops::ControlFlow;
 use std::os::fd::AsFd as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, ExitStatus};
@@ -225,45 +226,20 @@ impl Agent {
             // Wake up in time to notice that the permission to run commands (the lease) has expired.
             let lease_left = lock(&self.lease).remaining(self.now());
             let request = match requests.recv_timeout(lease_left.min(STALL_TIME)) {
-                Ok(request) => Some(request),
-                Err(RecvTimeoutError::Timeout) => None,
+                Ok(request) => request,
+                Err(RecvTimeoutError::Timeout) => AgentRequest::Stalled,
                 Err(RecvTimeoutError::Disconnected) => break,
             };
 
-            // SIGURG restarts the worker's `--idle-timeout`, so that a stalled session does not count as idle time.
-            let is_stalled = matches!(request, None | Some(AgentRequest::Stalled));
-            if is_stalled {
-                let _ = kill_process(self.worker, Signal::URG);
+            self.update_timers(&request);
+            if self.enforce_lease().is_break() {
+                break;
             }
 
-            // Update the lease, and suspend or continue the worker accordingly.
             match request {
-                Some(AgentRequest::Renew(time)) => {
-                    lock(&self.clock).observe(time);
-                    lock(&self.lease).renew(time);
-                }
-                Some(AgentRequest::Revoke) => lock(&self.lease).revoke(),
-                _ => {}
-            }
-
-            let decision = lock(&self.lease).decide(self.now());
-            match decision {
-                Some(Decision::Suspend) => self.signal(Signal::TSTP),
-                Some(Decision::Continue) => {
-                    // Pause before continuing, so that the worker first learns whether the broker closed its connection
-                    // during the suspension.
-                    thread::sleep(SIGNAL_GAP);
-                    self.signal(Signal::CONT);
-                }
-                Some(Decision::Abandon) => break,
-                None => {}
-            }
-
-            // Pass the remaining requests on to the worker as signals.
-            match request {
-                Some(AgentRequest::AddSlot) => self.signal(Signal::USR1),
-                Some(AgentRequest::RemoveSlot) => self.signal(Signal::USR2),
-                Some(AgentRequest::Stop) => {
+                AgentRequest::AddSlot => self.signal(Signal::USR1),
+                AgentRequest::RemoveSlot => self.signal(Signal::USR2),
+                AgentRequest::Stop => {
                     terms_sent += 1;
                     self.signal(Signal::TERM);
                 }
@@ -274,6 +250,39 @@ impl Agent {
         // `worker -S` is gone, or the lease has been expired for too long. This terminates the worker and exits the
         // process.
         self.abandon(terms_sent);
+    }
+
+    /// Applies `request` if it concerns the lease or the worker's `--idle-timeout`.
+    fn update_timers(&self, request: &AgentRequest) {
+        match *request {
+            AgentRequest::Renew(time) => {
+                lock(&self.clock).observe(time);
+                lock(&self.lease).renew(time);
+            }
+            AgentRequest::Revoke => lock(&self.lease).revoke(),
+            AgentRequest::Stalled => {
+                // SIGURG restarts the `--idle-timeout`, so that a stalled session does not count as idle time.
+                let _ = kill_process(self.worker, Signal::URG);
+            }
+            _ => {}
+        }
+    }
+
+    /// Suspends or continues the worker, as the lease demands. Returns `Break` if the worker must be abandoned.
+    fn enforce_lease(&self) -> ControlFlow<()> {
+        let decision = lock(&self.lease).decide(self.now());
+        match decision {
+            Some(Decision::Suspend) => self.signal(Signal::TSTP),
+            Some(Decision::Continue) => {
+                // Pause before continuing, so that the worker first learns whether the broker closed its connection
+                // during the suspension.
+                thread::sleep(SIGNAL_GAP);
+                self.signal(Signal::CONT);
+            }
+            Some(Decision::Abandon) => return ControlFlow::Break(()),
+            None => {}
+        }
+        ControlFlow::Continue(())
     }
 
     /// Terminates the worker, and then exits this process. `stops` is how many TERM signals the worker has already
@@ -321,8 +330,7 @@ impl Agent {
         thread::sleep(SIGNAL_GAP);
     }
 
-    /// Relays the worker's output and sends heartbeats until the worker exits. Write errors are ignored, because
-    /// [`Self::serve_requests`] handles the loss of the connection.
+    /// Relays the worker's output and sends heartbeats until the worker exits.
     fn relay_output(&self, worker: &mut Child) -> Result<ExitStatus> {
         let mut next_ping = Instant::now() + PING_INTERVAL;
         loop {
@@ -333,26 +341,36 @@ impl Agent {
                 return Ok(worker.wait()?);
             }
 
-            let mut heartbeat = None;
-            if Instant::now() >= next_ping {
-                // Check for the worker's exit explicitly, because a command's background process may keep the output
-                // pipes open.
-                if let Some(status) = worker.try_wait()? {
-                    return Ok(status);
-                }
-
-                next_ping = Instant::now() + PING_INTERVAL;
-                let now = self.now();
-                let outage = lock(&self.lease).outage(now);
-                // Send no heartbeat while the worker process is frozen (as by SIGSTOP), so that `worker -S` notices.
-                // The broker would not notice, because connections tunnelled through ssh have no AMQP heartbeat.
-                if !self.is_worker_frozen() {
-                    heartbeat = Some(Frame::Heartbeat { now, outage });
-                }
+            if Instant::now() < next_ping {
+                self.send_output(None);
+                continue;
             }
 
-            // This sends the worker's pending output, even if no heartbeat is due.
-            let _ = self.upstream.send(heartbeat.as_ref());
+            // Check for the worker's exit explicitly, because a command's background process may keep the output pipes
+            // open.
+            if let Some(status) = worker.try_wait()? {
+                return Ok(status);
+            }
+
+            next_ping = Instant::now() + PING_INTERVAL;
+            self.send_output(self.heartbeat().as_ref());
         }
+    }
+
+    /// Sends the worker's pending output, and the `heartbeat` if there is one. Write errors are ignored, because
+    /// [`Self::serve_requests`] handles the loss of the connection.
+    fn send_output(&self, heartbeat: Option<&Frame>) {
+        let _ = self.upstream.send(heartbeat);
+    }
+
+    /// Returns a heartbeat, or `None` while the worker process is frozen (as by SIGSTOP), so that `worker -S` notices.
+    /// The broker would not notice, because connections tunnelled through ssh have no AMQP heartbeat.
+    fn heartbeat(&self) -> Option<Frame> {
+        let now = self.now();
+        let outage = lock(&self.lease).outage(now);
+        if self.is_worker_frozen() {
+            return None;
+        }
+        Some(Frame::Heartbeat { now, outage })
     }
 }

@@ -26,23 +26,33 @@ impl Supervisor {
             }
         }
 
-        // Only a worker that has run out of tasks may be restarted later. Any other worker has retired.
-        self.hosts[index].has_left_idle = reason == Reason::NoTasks;
-        if reason != Reason::NoTasks {
+        self.record_departure(index, reason);
+        self.resolve_troubles(index, reason);
+        self.update_result(exit);
+    }
+
+    /// Records why the worker on host `index` has left. Only a worker that has run out of tasks may be restarted later.
+    /// Any other worker has retired.
+    fn record_departure(&mut self, index: usize, reason: Reason) {
+        let was_idle = reason == Reason::NoTasks;
+        self.hosts[index].has_left_idle = was_idle;
+        if !was_idle {
             self.retired_at = self.now;
         }
+
         if reason == Reason::Requested {
             self.was_asked_to_stop = true;
         }
+    }
 
-        // The exit resolves this host's earlier failure. It also resolves the failures of other hosts, whose requeued
-        // tasks this worker could have taken, unless it has merely reached `--max-tasks`.
+    /// Forgets the earlier failures that the normal exit of the worker on host `index` resolves.
+    fn resolve_troubles(&mut self, index: usize, reason: Reason) {
         self.hosts[index].trouble = None;
+
+        // This worker could have taken the requeued tasks of other hosts, unless it has merely reached `--max-tasks`.
         if reason != Reason::MaxTasks {
             self.forget_requeued_troubles();
         }
-
-        self.update_result(exit);
     }
 
     /// Warns that the worker on host `index` has exited with an error, and records that error as unresolved.
@@ -167,53 +177,64 @@ impl Supervisor {
     /// Handles a `failure` of host `index`: disconnects, schedules another try if appropriate, and tells the user
     /// once. If the host had a worker, its tasks are back in the queue after `requeue_time`.
     pub(super) fn on_failure(&mut self, index: usize, failure: &Failure, requeue_time: Duration) {
-        let is_ending = self.was_signalled() || self.finished_at.is_some();
         let was_running = self.hosts[index].phase == Phase::Running;
         self.disconnect(index);
+        self.hosts[index].is_silent = false;
 
-        let host = &mut self.hosts[index];
-        host.was_lost |= was_running;
-        host.is_silent = false;
-
-        // After a worker is lost, the job waits for one attempt to restart it. If no worker was running, this failure
-        // was that attempt, so the job waits no longer.
         if was_running {
-            host.trouble = Some(Trouble {
-                code: None,
-                requeued_at: self.now + requeue_time,
-                awaits_restart: true,
-            });
-        } else if let Some(trouble) = &mut host.trouble {
+            self.on_lost_worker(index, failure, requeue_time);
+        } else {
+            self.on_failed_start(index, failure);
+        }
+    }
+
+    fn on_lost_worker(&mut self, index: usize, failure: &Failure, requeue_time: Duration) {
+        let host = &mut self.hosts[index];
+        host.was_lost = true;
+        host.trouble = Some(Trouble {
+            code: None,
+            requeued_at: self.now + requeue_time,
+            awaits_restart: true,
+        });
+
+        if self.is_ending() {
+            return self.announce_failure_once(index, Change::Lost, format!("lost: {failure}"));
+        }
+
+        // A worker that started before the lost worker's tasks are requeued might find the queue empty, and exit.
+        self.schedule_reconnect(index, requeue_time);
+        let text = format!("lost: {failure}; its {TASK}s are requeued; trying again");
+        self.announce_failure_once(index, Change::Lost, text);
+    }
+
+    fn on_failed_start(&mut self, index: usize, failure: &Failure) {
+        let host = &mut self.hosts[index];
+        // The job waits for only one attempt to restart a lost worker, and this was that attempt.
+        if let Some(trouble) = &mut host.trouble {
             trouble.awaits_restart = false;
         }
 
         let may_succeed_later = host.was_lost || failure.may_be_temporary;
-        if may_succeed_later && !is_ending {
-            // Wait until the lost worker's tasks are requeued. A worker that started sooner might find the queue empty,
-            // and exit.
-            let min_delay = if was_running {
-                requeue_time
-            } else {
-                Duration::ZERO
-            };
-            let until = self.now + min_delay.max(host.backoff.step());
-            host.phase = Phase::Waiting { until };
+        if may_succeed_later && !self.is_ending() {
+            self.schedule_reconnect(index, Duration::ZERO);
         }
 
-        if host.is_failure_announced {
-            return;
-        }
-        host.is_failure_announced = true;
+        self.announce_failure_once(index, Change::Refused, format!("not started: {failure}"));
+    }
 
-        let (change, text) = if !was_running {
-            (Change::Refused, format!("not started: {failure}"))
-        } else if is_ending {
-            (Change::Lost, format!("lost: {failure}"))
-        } else {
-            let text = format!("lost: {failure}; its {TASK}s are requeued; trying again");
-            (Change::Lost, text)
-        };
-        self.act(index, SupervisorAction::Announce(change, text));
+    /// Schedules the next connection to host `index` after its backoff, or after `min_delay` if that is longer.
+    fn schedule_reconnect(&mut self, index: usize, min_delay: Duration) {
+        let host = &mut self.hosts[index];
+        let until = self.now + min_delay.max(host.backoff.step());
+        host.phase = Phase::Waiting { until };
+    }
+
+    fn announce_failure_once(&mut self, index: usize, change: Change, text: String) {
+        let host = &mut self.hosts[index];
+        if !host.is_failure_announced {
+            host.is_failure_announced = true;
+            self.act(index, SupervisorAction::Announce(change, text));
+        }
     }
 
     /// Stops the worker on host `index` if it is still running well after the job has finished. Such a worker either

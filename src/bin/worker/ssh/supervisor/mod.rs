@@ -185,6 +185,10 @@ impl Supervisor {
         self.finished_at.is_some()
     }
 
+    fn is_ending(&self) -> bool {
+        self.is_finished() || self.was_signalled()
+    }
+
     /// Updates the state of host `index` after an `event` in its ssh session, and queues any actions that follow.
     pub fn on_event(&mut self, index: usize, event: Event) {
         // Every event but the end of the session shows that the host is alive.
@@ -198,14 +202,7 @@ impl Supervisor {
             // Moving `heard_at` into the future lets the host be silent for that much longer.
             Event::Connecting(allowance) => host.heard_at += allowance,
             Event::Suspended(outage) => self.postpone_takeovers(outage),
-            Event::PredecessorGone => {
-                // The host's lost worker has ended, so nothing is suspended, and its tasks are requeued by now.
-                host.absence.end();
-                host.absence.on_lost(self.now);
-                if let Some(trouble) = &mut host.trouble {
-                    trouble.requeued_at = trouble.requeued_at.min(self.now);
-                }
-            }
+            Event::PredecessorGone => self.on_predecessor_gone(index),
             Event::Output => host.printed_at = self.now,
             Event::Started => {
                 host.phase = Phase::Running;
@@ -219,6 +216,20 @@ impl Supervisor {
             Event::Exited(exit, reason) => self.on_exit(index, exit, reason),
             Event::Terminated(failure) => self.on_failure(index, &failure, MIN_BACKOFF),
             Event::Failed(failure) => self.on_broken_session(index, &failure),
+        }
+    }
+
+    /// Records that the lost worker of host `index` has ended: its commands are no longer suspended, and its tasks are
+    /// back in the queue by now.
+    fn on_predecessor_gone(&mut self, index: usize) {
+        let requeued_at = self.now;
+        let host = &mut self.hosts[index];
+
+        host.absence.end();
+        // This replaces the estimate that was made when the host was lost.
+        host.absence.on_lost(requeued_at);
+        if let Some(trouble) = &mut host.trouble {
+            trouble.requeued_at = trouble.requeued_at.min(requeued_at);
         }
     }
 
@@ -271,43 +282,54 @@ impl Supervisor {
         self.now += TICK;
         self.check_consumer_reports();
 
-        // Once the job is ending, a host may be silent only for a short time.
-        let is_ending = self.is_finished() || self.was_signalled();
-        let timeout = if self.is_finished() {
+        for index in 0..self.hosts.len() {
+            match self.hosts[index].phase {
+                Phase::Connecting => self.check_connecting_host(index),
+                Phase::Running => self.check_running_host(index),
+                Phase::Waiting { until } if self.now >= until => self.reconnect(index),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns how long a host may be silent before it is given up. The time is short once the job is ending.
+    fn response_timeout(&self) -> Duration {
+        if self.is_finished() {
             EXIT_TIMEOUT
         } else if self.was_signalled() {
             DRAIN_TIMEOUT
         } else {
             self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT)
-        };
-
-        for index in 0..self.hosts.len() {
-            let host = &mut self.hosts[index];
-            let is_silent_too_long = self.now > host.heard_at + timeout;
-            match host.phase {
-                Phase::Connecting if is_silent_too_long => {
-                    let reason = format!("no response for {}; {LOGIN_HINT}", rounded(timeout));
-                    self.on_broken_session(index, &Failure::transient(reason));
-                }
-                Phase::Running if is_silent_too_long && is_ending => {
-                    let reason = format!("no response for {}", rounded(timeout));
-                    self.on_broken_session(index, &Failure::transient(reason));
-                }
-                Phase::Running => {
-                    self.check_recovery(index);
-                    if !is_ending {
-                        self.check_silence(index);
-                    }
-                    self.dismiss_if_late(index);
-                }
-                Phase::Waiting { until } if self.now >= until => {
-                    host.phase = Phase::Connecting;
-                    host.heard_at = self.now;
-                    self.act(index, SupervisorAction::Connect);
-                }
-                _ => {}
-            }
         }
+    }
+
+    fn check_connecting_host(&mut self, index: usize) {
+        let timeout = self.response_timeout();
+        if self.now > self.hosts[index].heard_at + timeout {
+            let reason = format!("no response for {}; {LOGIN_HINT}", rounded(timeout));
+            self.on_broken_session(index, &Failure::transient(reason));
+        }
+    }
+
+    fn check_running_host(&mut self, index: usize) {
+        let timeout = self.response_timeout();
+        if self.is_ending() && self.now > self.hosts[index].heard_at + timeout {
+            let reason = format!("no response for {}", rounded(timeout));
+            return self.on_broken_session(index, &Failure::transient(reason));
+        }
+
+        self.check_recovery(index);
+        if !self.is_ending() {
+            self.check_silence(index);
+        }
+        self.dismiss_if_late(index);
+    }
+
+    fn reconnect(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
+        host.phase = Phase::Connecting;
+        host.heard_at = self.now;
+        self.act(index, SupervisorAction::Connect);
     }
 
     /// Records that host `index`, whose worker is running, is active. Tells the user once a failed host has recovered.

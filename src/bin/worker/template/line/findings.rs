@@ -113,34 +113,44 @@ impl Word {
     /// Records that the shell evaluates this word as arithmetic, so that the placeholders in it must be filled with
     /// numbers.
     pub fn require_numbers(&self, found: &mut Findings) {
-        // Arithmetic reads variables by their bare names, so the placeholders that those variables hold count too.
-        let names = self.text.split(|byte| !is_name(*byte));
-        // Skip names that start with a digit. In arithmetic, `1` is a number and not the parameter `$1`.
-        let names = names.filter(|name| name.first().is_some_and(|byte| !byte.is_ascii_digit()));
-        let variables = names.filter_map(|name| found.variables.get(name));
-        let has_input = self.has_input() || variables.clone().any(Self::has_input);
+        // The placeholders in the variables that the arithmetic reads count too.
+        let variables = self
+            .bare_names()
+            .filter_map(|name| found.variables.get(name));
+        let operands: Vec<&Self> = variables.chain([self]).collect();
 
-        // After a base, as in `16#{}`, the digits of the number may include letters.
-        let has_base = self.text.windows(2).any(|pair| pair == [b'#', MARK]);
-        let number = if has_base {
-            Number::Digits
-        } else {
-            Number::Whole
-        };
-        for index in variables
-            .flat_map(|variable| &variable.holes)
-            .chain(&self.holes)
-        {
+        let number = self.required_number();
+        for index in operands.iter().flat_map(|operand| &operand.holes) {
             found.holes[*index].number = Some(number);
         }
 
-        let exposure = if self.text.contains(&b'[') {
+        if operands.into_iter().any(Self::has_input) {
+            found.raise_exposure(self.arithmetic_exposure());
+        }
+    }
+
+    /// Returns the names of the variables that this word reads as arithmetic, where a name needs no `$`.
+    fn bare_names(&self) -> impl Iterator<Item = &[u8]> {
+        let names = self.text.split(|byte| !is_name(*byte));
+        // Skip names that start with a digit. In arithmetic, `1` is a number and not the parameter `$1`.
+        names.filter(|name| name.first().is_some_and(|byte| !byte.is_ascii_digit()))
+    }
+
+    fn required_number(&self) -> Number {
+        // After a base, as in `16#{}`, the digits of the number may include letters.
+        let has_base = self.text.windows(2).any(|pair| pair == [b'#', MARK]);
+        if has_base {
+            Number::Digits
+        } else {
+            Number::Whole
+        }
+    }
+
+    fn arithmetic_exposure(&self) -> Exposure {
+        if self.text.contains(&b'[') {
             Exposure::Subscript
         } else {
             Exposure::Operand
-        };
-        if has_input {
-            found.raise_exposure(exposure);
         }
     }
 

@@ -33,6 +33,22 @@ enum Open {
     Case,
 }
 
+/// What the operator of a redirection does.
+struct Redirection {
+    inline_text: Option<InlineText>,
+    /// Whether the operator is `>&`.
+    duplicates_descriptor: bool,
+}
+
+/// Text within the command line that a redirection puts on stdin.
+#[derive(PartialEq, Eq)]
+enum InlineText {
+    /// A here-string: `<<<`.
+    String,
+    /// A here-document: `<<`, or `<<-` if it strips tabs.
+    Document { strips_tabs: bool },
+}
+
 /// A here-document whose text starts on the next line.
 struct HereDocument {
     delimiter: Vec<u8>,
@@ -109,17 +125,7 @@ impl<'a> Scanner<'a> {
 
         loop {
             let words = self.command(&mut open, &mut documents)?;
-            usage::examine(&words, self.found);
-
-            let is_pipe = self.rest.starts_with(b"|") && !self.rest.starts_with(b"||");
-            let prints_input = usage::prints_input(&words);
-            self.found.is_input_piped = is_pipe && prints_input;
-            // If this command prints the task's input into a pipe, another command gets that input on stdin. Assume the
-            // same within parentheses, because they may be a `<(…)` that a loop reads.
-            self.found.has_input_on_stdin |= prints_input && (is_pipe || end == End::Parenthesis);
-
-            let function = usage::defined_function(&words, self.rest);
-            self.found.functions.extend(function.map(<[u8]>::to_vec));
+            self.examine_command(&words, end);
 
             // Consume the operator or newline that has ended the command.
             match self.next() {
@@ -146,6 +152,26 @@ impl<'a> Scanner<'a> {
                 },
                 Some(_) => {}
             }
+        }
+    }
+
+    /// Records what the command `words`, which was just scanned, does with the task's input, and whether it defines a
+    /// function.
+    fn examine_command(&mut self, words: &[Word], end: End) {
+        usage::examine(words, self.found);
+
+        let prints_input = usage::prints_input(words);
+        let is_piped = self.rest.starts_with(b"|") && !self.rest.starts_with(b"||");
+        self.found.is_input_piped = prints_input && is_piped;
+
+        // The parentheses around a command may be a `<(…)` that a loop reads.
+        let may_feed_another_command = is_piped || end == End::Parenthesis;
+        if prints_input && may_feed_another_command {
+            self.found.has_input_on_stdin = true;
+        }
+
+        if let Some(function) = usage::defined_function(words, self.rest) {
+            self.found.functions.insert(function.to_vec());
         }
     }
 
@@ -198,32 +224,29 @@ impl<'a> Scanner<'a> {
     /// Scans a redirection of the command that starts with `words`. If it is `<<`, returns the here-document that will
     /// follow.
     fn redirection(&mut self, words: &[Word]) -> Scan<Option<HereDocument>> {
-        // Consume the operator, with any file descriptor before it, as in `2>`.
-        self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
-        let is_here_string = self.eat("<<<");
-        let is_document = !is_here_string && self.eat("<<");
-        let strips_tabs = is_document && self.eat("-");
-        let duplicates_descriptor = self.take_while(|byte| b"<>&|".contains(&byte)) == b">&";
+        let operator = self.redirection_operator();
 
         // Scan the word after the operator. `typed` is that word with its quotes.
         self.skip_blanks();
         let start = self.rest;
         let target = self.word()?;
         let typed = &start[..start.len() - self.rest.len()];
-        if duplicates_descriptor && target.has_input() {
+        if operator.duplicates_descriptor && target.has_input() {
             return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
         }
 
-        // A here-string puts its word on stdin, where a shell would run the word as code.
         let is_script = usage::reads_script(words);
-        self.found.has_input_on_stdin |= is_here_string && target.has_input();
-        if is_here_string && is_script && target.has_input() {
-            self.found.evaluator.get_or_insert(Evaluator::Shell);
+        if operator.inline_text == Some(InlineText::String) && target.has_input() {
+            self.found.has_input_on_stdin = true;
+            // A shell would run its stdin as code.
+            if is_script {
+                self.found.evaluator.get_or_insert(Evaluator::Shell);
+            }
         }
 
-        if !is_document {
+        let Some(InlineText::Document { strips_tabs }) = operator.inline_text else {
             return Ok(None);
-        }
+        };
         if typed.iter().any(|byte| [MARK, b'$', b'`'].contains(byte)) {
             return Err("the delimiter of a here-document must be plain text");
         }
@@ -233,6 +256,26 @@ impl<'a> Scanner<'a> {
             strips_tabs,
             is_script,
         }))
+    }
+
+    /// Scans the operator of a redirection, with any file descriptor before it, as in `2>`.
+    fn redirection_operator(&mut self) -> Redirection {
+        self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
+
+        let inline_text = if self.eat("<<<") {
+            Some(InlineText::String)
+        } else if self.eat("<<") {
+            let strips_tabs = self.eat("-");
+            Some(InlineText::Document { strips_tabs })
+        } else {
+            None
+        };
+
+        let symbols = self.take_while(|byte| b"<>&|".contains(&byte));
+        Redirection {
+            inline_text,
+            duplicates_descriptor: symbols == b">&",
+        }
     }
 
     /// Scans the lines of `document`, up to and including its delimiter.

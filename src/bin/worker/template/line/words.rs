@@ -134,21 +134,30 @@ impl<'a> Scanner<'a> {
 
     /// Scans the variable, command substitution or arithmetic that follows a `$`.
     fn dollar(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
-        // Arithmetic yields a number, so it returns early. Any other substitution may yield the task's input, which
-        // `end_substitution` detects by a rise in the count of uses.
-        let uses_before = self.found.uses;
+        // Arithmetic yields a number, which cannot hold the task's input.
         if self.eat("((") {
             word.text.push(b'$');
             return self.double_parentheses();
-        } else if self.eat("[") {
+        }
+        if self.eat("[") {
             word.text.push(b'$');
             return self.arithmetic(b']');
-        } else if self.eat("(") {
+        }
+
+        self.substitution(word, quoting)
+    }
+
+    /// Scans the variable or command substitution that follows a `$`.
+    fn substitution(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        if self.rest.first() == Some(&MARK) {
+            return Err(AFTER_DOLLAR);
+        }
+
+        let uses_before = self.found.uses;
+        if self.eat("(") {
             self.commands(End::Parenthesis)?;
         } else if self.eat("{") {
             self.parameter(word, quoting)?;
-        } else if self.rest.first() == Some(&MARK) {
-            return Err(AFTER_DOLLAR);
         } else if self.eat("$") {
             // `$$` is the process ID, which holds no input.
         } else {
@@ -208,22 +217,27 @@ impl<'a> Scanner<'a> {
             }
         }
 
-        // A scratch word for `${#name}` and `${name%…}`. These forms change the variable's value, so the placeholders
-        // that the variable holds must not be recorded in `word`, which lists only values that arrive unchanged.
-        let mut operand = Word::default();
-        if self.eat("}") {
-            self.variable(if is_length { &mut operand } else { word }, name);
+        let is_closed = self.eat("}");
+        if is_closed && !is_length {
+            self.variable(word, name);
             return Ok(());
         }
 
-        self.variable(&mut operand, name);
+        // The remaining forms, such as `${#name}` and `${name%…}`, change the variable's value. Its placeholders go to
+        // a scratch word, because `word` lists only the values that arrive unchanged.
+        let mut scratch = Word::default();
+        self.variable(&mut scratch, name);
+        if is_closed {
+            return Ok(());
+        }
+
         match self.rest {
             // The text after `:-` and its relatives may become the result unchanged.
             [b':', b'-' | b'=' | b'+' | b'?', ..] => self.operand(word, quoting),
             // `${name:offset:length}` takes numbers.
             [b':', ..] => self.arithmetic(b'}'),
             // The other forms, such as `${name%pattern}`.
-            _ => self.operand(&mut operand, quoting),
+            _ => self.operand(&mut scratch, quoting),
         }
     }
 

@@ -162,15 +162,16 @@ impl<'a> Workspace<'a> {
             return Err(TransferError::Failed(describe_missing(output, &created)));
         };
 
-        let keeps_extras = self.settings.extra_files == Some(ExtraFiles::Keep);
-        let discards_changes = self.settings.extra_files == Some(ExtraFiles::Delete);
         let changed_or_removed = after.changed_since(&self.before);
 
         // An empty output only marks that the command has run, so the real work is whatever else it has done.
         let is_marker = result.is_file() && result.len() == 0;
-        if is_marker && !discards_changes {
-            let vanishing_new_files: &[PathBuf] = if keeps_extras { &[] } else { &created };
-            fail_if_work_vanishes(&[vanishing_new_files, &changed_or_removed].concat())?;
+        if is_marker {
+            match self.settings.extra_files {
+                None => fail_if_work_vanishes(&[&created[..], &changed_or_removed].concat())?,
+                Some(ExtraFiles::Keep) => fail_if_work_vanishes(&changed_or_removed)?,
+                Some(ExtraFiles::Delete) => {}
+            }
         }
 
         // The extra files are all that the command has written, apart from the output.
@@ -178,18 +179,18 @@ impl<'a> Workspace<'a> {
         let mut extras = created;
         extras.extend(changed_or_removed.into_iter().filter(still_exists));
 
-        let (mut to_send, left_behind) = if keeps_extras {
-            select_kept_extras(extras, output)?
-        } else {
-            (Vec::new(), extras)
+        let (mut to_send, to_warn_about) = match self.settings.extra_files {
+            None => (Vec::new(), extras),
+            Some(ExtraFiles::Keep) => select_kept_extras(extras, output)?,
+            Some(ExtraFiles::Delete) => (Vec::new(), Vec::new()),
         };
         to_send.push(output.to_owned());
         let end = Some(self.send(output, &to_send)?);
 
-        let warning = if left_behind.is_empty() || discards_changes {
+        let warning = if to_warn_about.is_empty() {
             None
         } else {
-            Some(describe_left(&left_behind))
+            Some(describe_left(&to_warn_about))
         };
         Ok(Returned { end, warning })
     }

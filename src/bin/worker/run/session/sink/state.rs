@@ -174,25 +174,33 @@ impl State {
             return stdout::print_stderr(&self.report, &output.stderr);
         };
 
-        // Print the failed attempt's stderr and drop its buffered lines now, or they would pile up for all inputs that
-        // wait for a retry. An error that only repeats the input's first error is left out.
-        let lines = self.unprinted.remove(&input).unwrap_or_default();
-        let is_repeat = input.is_some_and(|position| self.failures.is_repeat(position, failure));
-        if !is_repeat || self.report.is_verbose() {
-            stdout::print_stderr(&self.report, &lines.stderr);
-            stdout::print_stderr(&self.report, &output.stderr);
-        }
-
-        if let Some(count) = self.unannounced_retries.take() {
-            self.report.note(&format!(
-                "a failed command starts again from the beginning, up to {count} times; \
-                 if it must not run twice, add --retries 0"
-            ));
-        }
+        self.print_failed_attempt(input, failure, output);
+        self.announce_retries_once();
 
         if let Some(position) = input {
             self.failures.on_retry(position, failure);
             self.mark_attempt_completed(position);
+        }
+    }
+
+    /// Prints the stderr of a failed attempt, unless the error only repeats the first error of `input`.
+    fn print_failed_attempt(&mut self, input: Option<u64>, failure: &Failure, output: &Output) {
+        // Remove the buffered lines even if they are not printed, or they would pile up while inputs wait for a retry.
+        let buffered = self.unprinted.remove(&input).unwrap_or_default();
+
+        let is_repeat = input.is_some_and(|position| self.failures.is_repeat(position, failure));
+        if !is_repeat || self.report.is_verbose() {
+            stdout::print_stderr(&self.report, &buffered.stderr);
+            stdout::print_stderr(&self.report, &output.stderr);
+        }
+    }
+
+    fn announce_retries_once(&mut self) {
+        if let Some(max_retries) = self.unannounced_retries.take() {
+            self.report.note(&format!(
+                "a failed command starts again from the beginning, up to {max_retries} times; \
+                 if it must not run twice, add --retries 0"
+            ));
         }
     }
 
