@@ -152,13 +152,9 @@ impl List {
         drop(group_guard);
         parts.warn_about_input();
 
-        // The list is complete only if sending and reading have succeeded, and no task was refused.
-        let counts = parts.recorder.counts();
-        let refused = counts.failed + parts.pending.too_large();
-        let list_outcome = send_outcome
-            .clone()
-            .and(parts.pending.fail_on_read_error())
-            .and(check_refused(refused));
+        // The count includes unconfirmed tasks, because a task may run before its confirm arrives.
+        let published = parts.recorder.counts().sent;
+        let list_outcome = send_outcome.clone().and_then(|()| check_complete(&parts));
 
         // Closing the history waits for the broker, so `on_complete` runs at the same time.
         let call_on_complete = || {
@@ -168,16 +164,18 @@ impl List {
         let close_history = || send::close_history(&mut parts, send_outcome.as_ref().err());
         let (outcome, ()) = concurrently(call_on_complete, close_history);
 
-        // The count includes unconfirmed tasks, because a task may run before its confirm arrives.
-        (counts.sent, outcome)
+        (published, outcome)
     }
 }
 
-/// Fails if `count`, the number of tasks that were refused or too large, is not zero.
-fn check_refused(count: u64) -> Result<(), Fault> {
-    if count == 0 {
+/// Fails if the list could not be read to its end, or if any of its tasks was refused or too large.
+fn check_complete(parts: &Components<'_>) -> Result<(), Fault> {
+    parts.pending.fail_on_read_error()?;
+
+    let refused = parts.recorder.counts().failed + parts.pending.too_large();
+    if refused == 0 {
         return Ok(());
     }
-    let text = format!("{} could not be sent", counted(count, "task"));
+    let text = format!("{} could not be sent", counted(refused, "task"));
     Err(Fault::new(Kind::NotAccepted, text))
 }

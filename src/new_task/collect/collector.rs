@@ -53,6 +53,46 @@ pub struct Collector<'a, 'r> {
     last_delivery: Instant,
 }
 
+/// A consumer of the results queue.
+struct Consumer<'c> {
+    consuming: Consuming<'c>,
+    prefetch: NonZeroU16,
+    /// The number of messages that this consumer has received.
+    received: usize,
+}
+
+impl Consumer<'_> {
+    /// Waits for the next message. Returns `None` after `timeout`, or on an interrupt.
+    fn receive(
+        &mut self,
+        connector: &Connector,
+        timeout: Duration,
+    ) -> Result<Option<Delivery>, Fault> {
+        match self
+            .consuming
+            .wait(&connector.options.when_interrupted, timeout)
+        {
+            ConsumerEvent::Delivery(delivery) => {
+                self.received += 1;
+                Ok(Some(delivery))
+            }
+            ConsumerEvent::Cancelled => {
+                let text = "the broker stopped delivering results";
+                Err(Fault::new(Kind::Lost, text))
+            }
+            ConsumerEvent::Ended(fault) => Err(fault),
+            ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => Ok(None),
+        }
+    }
+
+    /// Whether no further result can arrive, because the `held` results, which `--keep-order` holds back
+    /// unacknowledged, fill the prefetch limit.
+    fn is_prefetch_full(&self, held: usize) -> bool {
+        let limit = usize::from(self.prefetch.get());
+        self.received >= limit && held >= limit
+    }
+}
+
 impl<'a, 'r> Collector<'a, 'r> {
     pub fn new(
         config: CollectorConfig,
@@ -143,39 +183,21 @@ impl<'a, 'r> Collector<'a, 'r> {
         // on this connection. The broker will redeliver those results.
         drop(self.printer.take_acks());
 
-        let mut prefetch = PREFETCH;
-        let mut consuming = self.consume(connection, &channel, prefetch)?;
-        let mut delivered_to_consumer = 0;
-        let mut journal_read_at = Instant::now();
+        let mut consumer = self.consume(connection, &channel, PREFETCH)?;
+        let mut journal_due_at = Instant::now() + JOURNAL_POLL_INTERVAL;
         // Set once the journal shows that all results are collected. The loop then makes one more pass, in case a
         // delivery was still in transit.
         let mut is_last_pass = false;
 
         loop {
-            // Receive results. Block only if nothing awaits recording or acknowledgement, and more results are due.
-            let is_complete = self.state.is_complete();
-            let is_idle = self.is_all_recorded_and_acked() && !is_complete;
-            let timeout = if is_idle { TICK } else { Duration::ZERO };
-            match consuming.wait(&connector.options.when_interrupted, timeout) {
-                ConsumerEvent::Delivery(delivery) => {
-                    is_last_pass = false;
-                    delivered_to_consumer += 1;
-                    self.accept_result(delivery)?;
-                    // Keep receiving until `PREFETCH` results await acknowledgement, so that many results can be
-                    // recorded as collected with one message to the broker.
-                    let is_batch_full = self.printer.pending_acks() >= usize::from(PREFETCH.get());
-                    if !is_batch_full {
-                        continue;
-                    }
+            if let Some(delivery) = consumer.receive(connector, self.receive_timeout())? {
+                is_last_pass = false;
+                self.accept_result(delivery)?;
+                if self.is_ack_batch_full() {
+                    self.record_and_ack(connection, &channel)?;
                 }
-                ConsumerEvent::Cancelled => {
-                    let text = "the broker stopped delivering results";
-                    return Err(Fault::new(Kind::Lost, text));
-                }
-                ConsumerEvent::Ended(fault) => return Err(fault),
-                ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {}
+                continue;
             }
-
             if !self.is_all_recorded_and_acked() {
                 self.record_and_ack(connection, &channel)?;
                 continue;
@@ -198,50 +220,65 @@ impl<'a, 'r> Collector<'a, 'r> {
 
             // Other processes may have sent tasks or collected results, so reread the journal regularly, and before
             // concluding that the work is complete.
-            let is_poll_due = now >= journal_read_at + JOURNAL_POLL_INTERVAL;
-            if is_complete || is_poll_due {
-                let is_drained = self.catch_up_with_journal(connection, &mut journal_read_at)?;
-                is_last_pass =
-                    is_drained && self.state.is_complete() && self.is_all_recorded_and_acked();
+            if now >= journal_due_at || self.state.is_complete() {
+                let (ready, journal) = journal::read(connection, &self.config.queue)?;
+                journal_due_at = Instant::now() + JOURNAL_POLL_INTERVAL;
+
+                self.catch_up_with(&journal)?;
+                is_last_pass = ready == 0 && self.is_finished();
                 self.check_for_stall(connection, connector, now);
             }
 
-            // No further result can arrive once the unacknowledged results that `--keep-order` holds back fill the
-            // prefetch limit. Then replace the consumer, since a new consumer's limit does not count them.
-            let limit = usize::from(prefetch.get());
-            let is_prefetch_full = delivered_to_consumer >= limit && self.printer.held() >= limit;
-            if is_prefetch_full {
-                for delivery in consuming.cancel()? {
-                    self.accept_result(delivery)?;
-                }
-                drop(consuming);
-
-                // Double the limit, so that such replacements become rarer.
-                prefetch = prefetch.saturating_add(prefetch.get());
-                consuming = self.consume(connection, &channel, prefetch)?;
-                delivered_to_consumer = 0;
+            if consumer.is_prefetch_full(self.printer.held()) {
+                consumer = self.replace_consumer(consumer, connection, &channel)?;
             }
         }
 
-        drop(consuming);
+        drop(consumer);
         self.delete_queues(&channel);
         Ok(())
     }
 
-    /// Rereads the journal, sets `journal_read_at`, and catches up with what other collectors have done. Returns
-    /// whether the results queue has no message left to deliver.
-    fn catch_up_with_journal(
-        &mut self,
-        connection: &mut Connection,
-        journal_read_at: &mut Instant,
-    ) -> Result<bool, Fault> {
-        let (ready, state) = journal::read(connection, &self.config.queue)?;
-        *journal_read_at = Instant::now();
+    /// Returns how long to wait for the next result. The collector waits only if it has nothing else to do.
+    fn receive_timeout(&self) -> Duration {
+        let is_idle = self.is_all_recorded_and_acked() && !self.state.is_complete();
+        if is_idle { TICK } else { Duration::ZERO }
+    }
 
-        self.state.merge(&state);
+    /// Whether enough results await acknowledgement to record them now. Results are recorded in batches, because each
+    /// record costs a message to the broker.
+    fn is_ack_batch_full(&self) -> bool {
+        self.printer.pending_acks() >= usize::from(PREFETCH.get())
+    }
+
+    /// Whether every expected result is collected, recorded and acknowledged.
+    fn is_finished(&self) -> bool {
+        self.state.is_complete() && self.is_all_recorded_and_acked()
+    }
+
+    /// Takes over what other processes have recorded in `journal`, and prints the results whose turn has now come.
+    fn catch_up_with(&mut self, journal: &JournalState) -> Result<(), Fault> {
+        self.state.merge(journal);
         self.drop_collected();
-        self.print_due()?;
-        Ok(ready == 0)
+        self.print_due()
+    }
+
+    /// Replaces the consumer `full`, whose prefetch limit is used up. The results that it has left unacknowledged do
+    /// not count against the new consumer's limit.
+    fn replace_consumer<'c>(
+        &mut self,
+        mut full: Consumer<'c>,
+        connection: &Connection,
+        channel: &'c Channel,
+    ) -> Result<Consumer<'c>, Fault> {
+        for delivery in full.consuming.cancel()? {
+            self.accept_result(delivery)?;
+        }
+        drop(full.consuming);
+
+        // Double the limit, so that such replacements become rarer.
+        let doubled = full.prefetch.saturating_add(full.prefetch.get());
+        self.consume(connection, channel, doubled)
     }
 
     /// Deletes the results queue and then its journal. Errors are ignored: deletion fails while another collector is
@@ -257,7 +294,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         connection: &Connection,
         channel: &'c Channel,
         prefetch: NonZeroU16,
-    ) -> Result<Consuming<'c>, Fault> {
+    ) -> Result<Consumer<'c>, Fault> {
         let queue = &self.config.queue;
         let options = ConsumeOptions {
             prefetch: Prefetch::AtMost(prefetch),
@@ -265,14 +302,22 @@ impl<'a, 'r> Collector<'a, 'r> {
             timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
 
-        let consuming = channel.consume(connection, &queue.name, options);
-        consuming.map_err(|fault| match fault.reply() {
-            Some(reply) if is_missing(reply, &queue.name) => {
+        match channel.consume(connection, &queue.name, options) {
+            Ok(consuming) => Ok(Consumer {
+                consuming,
+                prefetch,
+                received: 0,
+            }),
+            Err(fault)
+                if fault
+                    .reply()
+                    .is_some_and(|reply| is_missing(reply, &queue.name)) =>
+            {
                 let text = format!("the results `{}` were deleted", queue.results);
-                Fault::new(Kind::Queue, text)
+                Err(Fault::new(Kind::Queue, text))
             }
-            _ => fault,
-        })
+            Err(fault) => Err(fault),
+        }
     }
 
     /// If no result has arrived for a while, polls the work queue and prints a likely cause, such as a lack of workers.
@@ -327,10 +372,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             return Ok(());
         };
 
-        let mut result = TaskResult::new(key, delivery);
-        result.number = self.state.number(key);
-        result.body.get_or_insert_default();
-
+        let result = self.decode(key, delivery);
         let is_success = result.is_success();
         if self.state.is_collected(key, is_success) {
             self.printer.discard(token);
@@ -356,6 +398,15 @@ impl<'a, 'r> Collector<'a, 'r> {
         }
         self.printer.accept(result, self.reporter)?;
         self.print_due()
+    }
+
+    /// Decodes the result in `delivery`, and numbers it among all the tasks of the result set. If the message does not
+    /// include the task's body, the body counts as empty.
+    fn decode(&self, key: ResultKey, delivery: Delivery) -> TaskResult {
+        let mut result = TaskResult::new(key, delivery);
+        result.number = self.state.number(key);
+        result.body.get_or_insert_default();
+        result
     }
 
     /// Discards the results that this process holds back for `--keep-order` but that another `--collect` process has

@@ -6,10 +6,10 @@ use crate::output::Report;
 use crate::queues::ResultsName;
 use serde_json::json;
 
-/// Prints how many tasks of the result set `name` are sent, done, failed and outstanding. `ready`
+/// Prints how many tasks of the result set `name` are sent, done, failed and outstanding. `queue_length`
 /// is the number of messages in the results queue.
 pub fn print(
-    ready: u32,
+    queue_length: u32,
     state: &JournalState,
     name: &ResultsName,
     report: &mut Report,
@@ -17,10 +17,10 @@ pub fn print(
     let counts = state.progress();
     let is_still_sending = counts.open > 0;
 
-    // An uncollected result is either `ready` in the results queue, or still `waiting` for its task. The queue's count
+    // An uncollected result is either ready in the results queue, or still waiting for its task. The queue's length
     // can be too high, because it includes results that a killed collector printed but did not acknowledge.
     let uncollected = counts.waiting;
-    let ready = u64::from(ready).min(uncollected);
+    let ready = u64::from(queue_length).min(uncollected);
     let waiting = uncollected - ready;
 
     report.event(

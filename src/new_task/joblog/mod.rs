@@ -185,14 +185,14 @@ impl JobLog {
         let metadata = file.metadata().map_err(cannot_write)?;
 
         // Keep either the complete lines of the existing log, or nothing.
-        let mut logged = None;
-        let mut kept_len = 0;
-        if let Some(resend) = resend {
-            let (tasks, complete_len) =
-                read_file(path, &metadata, resend).map_err(|error| read_error(path, &error))?;
-            logged = Some(tasks);
-            kept_len = complete_len;
-        }
+        let (logged, kept_len) = match resend {
+            Some(resend) => {
+                let (tasks, complete_len) =
+                    read_file(path, &metadata, resend).map_err(|error| read_error(path, &error))?;
+                (Some(tasks), complete_len)
+            }
+            None => (None, 0),
+        };
 
         let must_truncate = kept_len < metadata.len();
         if must_truncate {

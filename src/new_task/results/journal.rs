@@ -8,8 +8,8 @@ use crate::amqp::{
 };
 use crate::base::{Fault, Kind, escape, is_interrupted};
 use crate::queues::{
-    Auxiliary, Declare, DeclareMode, DeclareRequest, IndexWriter, QueueType, ResultsQueue,
-    WorkQueue, inspect, lock,
+    Auxiliary, Declare, DeclareMode, DeclareRequest, IndexWriter, KnownQueue, QueueType,
+    ResultsQueue, WorkQueue, inspect, lock,
 };
 use crate::queues::{NEW_QUEUE_SYNC_TIME, inspect_briefly};
 use crossbeam_channel::never;
@@ -134,50 +134,66 @@ fn declare_queues(
     work: Option<&WorkQueue>,
     index: Option<&IndexWriter>,
 ) -> Result<Found, Fault> {
-    let may_declare = work.is_none_or(|work| work.declare != Declare::No);
-    let mut has_new_quorum_queue = false;
+    let declare = work.map_or(Declare::Yes, |work| work.declare);
+    let new_work_queue = match work {
+        Some(work) if declare == Declare::Yes => create_work_queue_if_missing(connection, work)?,
+        _ => None,
+    };
+    let is_queue_new = create_if_missing(connection, queue.clone(), declare, index)?;
+    let is_journal_new = create_if_missing(connection, queue.state(), declare, index)?;
+    let are_results_new = is_queue_new || is_journal_new;
 
-    let mut is_work_queue_new = false;
-    if let Some(work) = work {
-        is_work_queue_new = may_declare && inspect(connection, work.name.as_str())?.is_none();
-        if is_work_queue_new {
-            let (_, work_queue) = work.open(connection)?;
-            has_new_quorum_queue = work_queue.queue_type != Some(QueueType::Classic);
-        }
-    }
-
-    let journal = queue.state();
-    let mut had_results = true;
-    for queue in [queue.clone(), journal] {
-        let exists = inspect(connection, &queue.name)?.is_some();
-        if exists {
-            continue;
-        }
-        if !may_declare {
-            let text = format!(
-                "there is no queue `{}`; with --no-declare it must already exist",
-                escape(queue.name.as_bytes())
-            );
-            return Err(Fault::new(Kind::Queue, text));
-        }
-
-        had_results = false;
-        has_new_quorum_queue |= queue.queue_type == QueueType::Quorum;
-        declare_queue(connection, queue, index)?;
-    }
-
-    if has_new_quorum_queue {
+    // A new classic queue is already on disk, but a new quorum queue may not be.
+    let work_needs_sync = new_work_queue
+        .as_ref()
+        .is_some_and(|known| known.queue_type != Some(QueueType::Classic));
+    let results_need_sync = are_results_new && queue.queue_type == QueueType::Quorum;
+    if work_needs_sync || results_need_sync {
         thread::sleep(NEW_QUEUE_SYNC_TIME);
     }
 
-    if !had_results {
+    if are_results_new {
         Ok(Found::Nothing)
-    } else if is_work_queue_new {
+    } else if new_work_queue.is_some() {
         // Results that are older than their work queue belong to an earlier job.
         Ok(Found::Leftovers)
     } else {
         Ok(Found::Results)
     }
+}
+
+/// Returns the newly created `work` queue, or `None` if it already existed.
+fn create_work_queue_if_missing(
+    connection: &mut Connection,
+    work: &WorkQueue,
+) -> Result<Option<KnownQueue>, Fault> {
+    if inspect(connection, work.name.as_str())?.is_some() {
+        return Ok(None);
+    }
+    let (_, created) = work.open(connection)?;
+    Ok(Some(created))
+}
+
+/// Creates a results queue or its journal unless it exists. Returns whether the queue was created.
+fn create_if_missing(
+    connection: &mut Connection,
+    queue: ResultsQueue,
+    declare: Declare,
+    index: Option<&IndexWriter>,
+) -> Result<bool, Fault> {
+    if inspect(connection, &queue.name)?.is_some() {
+        return Ok(false);
+    }
+    if declare == Declare::No {
+        let text = format!(
+            "there is no queue `{}`; with --no-declare it must already exist",
+            escape(queue.name.as_bytes())
+        );
+        return Err(Fault::new(Kind::Queue, text));
+    }
+
+    declare_queue(connection, queue, index)?;
+    Ok(true)
 }
 
 /// Declares a results queue or its journal, through `index` if there is one.

@@ -73,20 +73,26 @@ impl Backlog {
             return Ok(None);
         }
 
-        // The queue is full. Keep polling until the backlog timeout expires, counted from when it became full.
         let has_just_filled = self.full_since.is_none();
-        let full_since = *self.full_since.get_or_insert(now);
-        let waited = now - full_since;
-        let time_left = self.timeout.saturating_sub(waited);
-        self.next_poll = now + time_left.min(POLL_INTERVAL);
-
-        if time_left.is_zero() {
-            Err(self.timed_out(ready, queue))
-        } else if has_just_filled {
-            Ok(Some(ready))
-        } else {
-            Ok(None)
+        if has_just_filled {
+            self.full_since = Some(now);
         }
+
+        let time_left = self.time_left(now);
+        if time_left < POLL_INTERVAL {
+            // Poll early, at the moment when the backlog timeout expires.
+            self.next_poll = now + time_left;
+        }
+        if time_left.is_zero() {
+            return Err(self.timed_out(ready, queue));
+        }
+        Ok(has_just_filled.then_some(ready))
+    }
+
+    /// Returns what remains of the backlog timeout, which runs while the queue is full.
+    fn time_left(&self, now: Instant) -> Duration {
+        let waited = self.full_since.map_or(Duration::ZERO, |since| now - since);
+        self.timeout.saturating_sub(waited)
     }
 
     /// Returns the error for a queue that still has `ready` waiting tasks when the backlog timeout expires.

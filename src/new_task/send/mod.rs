@@ -76,37 +76,52 @@ pub fn publish(
 
     // The driver runs the publisher until the work is done or has failed. `sender` supplies the tasks.
     let mut sender = Sender::new(config, results, connector, awaited, parts);
-    let (mut core, mut outcome) = Driver::new(connector.clone(), core, &mut sender).run();
+    let (mut core, driver_outcome) = Driver::new(connector.clone(), core, &mut sender).run();
 
     let unfinished = core.take_unfinished();
-
-    // If a task's result arrived before its confirm, the publisher has not reported the task as
-    // confirmed yet. Handle those outcomes here.
-    while let Some(action) = core.next_output() {
-        if let PublisherAction::PublishOutcome(late) = action {
-            let handled = sender.on_outcome(late);
-            outcome = outcome.and(handled);
-        }
-    }
+    let late_outcome = handle_late_outcomes(&mut core, &mut sender);
+    let send_outcome = driver_outcome.and(late_outcome);
 
     // Wrap up the records and the results, even if sending has failed.
     let awaited = sender.into_awaited();
     let flushed = parts.recorder.flush();
-    let send_fault = outcome.as_ref().err();
+    let send_fault = send_outcome.as_ref().err();
     let results_closed = close_results(config, results, connector, &awaited, send_fault, parts);
 
-    let Err(fault) = outcome.and(flushed).and(results_closed) else {
-        return Ok(());
-    };
-
-    // Report each unfinished task as failed.
-    let fault = explain_unfinished(fault, &unfinished, config);
-    parts.reporter.clear_bar();
-    for (_, payload, _) in &unfinished {
-        parts.recorder.failed(payload);
-        parts.reporter.failed(&payload.task, &fault);
+    if let Err(fault) = send_outcome.and(flushed).and(results_closed) {
+        let fault = explain_unfinished(fault, &unfinished, config);
+        report_as_failed(&unfinished, &fault, parts);
+        return Err(fault);
     }
-    Err(fault)
+    Ok(())
+}
+
+/// Passes on the outcomes that the stopped publisher has not reported yet, such as that of a task whose result arrived
+/// before its confirm. Handles all of them, and returns the first error.
+fn handle_late_outcomes(
+    core: &mut Core<PendingTask>,
+    sender: &mut Sender<'_, '_>,
+) -> Result<(), Fault> {
+    let mut all_handled = Ok(());
+    while let Some(action) = core.next_output() {
+        if let PublisherAction::PublishOutcome(late) = action {
+            let handled = sender.on_outcome(late);
+            all_handled = all_handled.and(handled);
+        }
+    }
+    all_handled
+}
+
+fn report_as_failed(
+    unfinished: &[(u64, PendingTask, Sent)],
+    fault: &Fault,
+    parts: &mut Components<'_>,
+) {
+    parts.reporter.clear_bar();
+    for (_, payload, _) in unfinished {
+        parts.recorder.failed(payload);
+        parts.reporter.failed(&payload.task, fault);
+    }
 }
 
 /// Chooses the queue, if any, to which workers send the results. For `--results`, also declares

@@ -59,31 +59,31 @@ fn row(slot: usize, task: Option<&StartedTask>, now: Instant, columns: usize) ->
         return dim(&fit(&format!("{slot:>4} idle"), columns));
     };
 
-    let green = Style::new().fg_color(Some(AnsiColor::Green.into()));
     let elapsed = now.saturating_duration_since(task.started_at);
-    let clock = clock(elapsed);
-
-    // Shorten the bar on a narrow terminal.
-    let cells = if columns < 50 { 8 } else { 20 };
-    let (open, indicator, close) = match task.expected {
-        Some(expected) => ("[", bar(elapsed, expected, cells), "]"),
-        None => ("", spinner(elapsed).to_string(), ""),
-    };
-    let indicator_width = if task.expected.is_some() {
-        cells + 2
-    } else {
-        1
-    };
+    let (indicator, indicator_width) = indicator(elapsed, task.expected, columns);
 
     let head = format!("{slot:>4} ");
-    let tail = format!(" {clock:>4} ");
+    let tail = format!(" {:>4} ", clock(elapsed));
     let used = head.len() + indicator_width + tail.len();
     if used > columns {
         return fit(&head, columns);
     }
 
     let body = fit(&task.body, columns - used);
-    format!("{head}{open}{green}{indicator}{green:#}{close}{tail}{body}")
+    format!("{head}{indicator}{tail}{body}")
+}
+
+/// Renders a progress bar, or a spinner if no duration is `expected`. Returns the styled text and its width on screen.
+fn indicator(elapsed: Duration, expected: Option<Duration>, columns: usize) -> (String, usize) {
+    let green = Style::new().fg_color(Some(AnsiColor::Green.into()));
+    let Some(expected) = expected else {
+        return (format!("{green}{}{green:#}", spinner(elapsed)), 1);
+    };
+
+    // Shorten the bar on a narrow terminal.
+    let cells = if columns < 50 { 8 } else { 20 };
+    let bar = bar(elapsed, expected, cells);
+    (format!("[{green}{bar}{green:#}]"), cells + "[]".len())
 }
 
 fn bar(elapsed: Duration, expected: Duration, cells: usize) -> String {

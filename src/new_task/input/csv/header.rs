@@ -21,22 +21,24 @@ impl Header {
     /// Reads the column names from the file's header, or takes them from `--csv-columns`. Fails if
     /// the header has a name twice.
     pub fn read(rows: &mut Rows<impl Read>, options: &CsvOptions) -> io::Result<Self> {
-        // With both `--csv-columns` and `--csv-header`, the header is read only to skip it.
-        let has_header = options.columns.is_none() || options.header_line.is_some();
-        let mut row = if has_header {
-            read_first_filled_row(rows)?
-        } else {
-            Row::default()
+        let Some(columns) = &options.columns else {
+            return Self::from_row(read_first_filled_row(rows)?, options);
         };
 
-        if let Some(columns) = &options.columns {
-            return Ok(Self {
-                names: columns.iter().collect(),
-                keys: columns.iter().cloned().map(Some).collect(),
-                line: has_header.then_some(row.line),
-            });
-        }
+        // With both `--csv-columns` and `--csv-header`, the file's header is read only to skip it.
+        let line = match options.header_line {
+            Some(_) => Some(read_first_filled_row(rows)?.line),
+            None => None,
+        };
+        Ok(Self {
+            names: columns.iter().collect(),
+            keys: columns.iter().cloned().map(Some).collect(),
+            line,
+        })
+    }
 
+    /// Takes the column names from `row`, the file's header. Fails if it has a name twice.
+    fn from_row(mut row: Row, options: &CsvOptions) -> io::Result<Self> {
         row.fields.trim();
         let mut seen = HashSet::new();
         for name in row.values() {

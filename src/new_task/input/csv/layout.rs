@@ -182,42 +182,54 @@ fn best_candidate(
         return Ok(best);
     };
 
-    let ambiguity_error = |rival: &Candidate| {
-        let cause = format!(
-            "the separator could be `{}` or `{}`; choose with --csv-separator",
-            best.separator.escape_ascii(),
-            rival.separator.escape_ascii()
-        );
-        malformed(header_line, cause)
-    };
-
-    let splits_header_or_above =
-        |other: &Candidate| other.score() > 0 && other.header_line() <= Some(header_line);
-
-    // Another separator is a rival if it has the same score. The comma also occurs in text and numbers, so against the
-    // comma it is enough to split the header or a row above it.
-    let is_rival = |other: &&Candidate| {
-        other.score() == best.score() || (best.separator == b',' && splits_header_or_above(other))
-    };
-    let has_several_columns = best.score() > 0;
-    if has_several_columns {
-        if let Some(rival) = others.iter().find(is_rival) {
-            return Err(ambiguity_error(rival));
-        }
+    if let Some(rival) = others.iter().find(|other| is_rival(other, &best)) {
+        return Err(ambiguous_separator(&best, rival, header_line));
     }
 
-    // Check whether `|` could be the separator. It is never chosen automatically, because it is common within values.
-    // If it fits, warn, or fail if the chosen separator does not split the header properly.
+    // The separator `|` is never chosen automatically, because it is common within values.
     let pipe = parse(b'|');
-    let pipe_fits = splits_header_or_above(&pipe) && pipe.score() >= best.score();
+    let pipe_fits = splits_header_or_above(&pipe, &best) && pipe.score() >= best.score();
     if pipe_fits {
-        let only_pipe_splits_header =
-            !has_several_columns || pipe.header_line() < Some(header_line);
-        let is_clearly_better = only_pipe_splits_header && pipe.score() > best.score();
-        if is_clearly_better || best.splits_parentheses() {
-            return Err(ambiguity_error(&pipe));
+        let ambiguity = ambiguous_separator(&best, &pipe, header_line);
+        if is_clearly_better(&pipe, &best) || best.splits_parentheses() {
+            return Err(ambiguity);
         }
-        warnings.push(ambiguity_error(&pipe).to_string());
+        warnings.push(ambiguity.to_string());
     }
     Ok(best)
+}
+
+/// Whether the separator of `other` is as plausible as that of `best`.
+fn is_rival(other: &Candidate, best: &Candidate) -> bool {
+    if !splits_header(best) {
+        return false;
+    }
+    // The comma also occurs in text and numbers, so less evidence is needed against it.
+    let rivals_comma = best.separator == b',' && splits_header_or_above(other, best);
+    rivals_comma || other.score() == best.score()
+}
+
+/// Whether `other` has a higher score than `best`, and splits a header that `best` leaves whole or skips.
+fn is_clearly_better(other: &Candidate, best: &Candidate) -> bool {
+    let best_misses_header = !splits_header(best) || other.header_line() < best.header_line();
+    best_misses_header && other.score() > best.score()
+}
+
+/// Whether the separator of `candidate` splits its header into several columns.
+fn splits_header(candidate: &Candidate) -> bool {
+    candidate.score() > 0
+}
+
+/// Whether the separator of `other` splits the header of `best`, or a row above it.
+fn splits_header_or_above(other: &Candidate, best: &Candidate) -> bool {
+    splits_header(other) && other.header_line() <= best.header_line()
+}
+
+fn ambiguous_separator(best: &Candidate, rival: &Candidate, header_line: u64) -> io::Error {
+    let cause = format!(
+        "the separator could be `{}` or `{}`; choose with --csv-separator",
+        best.separator.escape_ascii(),
+        rival.separator.escape_ascii()
+    );
+    malformed(header_line, cause)
 }

@@ -23,6 +23,8 @@ use std::fs::File;
 use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
 
 const REPEATS_HEADER: &str = "repeats the header, but is sent as a task";
+const MERGES_ROWS: &str =
+    "starts a quoted value that seems to contain further rows, which are sent as one task";
 
 /// Checks every row of a regular file, then rewinds it. Returns its size as UTF-8.
 pub fn validate(mut file: &File, options: &CsvOptions) -> io::Result<u64> {
@@ -203,10 +205,26 @@ impl CsvReader {
             self.warn_about_first_row();
         }
 
-        let mut advice = String::new();
+        let Some(doubt) = self.row_doubt(surplus) else {
+            return;
+        };
+        if self.reported_doubts.contains(&doubt) {
+            return;
+        }
+        self.reported_doubts.push(doubt);
+
+        let line = self.row.line;
+        self.warnings.push(match doubt {
+            MERGES_ROWS => format!("line {line} {doubt}; {QUOTES_ADVICE}"),
+            _ => format!("line {line} {doubt}"),
+        });
+    }
+
+    /// Returns what is suspicious about the current row, which has `surplus` empty fields beyond the header's last
+    /// column. The text continues a warning that begins with `line N`.
+    fn row_doubt(&self, surplus: usize) -> Option<&'static str> {
         let doubt = if self.may_have_merged_rows() {
-            advice = format!("; {QUOTES_ADVICE}");
-            "starts a quoted value that seems to contain further rows, which are sent as one task"
+            MERGES_ROWS
         } else if self.first_surplus != Some(surplus) {
             "and the first row differ in their number of fields; does a value contain the separator?"
         } else if surplus > 0 && self.row.is_spaced {
@@ -221,14 +239,9 @@ impl CsvReader {
         } else if self.count == 1 && self.has_only_units() {
             "looks like a row of units, but is sent as a task"
         } else {
-            return;
+            return None;
         };
-
-        if !self.reported_doubts.contains(&doubt) {
-            self.reported_doubts.push(doubt);
-            self.warnings
-                .push(format!("line {} {doubt}{advice}", self.row.line));
-        }
+        Some(doubt)
     }
 }
 
