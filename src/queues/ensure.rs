@@ -72,21 +72,21 @@ fn ensure_dead_letter_queue(
             _ => DeclareMode::Declare(tried_type.arguments()),
         };
 
-        if let Some(refusal) = try_declare(request, name, mode)? {
-            match mismatch(&refusal).map(|found| found.argument) {
-                // The queue exists with another type, so try the next type.
-                Some(argument) if argument == "x-queue-type" => continue,
-                // Another optional argument differs, so no type would match.
-                Some(argument) if argument.starts_with("x-") => break,
-                _ => return Err(Stop::Refused(refusal)),
-            }
-        }
+        let Some(refusal) = try_declare(request, name, mode)? else {
+            // `Create` has waited until a new classic queue is on disk, which a new quorum queue may not be yet.
+            return Ok(KnownQueue {
+                is_newly_declared: is_new && tried_type == QueueType::Quorum,
+                ..KnownQueue::unverified()
+            });
+        };
 
-        // `Create` has waited until a new classic queue is on disk, which a new quorum queue may not be yet.
-        return Ok(KnownQueue {
-            is_newly_declared: is_new && tried_type == QueueType::Quorum,
-            ..KnownQueue::unverified()
-        });
+        match mismatch(&refusal).map(|found| found.argument) {
+            // The queue exists with another type, so try the next type.
+            Some(argument) if argument == "x-queue-type" => {}
+            // Another optional argument differs, so no type would match.
+            Some(argument) if argument.starts_with("x-") => break,
+            _ => return Err(Stop::Refused(refusal)),
+        }
     }
 
     // The queue has arguments that someone else chose: use it unchanged.

@@ -39,16 +39,13 @@ pub fn verify_zeros(
     work: &QueueName,
     counts: Declared,
 ) -> Result<Declared, Fault> {
-    let uncountable =
-        |kind, why| Fault::new(kind, format!("queue `{work}` cannot be counted: {why}"));
-
     if !counts.is_blank() {
         return Ok(counts);
     }
 
     if !accepts_changes(connection, work) {
         let why = "the cluster may have lost its majority";
-        return Err(uncountable(Kind::Unavailable, why));
+        return Err(uncountable(work, Kind::Unavailable, why));
     }
 
     let down_count = nodes_down(connection);
@@ -56,29 +53,48 @@ pub fn verify_zeros(
         return Ok(counts);
     }
 
-    // A node is down, so get the count from the queue's leader. That the cluster still accepts changes does not prove
-    // that the queue has a leader: Mnesia (the older metadata store) accepts changes even in a minority, and the queue
-    // may be replicated on only some of the nodes.
+    // That the cluster still accepts changes does not prove that the queue has a leader: Mnesia (the older metadata
+    // store) accepts changes even in a minority, and the queue may be replicated on only some of the nodes.
+    match ready_by_leader(connection, work, down_count)? {
+        Some(ready) => Ok(Declared { ready, ..counts }),
+        None => Ok(counts),
+    }
+}
+
+/// Gets the number of ready tasks from the queue's leader, while `down_count` nodes are down. Returns `None` if the
+/// leader may not be asked and nothing suggests that it is missing.
+fn ready_by_leader(
+    connection: &Connection,
+    work: &QueueName,
+    down_count: usize,
+) -> Result<Option<u32>, Fault> {
+    const NO_LEADER: &str = "it has no leader, or has lost a majority of its nodes";
+
     let name = work.clone();
     let request = move |shared: &mut Connection| shared.channel()?.count_by_leader(name.as_str());
-    let no_leader = "it has no leader, or has lost a majority of its nodes";
-
-    // Whether so many of the nodes in the user's URLs are down that the cluster has probably lost its majority. One
-    // node is never enough, because a list of two URLs usually names only a part of a larger cluster.
-    let is_in_minority = down_count > 1 && 2 * down_count > connection.other_nodes.len();
-
     match connection.request_briefly(work.as_str(), request) {
-        Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
-        Some(Err(fault)) if fault.is_transient() => Err(uncountable(fault.kind, no_leader)),
-        Some(Err(fault)) if fault.kind == Kind::Refused && is_in_minority => Err(uncountable(
-            Kind::Unavailable,
-            "too many nodes are down, and asking its leader needs the read permission",
-        )),
-        // The leader cannot be asked, because the user lacks the read permission or the queue has a
-        // single active consumer. Trust the counts.
-        Some(Err(_)) => Ok(counts),
-        None => Err(uncountable(Kind::Unavailable, no_leader)),
+        Some(Ok(ready)) => Ok(Some(ready)),
+        None => Err(uncountable(work, Kind::Unavailable, NO_LEADER)),
+        Some(Err(fault)) if fault.is_transient() => Err(uncountable(work, fault.kind, NO_LEADER)),
+        Some(Err(fault))
+            if fault.kind == Kind::Refused && is_majority_down(connection, down_count) =>
+        {
+            let why = "too many nodes are down, and asking its leader needs the read permission";
+            Err(uncountable(work, Kind::Unavailable, why))
+        }
+        // The user lacks the read permission, or the queue has a single active consumer.
+        Some(Err(_)) => Ok(None),
     }
+}
+
+/// Whether so many of the nodes in the user's URLs are down that the cluster has probably lost its majority. One node
+/// is never enough, because a list of two URLs usually names only a part of a larger cluster.
+fn is_majority_down(connection: &Connection, down_count: usize) -> bool {
+    down_count > 1 && 2 * down_count > connection.other_nodes.len()
+}
+
+fn uncountable(work: &QueueName, kind: Kind, why: &str) -> Fault {
+    Fault::new(kind, format!("queue `{work}` cannot be counted: {why}"))
 }
 
 /// Whether the cluster replies at all to a request that would change its metadata. A refusal counts as a reply. No

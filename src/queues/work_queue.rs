@@ -66,7 +66,7 @@ impl WorkQueue {
         let name = self.name.as_str();
         let is_new = is_new(request, name)?;
         if !is_new && thoroughness == Thoroughness::Quick {
-            return Ok(KnownQueue::default());
+            return Ok(KnownQueue::found());
         }
 
         // For a new queue that may be classic, `Create` also waits until the queue is on disk.
@@ -80,9 +80,10 @@ impl WorkQueue {
             Some(refusal) => self.adopt_after_refusal(refusal, request)?,
         };
 
+        let is_on_disk = !is_new || known.queue_type == Some(QueueType::Classic);
         Ok(KnownQueue {
             was_created: is_new,
-            is_newly_declared: is_new && known.queue_type != Some(QueueType::Classic),
+            is_newly_declared: !is_on_disk,
             ..known
         })
     }
@@ -252,6 +253,11 @@ impl KnownQueue {
             is_declared: true,
             ..Self::default()
         }
+    }
+
+    /// Describes a queue that is only known to exist, and must still be declared.
+    fn found() -> Self {
+        Self::default()
     }
 
     /// Describes an existing queue that is used without knowing its arguments.

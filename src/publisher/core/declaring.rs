@@ -187,36 +187,53 @@ impl<P: Content> Core<P> {
     /// Handles the `fault` with which declaring the queue of `self.routes[index]` has failed. Arranges another attempt
     /// if one can succeed, and otherwise settles the messages that wait for the queue.
     fn on_declare_failed(&mut self, index: usize, fault: &Fault, now: Instant) {
-        let config = &self.config;
-        let route = &mut self.routes[index];
-        route.replies.clear();
-        route.state = QueueState::Unknown;
-        let is_results_queue = matches!(route.actual, Destination::Results(_));
-        let is_mismatch = is_mismatch(fault, &route.queue);
+        self.routes[index].replies.clear();
+        self.routes[index].state = QueueState::Unknown;
 
-        if self.is_work_queue_missing(fault) && config.work.declare == Declare::Yes {
-            // The error says that the work queue is missing, so declare it again. A request for any queue can get this
-            // error, because the connection's first channel also checks that the work queue exists.
-            self.routes[WORK_ROUTE].state = QueueState::Unknown;
-            // The stored error stands in for the reply to the passive declare, which saves that request.
-            self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
-        } else if is_mismatch && self.routes.lengthen_delay(index, config) {
-            // The delay queue exists with other arguments, so `lengthen_delay` has switched to a queue with a slightly
-            // longer delay. The next poll declares that queue.
-        } else if fault.is_transient() {
-            // Try again after a backoff, which applies to every route that needs this queue.
-            for dependent in self.dependents(index) {
-                let refusal = Refusal::Undeclared(fault.to_string());
-                self.routes[dependent].throttle.on_refusal(refusal, now);
+        // A request for any queue can get this error, because the connection's first channel also checks that the work
+        // queue exists.
+        if self.is_work_queue_missing(fault) && self.config.work.declare == Declare::Yes {
+            return self.redeclare_work_queue(fault);
+        }
+
+        // If a delay queue exists with other arguments, switch to another delay queue, which the next poll declares.
+        if is_mismatch(fault, &self.routes[index].queue) {
+            let has_switched = self.routes.lengthen_delay(index, &self.config);
+            if has_switched {
+                return;
             }
-        } else if is_results_queue {
-            // The results queue was deleted after its results were collected, or it expired unused. No
-            // client can receive these results, so they count as confirmed.
-            for entry in self.routes.take_if(|entry| entry.route == index) {
-                self.confirm(entry);
-            }
+        }
+
+        if fault.is_transient() {
+            self.back_off_dependents(index, fault, now);
+        } else if matches!(self.routes[index].actual, Destination::Results(_)) {
+            self.discard_results(index);
         } else {
             self.refuse_route(index, fault);
+        }
+    }
+
+    /// Schedules a new declaration of the work queue, which `fault` has reported as missing.
+    fn redeclare_work_queue(&mut self, fault: &Fault) {
+        let route = &mut self.routes[WORK_ROUTE];
+        route.state = QueueState::Unknown;
+        // The stored error stands in for the reply to the passive declare, which saves that request.
+        route.replies = vec![Err(fault.clone())];
+    }
+
+    /// Starts a backoff for every route that needs the queue of `self.routes[index]`, which could not be declared.
+    fn back_off_dependents(&mut self, index: usize, fault: &Fault, now: Instant) {
+        for dependent in self.dependents(index) {
+            let refusal = Refusal::Undeclared(fault.to_string());
+            self.routes[dependent].throttle.on_refusal(refusal, now);
+        }
+    }
+
+    /// Discards the results that wait for the queue of `self.routes[index]`, which was deleted after its results were
+    /// collected, or expired unused. No client can receive these results, so they count as confirmed.
+    fn discard_results(&mut self, index: usize) {
+        for entry in self.routes.take_if(|entry| entry.route == index) {
+            self.confirm(entry);
         }
     }
 

@@ -11,6 +11,34 @@ use crate::base::{Fault, Kind};
 use crate::queues::{Declare, Destination};
 use std::time::Instant;
 
+/// What the broker's ack or nack means for one message.
+enum Settlement {
+    Accepted,
+    Nacked,
+    /// The broker returned the message before it acked it.
+    Unroutable,
+    /// The broker nacked a message that the caller had asked to withdraw.
+    Withdrawn,
+    /// The outcome of the message has already been reported.
+    AlreadyReported,
+}
+
+impl Settlement {
+    fn of<P>(entry: &Entry<P>, confirm: Confirm) -> Self {
+        match (confirm, entry.state) {
+            (_, EntryState::Withdrawn) => Self::AlreadyReported,
+            (Confirm::Nack, EntryState::Withdrawing) => Self::Withdrawn,
+            (_, EntryState::ResultReceived)
+            | (Confirm::Ack, EntryState::Pending | EntryState::Withdrawing) => Self::Accepted,
+            // The broker nacked or returned the message. That still counts as accepted for a task's result that was
+            // sent to a `reply_to` address, because the client at that address can no longer receive it.
+            _ if matches!(entry.to, Destination::Reply(_)) => Self::Accepted,
+            (Confirm::Ack, EntryState::Returned) => Self::Unroutable,
+            (Confirm::Nack, EntryState::Pending | EntryState::Returned) => Self::Nacked,
+        }
+    }
+}
+
 impl<P: Content> Core<P> {
     /// Updates the state with an input that occurred at `now`.
     pub fn handle(&mut self, input: Input<P>, now: Instant) {
@@ -185,8 +213,6 @@ impl<P: Content> Core<P> {
         let len_before = self.in_flight.len();
 
         // Sort the settled messages: report those that are accepted or withdrawn, and collect the others.
-        let routes = &mut self.routes;
-        let outbox = &mut self.outbox;
         let mut nacked = Vec::new();
         let mut unroutable = Vec::new();
         let mut any_accepted = false;
@@ -194,32 +220,22 @@ impl<P: Content> Core<P> {
             // The broker has acked or nacked this message, so it is no longer suspected of closing the channel.
             entry.suspicion = None;
 
-            let route = &mut routes[entry.route];
+            let route = &mut self.routes[entry.route];
             route.throttle.window.remove(entry.payload.body_len());
-            let is_accepted = match (confirm, entry.state) {
-                // The outcome of this message has already been reported.
-                (_, EntryState::Withdrawn) => return,
-                (Confirm::Nack, EntryState::Withdrawing) => {
-                    outbox.push_back(withdrawn(entry.number, entry.sent));
-                    return;
-                }
-                (_, EntryState::ResultReceived)
-                | (Confirm::Ack, EntryState::Pending | EntryState::Withdrawing) => true,
-                // The broker nacked or returned the message. That still counts as confirmed for a task's result that
-                // was sent to a `reply_to` address, because the client at that address can no longer receive it.
-                _ => matches!(entry.to, Destination::Reply(_)),
-            };
 
-            if is_accepted {
-                any_accepted = true;
-                route.on_confirm();
-                outbox.push_back(confirmed(entry, &route.queue));
-            } else if confirm == Confirm::Ack {
-                // The broker returned this message before it acked it.
-                unroutable.push(entry);
-            } else {
-                route.throttle.on_refusal(Refusal::Nack, now);
-                nacked.push(entry);
+            match Settlement::of(&entry, confirm) {
+                Settlement::Accepted => {
+                    any_accepted = true;
+                    route.on_confirm();
+                    self.outbox.push_back(confirmed(entry, &route.queue));
+                }
+                Settlement::Nacked => {
+                    route.throttle.on_refusal(Refusal::Nack, now);
+                    nacked.push(entry);
+                }
+                Settlement::Unroutable => unroutable.push(entry),
+                Settlement::Withdrawn => self.outbox.push_back(withdrawn(entry.number, entry.sent)),
+                Settlement::AlreadyReported => {}
             }
         });
 

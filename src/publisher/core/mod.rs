@@ -120,27 +120,32 @@ impl<P: Content> Core<P> {
             return false;
         };
 
-        let is_busy = !self.connection.may_publish(self.in_flight.len())
-            || self.is_isolating(now)
-            || self.is_draining(now);
-        let has_no_messages = self.unfinished() == 0;
-        let route = &mut self.routes[index];
-
-        if has_no_messages && route.is_undeclared() {
+        if self.unfinished() == 0 && self.routes[index].is_undeclared() {
             // The queue cannot be declared at present, but let the caller hand over one message anyway. The failure is
             // reported, and eventually times out, only while a message is waiting.
             return true;
         }
 
-        // If the queue is not known to exist, schedule its declaration, since nothing else would after the broker has
-        // refused a message. Do so even if publishing is impossible now (`is_busy`), because the cause may be a closed
-        // channel that would otherwise never be reopened.
-        route.declare_wanted |= !route.is_ready();
-        !is_busy
-            && route.is_ready()
-            && route.waiting.is_empty()
-            && route.throttle.is_open(now)
-            && route.throttle.window.has_room()
+        if !self.routes[index].is_ready() {
+            // Nothing else would schedule the declaration after the broker has refused a message. This must not depend
+            // on whether publishing is possible now, or a closed channel would never be reopened.
+            self.routes[index].declare_wanted = true;
+            return false;
+        }
+
+        if !self.accepts_new_publishes(now) {
+            return false;
+        }
+
+        let route = &mut self.routes[index];
+        route.waiting.is_empty() && route.throttle.is_open(now) && route.throttle.window.has_room()
+    }
+
+    /// Whether the channel can take a new message now, whatever its destination.
+    fn accepts_new_publishes(&self, now: Instant) -> bool {
+        self.connection.may_publish(self.in_flight.len())
+            && !self.is_isolating(now)
+            && !self.is_draining(now)
     }
 
     /// Whether the broker has blocked the connection, so that requests would get no reply.

@@ -45,18 +45,20 @@ impl<P: Content> Core<P> {
     pub(super) fn on_channel_closed(&mut self, fault: &Fault, now: Instant) {
         self.connection.on_channel_closed(now);
 
-        let is_isolated = self.in_flight.len() == 1;
         // If the fault states the broker's limit on the size of a body, remember that limit.
         let is_size_error = self.limits.record_body_limit(fault);
+        if !is_size_error && self.has_unanswered_declaration() {
+            // The broker has certainly discarded the messages that followed the failed declaration.
+            let entries = self.take_in_flight(Sent::No);
+            self.routes.requeue(entries);
+            return self.reset_found_queues(fault);
+        }
 
-        // The cause may be a queue declaration that was sent on this channel without waiting for the reply.
-        let is_unproven = |route: &Route<P>| route.state == QueueState::Found;
-        let blames_declaration = !is_size_error && self.routes.list.iter().any(is_unproven);
-        let blames_only_message = is_isolated && blame(fault) != Blame::Unrelated;
-
-        // The broker has certainly discarded messages that follow a failed declaration, and a message that made it
-        // close the channel. Any other unconfirmed message may have reached its queue.
-        let sent = if blames_declaration || blames_only_message {
+        // The broker has certainly discarded a message that made it close the channel. Any other unconfirmed message
+        // may have reached its queue.
+        let is_isolated = self.in_flight.len() == 1;
+        let is_cause_known = is_isolated && blame(fault) != Blame::Unrelated;
+        let sent = if is_cause_known {
             Sent::No
         } else {
             Sent::Perhaps
@@ -64,16 +66,20 @@ impl<P: Content> Core<P> {
         let entries = self.take_in_flight(sent);
 
         let is_too_large = |entry: &Entry<P>| self.limits.violation(&entry.payload).is_some();
-        if blames_declaration {
-            self.routes.requeue(entries);
-            self.reset_found_queues(fault);
-        } else if is_size_error && entries.iter().any(is_too_large) {
+        if is_size_error && entries.iter().any(is_too_large) {
             self.routes.requeue(entries);
             self.refuse_too_large();
             self.clear_suspects();
         } else {
             self.requeue_or_refuse(entries, is_isolated, fault, now);
         }
+    }
+
+    /// Whether a queue was declared on the publishing channel without waiting for the reply. The broker closes the
+    /// channel if it refuses such a declaration.
+    fn has_unanswered_declaration(&self) -> bool {
+        let is_unproven = |route: &Route<P>| route.state == QueueState::Found;
+        self.routes.list.iter().any(is_unproven)
     }
 
     /// Refuses the waiting messages that exceed a known size limit.
@@ -107,15 +113,7 @@ impl<P: Content> Core<P> {
         self.limits.on_connection_lost();
         self.disconnected_since = Some(now);
 
-        // A message can make the broker close the connection, but so can much else. The loss is therefore attributed
-        // to the only unconfirmed message in just two cases:
-        // - The message was already a suspect, and was published alone to test it.
-        // - The fault blames no message. Such a fault can delay the message, but never gets it refused.
-        let is_only_message = self.in_flight.len() == 1;
-        let was_under_test = self.is_suspect_in_flight();
-        let blames_no_message = blame(&fault) == Blame::Unrelated;
-        let is_isolated = is_only_message && (was_under_test || blames_no_message);
-
+        let is_isolated = self.is_loss_isolated(&fault);
         let entries = self.take_in_flight(Sent::Perhaps);
         let republished = entries.len();
 
@@ -128,20 +126,36 @@ impl<P: Content> Core<P> {
             republished,
         });
 
-        // `outage` is zero at the first loss, so even a `retry_for` of zero allows one reconnect.
-        let retry_for = self.config.retry_for;
-        let is_retry_time_over =
-            retry_for.is_some_and(|limit| outage > limit.max(Duration::from_millis(1)));
-
         // A message awaits its confirm if it was in flight, or if it is waiting because its queue refuses messages.
         let awaits_confirm = republished > 0 || self.is_refused();
         let is_confirm_overdue = self.confirm_deadline().is_some_and(|at| at <= now);
 
-        if is_retry_time_over {
+        if self.exceeds_retry_time(outage) {
             self.outbox.push_back(PublisherAction::GiveUp(fault));
         } else if awaits_confirm && is_confirm_overdue {
             self.give_up_on_confirms(now);
         }
+    }
+
+    /// Whether the loss of the connection with `fault` is attributed to a single unconfirmed message. A message can
+    /// make the broker close the connection, but so can much else, so being the only message is not enough.
+    fn is_loss_isolated(&self, fault: &Fault) -> bool {
+        if self.in_flight.len() != 1 {
+            return false;
+        }
+        // The message was already a suspect, and was published alone to test it.
+        if self.is_suspect_in_flight() {
+            return true;
+        }
+        // Attributing an unrelated fault is harmless: it can delay the message, but never gets it refused.
+        blame(fault) == Blame::Unrelated
+    }
+
+    /// Whether `outage` has lasted longer than `retry_for`. The outage is zero at the first loss, so even a `retry_for`
+    /// of zero allows one reconnect.
+    fn exceeds_retry_time(&self, outage: Duration) -> bool {
+        let retry_for = self.config.retry_for;
+        retry_for.is_some_and(|limit| outage > limit.max(Duration::from_millis(1)))
     }
 
     /// Requeues `entries`, the messages that were unconfirmed when `fault` closed the channel or connection. If one of
@@ -154,32 +168,32 @@ impl<P: Content> Core<P> {
         fault: &Fault,
         now: Instant,
     ) {
-        let blame = blame(fault);
         let is_suspicious = self.connection.is_suspicious()
             || entries.iter().any(|entry| entry.suspicion.is_some());
-        if blame == Blame::Unrelated && !is_suspicious {
+        if blame(fault) == Blame::Unrelated && !is_suspicious {
             // Nothing suggests that a message caused the close.
             return self.routes.requeue(entries);
         }
 
-        let has_single_suspect = is_isolated && entries.len() == 1;
-        if !has_single_suspect {
+        if is_isolated && entries.len() == 1 {
+            self.retry_or_refuse_suspect(entries.remove(0), fault, now);
+        } else {
             // The cause is unknown, so requeue the messages as suspects, which are published one at a time.
-            return self.routes.suspect(entries);
+            self.routes.suspect(entries);
         }
-        let Some(mut entry) = entries.pop() else {
-            return;
-        };
+    }
 
+    /// Counts the close with `fault` against `entry`, the only message that can have caused it. Refuses the message
+    /// once the evidence suffices, and otherwise retries it.
+    fn retry_or_refuse_suspect(&mut self, mut entry: Entry<P>, fault: &Fault, now: Instant) {
         // If the message went to a `reply_to` address, treat it as the certain cause of the close. RabbitMQ closes the
         // connection with 541 (internal error) if it cannot decode such an address or the address's node is gone.
         let is_reply = matches!(entry.to, Destination::Reply(_));
-        let blame = match blame {
+        let blame = match blame(fault) {
             Blame::Possible if is_reply => Blame::Certain,
             blame => blame,
         };
 
-        // Count the close against the message. Refuse the message once the evidence suffices, and otherwise retry it.
         let suspicion = entry.suspicion.get_or_insert_default();
         let is_cause = suspicion.record_failure(blame, now);
         if is_cause {

@@ -41,18 +41,12 @@ impl<C: Client> Driver<'_, C> {
         // Process the confirms and results that arrived before the loop ended, because they are still valid.
         let drain_result = self.drain_events(&mut confirms);
 
-        // Acknowledge the last results, if the channel still works.
-        let is_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
-        if is_usable {
-            let written_before = connection.written();
-            let ack_result = self.ack_results(channel, None);
-            let has_acked = matches!(ack_result, Ok(true));
-            let is_failing = exit.is_err() || drain_result.is_err();
-            if has_acked && is_failing {
-                // The connection will be dropped without a close handshake, so wait until the acknowledgements have
-                // been written.
-                await_write(connection, written_before);
-            }
+        let is_channel_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
+        let has_failed = exit.is_err() || drain_result.is_err();
+        if is_channel_usable && has_failed {
+            self.ack_results_before_drop(connection, channel);
+        } else if is_channel_usable {
+            let _ = self.ack_results(channel, None);
         }
 
         if exit.is_err() && self.core.is_blocked() {
@@ -70,6 +64,16 @@ impl<C: Client> Driver<'_, C> {
             self.delete_results(channel);
         }
         exit
+    }
+
+    /// Acknowledges the last results, and waits until the acknowledgements are written. They would otherwise be lost
+    /// when an error drops the connection without a close handshake.
+    fn ack_results_before_drop(&mut self, connection: &Connection, channel: &Channel) {
+        let written_before = connection.written();
+        let has_acked = self.ack_results(channel, None).unwrap_or(false);
+        if has_acked {
+            await_write(connection, written_before);
+        }
     }
 
     /// Publishes messages, and handles confirms and results, until there is a reason to leave `channel`.
@@ -90,9 +94,7 @@ impl<C: Client> Driver<'_, C> {
             if let Some(exit) = self.replace_stuck_consumer(connection, confirms, consumer)? {
                 return Ok(exit);
             }
-            if self.is_interrupted() {
-                return Err(interrupted("interrupted"));
-            }
+            self.fail_if_interrupted()?;
 
             // Publish until the state machine has to wait.
             self.core.handle(Input::Written(connection.written()), now);

@@ -6,12 +6,20 @@ use crate::amqp::{Channel, Connecting, Connection};
 use crate::base::{Fault, Kind};
 use crate::publisher::core::Input;
 use crate::publisher::{Client, ConnectionEvent, ResultEvent};
-use crossbeam_channel::never;
+use crossbeam_channel::{Receiver, never};
 use std::time::{Duration, Instant};
 
 /// The interval at which a connection is checked for being alive while it has no open channel, whose closing would
 /// reveal the loss.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The state of an attempt to connect, right after it was started.
+enum Attempt {
+    Connected(Box<Connection>),
+    /// A thread is connecting, and sends its progress reports here.
+    Running(Receiver<Connecting>),
+    Failed(Fault),
+}
 
 impl<C: Client> Driver<'_, C> {
     /// Runs the event loop while there is no connection, and connects when the state machine (`self.core`) asks for it.
@@ -34,24 +42,12 @@ impl<C: Client> Driver<'_, C> {
                         return Ok(None);
                     }
 
-                    let connector = self.connector_expecting(expected_queue);
-                    let client_deadline = self.client.tick(&mut self.core, now)?;
-
-                    // A thread is worth its cost only if there is input, a pause or a deadline to attend to meanwhile.
-                    let needs_thread = self.client.inbox().is_some()
-                        || !pause.is_zero()
-                        || client_deadline.is_some();
-                    if needs_thread {
-                        match connector.connect_on_thread(self.last_address.clone(), pause) {
-                            Ok(reports) => connecting = Some(reports),
-                            Err(fault) => self.on_connect_failed(fault),
+                    match self.start_connecting(pause, expected_queue, now)? {
+                        Attempt::Connected(connection) => {
+                            return Ok(Some(self.on_connected(*connection)));
                         }
-                    } else {
-                        let on_retry = |fault: &Fault| report_retry(self.client, fault);
-                        match connector.connect_with(self.last_address.as_deref(), Ok, on_retry) {
-                            Ok(connection) => return Ok(Some(self.on_connected(connection))),
-                            Err(fault) => self.on_connect_failed(fault),
-                        }
+                        Attempt::Running(reports) => connecting = Some(reports),
+                        Attempt::Failed(fault) => self.on_connect_failed(fault),
                     }
                     continue;
                 }
@@ -82,6 +78,37 @@ impl<C: Client> Driver<'_, C> {
                 None => {}
             }
         }
+    }
+
+    /// Connects after `pause`, either on a thread or by blocking. Fails only if the client does.
+    fn start_connecting(
+        &mut self,
+        pause: Duration,
+        expected_queue: Option<String>,
+        now: Instant,
+    ) -> Result<Attempt, Fault> {
+        let connector = self.connector_expecting(expected_queue);
+        let client_deadline = self.client.tick(&mut self.core, now)?;
+
+        // A thread is worth its cost only if there is input, a pause or a deadline to attend to meanwhile.
+        let needs_thread =
+            self.client.inbox().is_some() || !pause.is_zero() || client_deadline.is_some();
+        if needs_thread {
+            return Ok(
+                match connector.connect_on_thread(self.last_address.clone(), pause) {
+                    Ok(reports) => Attempt::Running(reports),
+                    Err(fault) => Attempt::Failed(fault),
+                },
+            );
+        }
+
+        let on_retry = |fault: &Fault| report_retry(self.client, fault);
+        Ok(
+            match connector.connect_with(self.last_address.as_deref(), Ok, on_retry) {
+                Ok(connection) => Attempt::Connected(Box::new(connection)),
+                Err(fault) => Attempt::Failed(fault),
+            },
+        )
     }
 
     fn has_connected_before(&self) -> bool {
@@ -129,27 +156,27 @@ impl<C: Client> Driver<'_, C> {
 
     /// Publishes on `connection`, on one channel after another. Returns why the connection is no longer used.
     pub(super) fn run_connection(&mut self, connection: &mut Connection) -> Result<Exit, Fault> {
-        let mut is_replacing_channel = false;
         loop {
-            if self.is_interrupted() {
-                return Err(interrupted("interrupted"));
+            self.fail_if_interrupted()?;
+            if let Some(exit) = self.run_until_channel_is_wanted(connection)? {
+                return Ok(exit);
             }
-
-            // A replacement channel is opened at once. For any other channel, the state machine chooses the time.
-            if !is_replacing_channel {
-                if let Some(exit) = self.run_until_channel_is_wanted(connection)? {
-                    return Ok(exit);
-                }
+            if let Some(exit) = self.run_channel_and_replacements(connection)? {
+                return Ok(exit);
             }
-            is_replacing_channel = false;
+        }
+    }
 
+    /// Publishes on a new channel, and opens another at once whenever the channel must be replaced. Returns `None` if a
+    /// channel has failed but the connection has survived, and otherwise why the connection has ended.
+    fn run_channel_and_replacements(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<Option<Exit>, Fault> {
+        loop {
             let channel = match connection.channel() {
                 Ok(channel) => channel,
-                Err(fault) => match self.report_channel_failure(connection, fault) {
-                    Some(exit) => return Ok(exit),
-                    // The connection has survived, so wait until a channel is wanted again.
-                    None => continue,
-                },
+                Err(fault) => return Ok(self.report_channel_failure(connection, fault)),
             };
 
             let exit = self.run_channel(connection, &channel)?;
@@ -160,25 +187,31 @@ impl<C: Client> Driver<'_, C> {
                     // round trip of closing the channel.
                     let _ = connection.close();
                     drop(channel);
-                    return Ok(Exit::Done);
+                    return Ok(Some(Exit::Done));
                 }
                 Exit::Abandoned | Exit::Blocked(_) => {
                     connection.abort();
-                    return Ok(exit);
-                }
-                Exit::Replaced => {
-                    notify_results(self.client, ResultEvent::ChannelClosed)?;
-                    is_replacing_channel = true;
+                    return Ok(Some(exit));
                 }
                 Exit::Broken(fault) => {
                     let fault = with_close_reason(fault, channel);
                     notify_results(self.client, ResultEvent::ChannelClosed)?;
-                    if let Some(exit) = self.on_channel_broken(connection, fault) {
-                        return Ok(exit);
-                    }
+                    return Ok(self.on_channel_broken(connection, fault));
+                }
+                Exit::Replaced => {
+                    notify_results(self.client, ResultEvent::ChannelClosed)?;
+                    drop(channel);
+                    self.fail_if_interrupted()?;
                 }
             }
         }
+    }
+
+    pub(super) fn fail_if_interrupted(&self) -> Result<(), Fault> {
+        if self.is_interrupted() {
+            return Err(interrupted("interrupted"));
+        }
+        Ok(())
     }
 
     /// Handles the `fault` that has closed the publishing channel. Returns `None` if the connection remains usable, and

@@ -62,35 +62,47 @@ impl<C: Client> Driver<'_, C> {
         connection: &Connection,
         channel: &'c Channel,
     ) -> Result<ControlFlow<Exit, Option<ResultConsumer<'c>>>, Fault> {
-        let queue = match self.result_source() {
-            None => return Ok(Continue(None)),
-            Some(ResultSource::Queue(queue)) => queue,
+        match self.result_source() {
+            None => Ok(Continue(None)),
             Some(ResultSource::DirectReply) => {
-                let options = ConsumeOptions {
-                    prefetch: Prefetch::Unlimited,
-                    ack_mode: AckMode::Automatic,
-                    timeout: None,
-                };
-                return match channel.consume(connection, DIRECT_REPLY_TO, options) {
-                    Ok(consuming) => Ok(Continue(Some(self.consumer(consuming, None)))),
+                match self.consume_direct_replies(connection, channel) {
+                    Ok(consumer) => Ok(Continue(Some(consumer))),
                     Err(fault) => Ok(Break(Exit::Broken(fault))),
-                };
+                }
             }
-        };
-
-        let started = self
-            .declare_results_queue(&queue, connection, channel)
-            .and_then(|()| self.consume(&queue, connection, channel, PREFETCH));
-        match started {
-            Ok(consumer) => {
-                self.results_queue_exists = true;
-                Ok(Continue(Some(consumer)))
-            }
-            Err(fault) => {
-                let exit = self.consumer_failed(&queue, fault)?;
-                Ok(Break(exit))
+            Some(ResultSource::Queue(queue)) => {
+                match self.declare_and_consume(&queue, connection, channel) {
+                    Ok(consumer) => Ok(Continue(Some(consumer))),
+                    Err(fault) => Ok(Break(self.consumer_failed(&queue, fault)?)),
+                }
             }
         }
+    }
+
+    fn consume_direct_replies<'c>(
+        &self,
+        connection: &Connection,
+        channel: &'c Channel,
+    ) -> Result<ResultConsumer<'c>, Fault> {
+        let options = ConsumeOptions {
+            prefetch: Prefetch::Unlimited,
+            ack_mode: AckMode::Automatic,
+            timeout: None,
+        };
+        let consuming = channel.consume(connection, DIRECT_REPLY_TO, options)?;
+        Ok(self.consumer(consuming, None))
+    }
+
+    fn declare_and_consume<'c>(
+        &mut self,
+        queue: &ResultsQueue,
+        connection: &Connection,
+        channel: &'c Channel,
+    ) -> Result<ResultConsumer<'c>, Fault> {
+        self.declare_results_queue(queue, connection, channel)?;
+        let consumer = self.consume(queue, connection, channel, PREFETCH)?;
+        self.results_queue_exists = true;
+        Ok(consumer)
     }
 
     /// Decides how to continue after the results queue could not be declared or consumed. With `Exit::Replaced`, a new

@@ -115,33 +115,50 @@ impl IndexWriter {
         version: BrokerVersion,
         mut warn: impl FnMut(String),
     ) -> (Result<Declared, Fault>, Option<Channel>) {
-        let (mut result, channel) = request.send(channel, version);
+        let (result, channel) = request.send(channel, version);
+        let fault = match result {
+            Ok(counts) => return (Ok(counts), channel),
+            Err(fault) => fault,
+        };
 
-        let fault = result.as_ref().err();
-        let missing_delay = fault.and_then(|fault| self.missing_delay(request, fault));
-        if let Some(delay) = missing_delay {
-            let warning = self.record_delay(delay);
-            if let Some(warning) = warning {
+        if let Some(delay) = self.missing_delay(request, &fault) {
+            if let Some(warning) = self.record_delay(delay) {
                 warn(warning);
             }
         }
+        (
+            self.retry_at_queue_limit(request, fault, version, warn),
+            channel,
+        )
+    }
 
+    /// Repeats `request`, which has failed with `fault`, for as long as the broker's `max-queues` is the cause and a
+    /// non-essential queue can be deleted. Returns the result of the last attempt.
+    fn retry_at_queue_limit(
+        &self,
+        request: &DeclareRequest,
+        fault: Fault,
+        version: BrokerVersion,
+        mut warn: impl FnMut(String),
+    ) -> Result<Declared, Fault> {
+        let mut result = Err(fault);
         for optional in OptionalQueue::DELETION_ORDER {
             let is_at_queue_limit = result
                 .as_ref()
                 .is_err_and(|fault| fault.limit() == Some(Limit::Queues));
-            if is_at_queue_limit {
-                // Delete the non-essential queue and repeat the refused declaration at once, on the same channel. After
-                // any gap, a worker could have used the freed place under `max-queues` for another queue.
-                self.delete_with(optional, &mut warn, |channel, queue| {
-                    channel.delete_nowait(queue)?;
-                    (result, _) = request.send(channel, version);
-                    Ok(())
-                });
+            if !is_at_queue_limit {
+                break;
             }
-        }
 
-        (result, channel)
+            // Repeat the request at once, on the channel that deletes the queue. After any gap, a worker could have
+            // used the freed place under `max-queues` for another queue.
+            self.delete_with(optional, &mut warn, |channel, queue| {
+                channel.delete_nowait(queue)?;
+                (result, _) = request.send(channel, version);
+                Ok(())
+            });
+        }
+        result
     }
 
     /// If `request` is a passive declare of a delay queue and `fault` says that the queue is
@@ -250,22 +267,23 @@ fn append_with(
 ) -> Result<Lifetime, Fault> {
     let queue = index.object().name(work);
     let arguments = index.object().arguments(work);
-    // The error to return if neither publish finds the queue.
-    let mut failure = Fault::new(Kind::Queue, "it was deleted");
+    let mut refusal = None;
 
     // Try twice, because `new_task --collect` may delete the index between the declare and the publish.
     for _ in 0..2 {
-        let mut lifetime = Lifetime::Permanent;
-        match connection.channel()?.declare(&queue, &arguments) {
-            Ok(_) => {}
+        let lifetime = match connection.channel()?.declare(&queue, &arguments) {
+            Ok(_) => Lifetime::Permanent,
             // The declare was refused, but publish anyway: appending to an existing index needs no permission on it.
-            Err(fault) if fault.kind == Kind::Refused => failure = fault,
+            Err(fault) if fault.kind == Kind::Refused => {
+                refusal = Some(fault);
+                Lifetime::Permanent
+            }
+            // The index differs only by its expiry.
             Err(fault) if mismatch(&fault).is_some() && index.is_own(connection, work)? => {
-                // The index differs only by its expiry.
-                lifetime = Lifetime::Expiring;
+                Lifetime::Expiring
             }
             Err(fault) => return Err(fault),
-        }
+        };
 
         let is_routed =
             connection.publish(&queue, properties.clone(), entry.as_bytes(), TIMEOUT)?;
@@ -274,7 +292,8 @@ fn append_with(
         }
     }
 
-    Err(failure)
+    // The index is missing: either this user may not create it, or it was deleted both times.
+    Err(refusal.unwrap_or_else(|| Fault::new(Kind::Queue, "it was deleted")))
 }
 
 /// Replaces an index of results that has an expiry, as release 0.2.0 created it, by a permanent one
