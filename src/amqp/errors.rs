@@ -4,7 +4,7 @@ use crate::base::{Fault, Kind, Reply, escape, refusal};
 use amiquip::Error;
 
 impl From<Error> for Fault {
-    /// Explains an error from amiquip. Unless the broker gave a reason for closing, the connection counts as lost.
+    /// Explains an error from amiquip. Unless the broker has closed only a channel, the connection counts as lost.
     fn from(error: Error) -> Self {
         let reason = match error {
             Error::ServerClosedChannel { code, message, .. } => {

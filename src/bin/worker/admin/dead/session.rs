@@ -225,7 +225,7 @@ impl<'a> Session<'a> {
                 return Ok(Turn { cursor, has_waited });
             }
 
-            // Another client is reading, so wait and try again.
+            // Another client is reading, or has just taken the letters, so wait and try again.
             self.ensure_may_keep_waiting(started)?;
             if !has_waited {
                 has_waited = true;

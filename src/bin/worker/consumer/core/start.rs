@@ -72,7 +72,7 @@ impl Worker {
             return ControlFlow::Continue(());
         }
 
-        // A task that is placed here stays first, and starts in the next step.
+        // A task that is placed here stays first, and passes this check next time.
         if self.needs_placement(first) {
             let placement = self.health.placement(&first.job.task, self.moment());
             return self.place_first(stages, placement);

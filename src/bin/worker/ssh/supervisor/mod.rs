@@ -191,7 +191,7 @@ impl Supervisor {
 
     /// Updates the state of host `index` after an `event` in its ssh session, and queues any actions that follow.
     pub fn on_event(&mut self, index: usize, event: Event) {
-        // Every event but the end of the session shows that the host is alive.
+        // Every event but a failure of the session shows that the host is alive.
         if !matches!(event, Event::Failed(_)) {
             self.on_heard(index);
         }

@@ -57,7 +57,8 @@ impl<'a> Workspace<'a> {
             .map(|name| prepare_output_path(&directory, name))
             .transpose()?;
 
-        // The directory was just modified, so its time serves as the start time by the file system's own clock.
+        // The directory was created for this attempt, so its time precedes the command's start, by the file system's
+        // own clock.
         let metadata = fs::metadata(directory.path())
             .map_err(|error| TransferError::cannot_read(directory.path(), &error))?;
 
