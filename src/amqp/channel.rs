@@ -187,7 +187,7 @@ impl Channel {
     pub fn burst(&self, timeout: Duration) -> Burst<'_> {
         Burst {
             channel: self,
-            count: 0,
+            published: 0,
             _guard: self.kill_switch.guard(timeout),
         }
     }
@@ -226,7 +226,8 @@ impl Drop for Channel {
 /// A series of publishes that share one timeout and are combined into few writes to the socket.
 pub struct Burst<'a> {
     channel: &'a Channel,
-    count: usize,
+    /// The number of messages that have been published so far.
+    published: usize,
     _guard: Guard<'a>,
 }
 
@@ -258,24 +259,28 @@ impl Burst<'_> {
             ..Publish::with_properties(body, routing_key, properties.into_inner())
         };
 
-        // The closed gate holds back writes, so that up to `MESSAGES_PER_WRITE` messages share one.
-        let gate = &self.channel.kill_switch.wire.gate;
-        if self.count % MESSAGES_PER_WRITE == 0 {
-            if self.count > 0 {
-                // Let the I/O thread write the messages that have been queued so far.
-                gate.open();
-            }
-            gate.close();
+        if self.published % MESSAGES_PER_WRITE == 0 {
+            self.start_next_write();
         }
 
-        self.count += 1;
+        self.published += 1;
         Ok(self.channel.client()?.basic_publish(exchange, publish)?)
+    }
+
+    /// Lets the I/O thread write the messages that are queued so far. Then holds it back, so that the following
+    /// messages share one write.
+    fn start_next_write(&self) {
+        let gate = &self.channel.kill_switch.wire.gate;
+        if self.published > 0 {
+            gate.open();
+        }
+        gate.close();
     }
 }
 
 impl Drop for Burst<'_> {
     fn drop(&mut self) {
-        if self.count > 0 {
+        if self.published > 0 {
             self.channel.kill_switch.wire.gate.open();
         }
     }

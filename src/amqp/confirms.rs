@@ -234,34 +234,38 @@ impl Confirms<'_> {
 
             // Nothing is pending, so block. A receiver from amiquip disconnects when the channel has closed.
             let timeout = deadline.saturating_duration_since(Instant::now());
-            let is_closed = select! {
-                recv(self.receiver) -> confirm => {
-                    let is_disconnected = confirm.is_err();
+            select! {
+                recv(self.receiver) -> confirm => match confirm {
                     // `try_event` reports this confirm in the next iteration, after any returned message.
-                    self.held_confirm = confirm.ok();
-                    is_disconnected
-                }
+                    Ok(confirm) => self.held_confirm = Some(confirm),
+                    Err(_) => return self.pending_event_or_closed(),
+                },
                 recv(self.blocked) -> event => match event {
                     Ok(event) => return ConfirmsEvent::Event(blocking_event(event)),
-                    Err(_) => true,
+                    Err(_) => return self.pending_event_or_closed(),
                 },
-                recv(self.replies) -> message => match self.convert_reply(message.ok()) {
-                    Some(delivery) => return ConfirmsEvent::Reply(delivery),
-                    // The consumer has ended. If the broker cancelled it, the next iteration reports that. Any other
-                    // end means that the channel has closed.
-                    None => !self.is_consumer_cancelled,
-                },
+                recv(self.replies) -> message => {
+                    if let Some(delivery) = self.convert_reply(message.ok()) {
+                        return ConfirmsEvent::Reply(delivery);
+                    }
+                    // The consumer has ended. Unless the broker has cancelled it, the channel has closed.
+                    if !self.is_consumer_cancelled {
+                        return self.pending_event_or_closed();
+                    }
+                }
                 recv(inbox) -> item => return ConfirmsEvent::Inbox(item.ok()),
                 recv(when_interrupted) -> _ => return ConfirmsEvent::Interrupted,
                 default(timeout) => return ConfirmsEvent::Timeout,
-            };
-
-            if is_closed {
-                // Confirms that arrived before the close are still valid.
-                return self
-                    .try_event()
-                    .map_or(ConfirmsEvent::Closed, ConfirmsEvent::Event);
             }
+        }
+    }
+
+    /// Returns what to report once the channel has closed. Confirms that arrived before the close are still valid, so
+    /// they come first.
+    fn pending_event_or_closed<T>(&mut self) -> ConfirmsEvent<T> {
+        match self.try_event() {
+            Some(event) => ConfirmsEvent::Event(event),
+            None => ConfirmsEvent::Closed,
         }
     }
 

@@ -103,7 +103,9 @@ impl Connection {
             channel.is_background = false;
             return Ok(channel);
         }
-        // Only the first channel of a connection checks the expected queue.
+
+        // The check for the expected queue is sent with a connection's first channel, so no channel after this one
+        // makes that check.
         self.checks_queue = false;
 
         let guard = self.kill_switch.guard(RPC_TIMEOUT);

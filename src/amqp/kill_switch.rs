@@ -126,12 +126,7 @@ impl KillSwitch {
     /// Puts `timeout` on a blocking call, until the returned guard is dropped. After the user's interrupt, the call may
     /// continue for `grace` before the connection is aborted.
     pub(super) fn guard_with_grace(&self, timeout: Duration, grace: Duration) -> Guard<'_> {
-        // A supervising program, such as an ssh tunnel, detects network failures itself, so let it give up first.
-        let timeout = if self.is_supervised && timeout >= RPC_TIMEOUT {
-            SUPERVISED_TIMEOUT
-        } else {
-            timeout
-        };
+        let timeout = self.extend_if_supervised(timeout);
 
         let mut state = self.state();
         let now = Instant::now();
@@ -145,20 +140,33 @@ impl KillSwitch {
             written: self.wire.written.load(Ordering::Relaxed),
         });
 
-        // After an interrupt, the new call also gets only its grace period.
         if state.is_interrupted {
+            // The new call also gets only its grace period.
             state.on_interrupt(now);
-        }
-        // Wake the thread that watches the deadlines only if it might miss this one.
-        let would_oversleep = state.wakes_at.is_none_or(|at| at > deadline);
-        if state.is_interrupted || would_oversleep {
-            let _ = self.waker.try_send(());
+            self.wake_thread();
+        } else if state.would_sleep_past(deadline) {
+            self.wake_thread();
         }
 
         Guard {
             kill_switch: self,
             call_id: id,
         }
+    }
+
+    /// Extends a request's `timeout` if a supervising program, such as an ssh tunnel, carries the connection. That
+    /// program detects network failures itself, and should give up first.
+    fn extend_if_supervised(&self, timeout: Duration) -> Duration {
+        if self.is_supervised && timeout >= RPC_TIMEOUT {
+            SUPERVISED_TIMEOUT
+        } else {
+            timeout
+        }
+    }
+
+    /// Makes the thread that watches the deadlines check them now.
+    fn wake_thread(&self) {
+        let _ = self.waker.try_send(());
     }
 
     /// Locks the state. Poisoning is ignored because no critical section can panic.
@@ -228,6 +236,11 @@ fn run(
 }
 
 impl State {
+    /// Whether the thread that watches the deadlines would miss `deadline` unless it is woken.
+    fn would_sleep_past(&self, deadline: Instant) -> bool {
+        self.wakes_at.is_none_or(|wakes_at| wakes_at > deadline)
+    }
+
     /// Records the user's interrupt, and leaves each pending call at most its `grace` period to finish.
     fn on_interrupt(&mut self, now: Instant) {
         self.is_interrupted = true;

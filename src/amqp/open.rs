@@ -227,6 +227,7 @@ impl Attempt<'_> {
             Some(session) => Box::new(TlsStream::handshake(session, socket, wire)?),
         };
 
+        // `transport` now owns the socket, so change its mode through the kill switch's handle to the same socket.
         kill_switch
             .socket
             .set_nonblocking(true)

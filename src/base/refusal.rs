@@ -120,9 +120,6 @@ pub fn missing_queue(reply: &Reply) -> Option<&str> {
 /// Converts the reply of a `channel.close` to a fault.
 pub fn explain(reply: Reply) -> Fault {
     let reason = escape(reply.text.as_bytes());
-    // Look only at the text before the first quote, because the quoted names are chosen by users and must not affect
-    // the classification.
-    let before_names = reply.text.split('\'').next().unwrap_or_default();
 
     let (kind, message) = match reply.code {
         403 => (Kind::Refused, describe_access_refused(&reason)),
@@ -138,47 +135,7 @@ pub fn explain(reply: Reply) -> Fault {
             Kind::Queue,
             format!("the queue is exclusive to another connection: {reason}"),
         ),
-        406 if reply.limit().is_some() => (
-            Kind::Queue,
-            format!(
-                "the broker's queue limit is reached ({reason}); delete unused queues, or raise \
-                 `max-queues` with `rabbitmqctl set_vhost_limits`"
-            ),
-        ),
-        406 if before_names.contains("delivery acknowledgement") => (
-            Kind::AcknowledgementTimeout,
-            format!(
-                "the broker waited too long for an acknowledgement and closed the channel \
-                 ({reason}); for longer tasks raise `consumer_timeout` in rabbitmq.conf, or \
-                 `x-consumer-timeout` of the queue (milliseconds; RabbitMQ's default is 30 minutes)"
-            ),
-        ),
-        406 if before_names.contains("larger than") => (
-            Kind::NotAccepted,
-            format!(
-                "the body is larger than the broker accepts ({reason}); send a reference to the data \
-                 instead, or raise `max_message_size` in rabbitmq.conf"
-            ),
-        ),
-        406 if lacks_replica(&reply) => (
-            Kind::Queue,
-            format!(
-                "the broker's node has no replica of the stream; unless the node has just started, \
-                 run `rabbitmq-streams add_replica -p VHOST STREAM NODE` ({reason})"
-            ),
-        ),
-        406 if is_unexplained_mismatch(&reply) => (
-            Kind::Queue,
-            format!(
-                "the broker refused: {reason}; adapting to an existing queue is unsupported on \
-                 brokers other than RabbitMQ: repeat the --queue-type and --max-priority that it \
-                 was created with, or use another name with --queue"
-            ),
-        ),
-        406 => match Mismatch::parse(&reply.text) {
-            Some(mismatch) => (Kind::Queue, describe_mismatch(&mismatch)),
-            None => (Kind::Queue, format!("the broker refused: {reason}")),
-        },
+        406 => explain_failed_precondition(&reply, &reason),
         _ => (
             Kind::Lost,
             format!("the broker closed the channel: {reason}"),
@@ -186,6 +143,60 @@ pub fn explain(reply: Reply) -> Fault {
     };
 
     Fault::new(kind, message).with_reply(reply)
+}
+
+/// Returns the kind of fault and the message for a `reply` with the code 406. `reason` is the reply's escaped text.
+fn explain_failed_precondition(reply: &Reply, reason: &str) -> (Kind, String) {
+    if reply.limit().is_some() {
+        let message = format!(
+            "the broker's queue limit is reached ({reason}); delete unused queues, or raise \
+             `max-queues` with `rabbitmqctl set_vhost_limits`"
+        );
+        return (Kind::Queue, message);
+    }
+
+    // Look only at the text before the first quote, because the quoted names are chosen by users and must not affect
+    // the classification.
+    let before_names = reply.text.split('\'').next().unwrap_or_default();
+    if before_names.contains("delivery acknowledgement") {
+        let message = format!(
+            "the broker waited too long for an acknowledgement and closed the channel \
+             ({reason}); for longer tasks raise `consumer_timeout` in rabbitmq.conf, or \
+             `x-consumer-timeout` of the queue (milliseconds; RabbitMQ's default is 30 minutes)"
+        );
+        return (Kind::AcknowledgementTimeout, message);
+    }
+    if before_names.contains("larger than") {
+        let message = format!(
+            "the body is larger than the broker accepts ({reason}); send a reference to the data \
+             instead, or raise `max_message_size` in rabbitmq.conf"
+        );
+        return (Kind::NotAccepted, message);
+    }
+
+    (Kind::Queue, describe_unsuitable_queue(reply, reason))
+}
+
+/// Returns the message for a `reply` with the code 406 that concerns the state or the properties of a queue.
+fn describe_unsuitable_queue(reply: &Reply, reason: &str) -> String {
+    if lacks_replica(reply) {
+        return format!(
+            "the broker's node has no replica of the stream; unless the node has just started, \
+             run `rabbitmq-streams add_replica -p VHOST STREAM NODE` ({reason})"
+        );
+    }
+    if is_unexplained_mismatch(reply) {
+        return format!(
+            "the broker refused: {reason}; adapting to an existing queue is unsupported on \
+             brokers other than RabbitMQ: repeat the --queue-type and --max-priority that it \
+             was created with, or use another name with --queue"
+        );
+    }
+
+    match Mismatch::parse(&reply.text) {
+        Some(mismatch) => describe_mismatch(&mismatch),
+        None => format!("the broker refused: {reason}"),
+    }
 }
 
 fn describe_access_refused(reason: &str) -> String {
@@ -237,51 +248,72 @@ fn describe_mismatch(mismatch: &Mismatch) -> String {
 /// Converts the reply that ended a handshake to a fault.
 pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
     let reason = escape(reply.text.as_bytes());
-    let user = escape(endpoint.user.as_bytes());
-    let vhost = escape(endpoint.vhost.as_bytes());
-    let address = endpoint.address();
 
-    // Count only permanent errors as refusals: a failed login (403), or a 530 that is not about a connection limit.
-    // Other errors, such as that limit or a vhost that is down (541), may pass and are worth a retry.
-    let is_refused = reply.code == 403 || (reply.code == 530 && reply.limit().is_none());
-    if !is_refused {
-        let message = format!("cannot connect to {endpoint}: {reason}");
-        return Fault::new(Kind::Unreachable, message).with_reply(reply);
-    }
-
-    let message = match reply.code {
-        // RabbitMQ rejects a remote login of `guest` with the same text as a wrong password, so name the likely cause.
-        403 if endpoint.user == "guest" && !endpoint.is_loopback() => format!(
-            "the broker at {address} refused the login of user `guest`, who may connect only from \
-             the broker's own machine; create another user with `rabbitmqctl add_user` ({reason})"
+    let (kind, message) = match reply.code {
+        403 => (Kind::Refused, describe_refused_login(endpoint, &reason)),
+        530 if reply.limit().is_none() => (
+            Kind::Refused,
+            describe_refused_vhost(endpoint, &reply, &reason),
         ),
-        403 if endpoint.auth_mechanism == AuthMechanism::Certificate => format!(
-            "the broker at {address} refused the login by certificate: --cert must name one, and \
-             the user name that the broker reads from it (`ssl_cert_login_from`) must exist \
-             ({reason})"
-        ),
-        403 => {
-            let oddity = endpoint.password.oddity();
-            let hint = oddity.map(|oddity| format!("the password {oddity}, which is sent too; "));
-            format!(
-                "the broker at {address} refused the login of user `{user}`: wrong password or no \
-                 such user; {}check --url or AMQP_URL, and --password-file ({reason})",
-                hint.unwrap_or_default()
-            )
-        }
-        // The code is 530: the vhost is missing, or the user may not access it.
-        _ if reply.detail().starts_with("vhost ") => format!(
-            "the broker at {address} has no vhost `{vhost}`; check the path of the URL, or create it \
-             with `rabbitmqctl add_vhost` ({reason})"
-        ),
-        _ => format!(
-            "the broker at {address} refused user `{user}` access to the vhost `{vhost}`; an \
-             administrator \
-             grants it with `rabbitmqctl set_permissions` ({reason})"
+        // Other errors, such as a connection limit (530) or a vhost that is down (541), may pass and are worth a retry.
+        _ => (
+            Kind::Unreachable,
+            format!("cannot connect to {endpoint}: {reason}"),
         ),
     };
 
-    Fault::new(Kind::Refused, message).with_reply(reply)
+    Fault::new(kind, message).with_reply(reply)
+}
+
+/// Returns the message for a login that the broker has refused for the (escaped) `reason`.
+fn describe_refused_login(endpoint: &Endpoint, reason: &str) -> String {
+    let address = endpoint.address();
+
+    // RabbitMQ rejects a remote login of `guest` with the same text as a wrong password, so name the likely cause.
+    if endpoint.user == "guest" && !endpoint.is_loopback() {
+        return format!(
+            "the broker at {address} refused the login of user `guest`, who may connect only from \
+             the broker's own machine; create another user with `rabbitmqctl add_user` ({reason})"
+        );
+    }
+    if endpoint.auth_mechanism == AuthMechanism::Certificate {
+        return format!(
+            "the broker at {address} refused the login by certificate: --cert must name one, and \
+             the user name that the broker reads from it (`ssl_cert_login_from`) must exist \
+             ({reason})"
+        );
+    }
+
+    let user = escape(endpoint.user.as_bytes());
+    let hint = match endpoint.password.oddity() {
+        Some(oddity) => format!("the password {oddity}, which is sent too; "),
+        None => String::new(),
+    };
+    format!(
+        "the broker at {address} refused the login of user `{user}`: wrong password or no \
+         such user; {hint}check --url or AMQP_URL, and --password-file ({reason})"
+    )
+}
+
+/// Returns the message for a vhost that is missing, or that the user may not access. `reason` is the escaped text of
+/// `reply`.
+fn describe_refused_vhost(endpoint: &Endpoint, reply: &Reply, reason: &str) -> String {
+    let address = endpoint.address();
+    let vhost = escape(endpoint.vhost.as_bytes());
+
+    let is_missing = reply.detail().starts_with("vhost ");
+    if is_missing {
+        return format!(
+            "the broker at {address} has no vhost `{vhost}`; check the path of the URL, or create it \
+             with `rabbitmqctl add_vhost` ({reason})"
+        );
+    }
+
+    let user = escape(endpoint.user.as_bytes());
+    format!(
+        "the broker at {address} refused user `{user}` access to the vhost `{vhost}`; an \
+         administrator grants it with `rabbitmqctl set_permissions` ({reason})"
+    )
 }
 
 #[cfg(test)]

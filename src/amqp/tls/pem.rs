@@ -53,30 +53,30 @@ pub(super) fn client_cert(
     key: Option<&Path>,
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, Fault> {
-    let cert = PemFile::read("--cert", cert)?;
-    let chain = cert.certificates()?;
+    let cert_file = PemFile::read("--cert", cert)?;
+    let chain = cert_file.certificates()?;
 
-    let (key, missing_key_hint) = match key {
+    let (key_file, missing_key_hint) = match key {
         Some(path) => (PemFile::read("--key", path)?, ""),
-        None => (cert.clone(), "; pass the key file with --key"),
+        None => (cert_file.clone(), "; pass the key file with --key"),
     };
-    let private_key = key.private_key(missing_key_hint)?;
+    let private_key = key_file.private_key(missing_key_hint)?;
 
     let signing_key = provider
         .key_provider
         .load_private_key(private_key)
-        .map_err(|_| key.invalid("its private key is damaged, or of an unsupported type"))?;
+        .map_err(|_| key_file.invalid("its private key is damaged, or of an unsupported type"))?;
 
     let client_cert = CertifiedKey::new(chain, signing_key);
     match client_cert.keys_match() {
         Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => {
-            let cert = cert.path.display();
-            Err(key.invalid(&format!(
-                "its key does not belong to the certificate in {cert}"
+            let cert_path = cert_file.path.display();
+            Err(key_file.invalid(&format!(
+                "its key does not belong to the certificate in {cert_path}"
             )))
         }
         Err(rustls::Error::InvalidCertificate(error)) => {
-            Err(cert.invalid(&format!("it contains a damaged certificate ({error})")))
+            Err(cert_file.invalid(&format!("it contains a damaged certificate ({error})")))
         }
         // Ignore other errors: a key that rustls cannot compare with the certificate may still be valid.
         Ok(()) | Err(_) => Ok(client_cert),

@@ -157,33 +157,14 @@ impl EarlyReplies {
     /// Splits incoming `bytes` into frames, and drops each frame, holds it back or passes it on to
     /// amiquip. The frame sizes must already be validated.
     pub(super) fn receive(&mut self, bytes: &[u8]) {
-        self.partial.extend(bytes);
+        let mut incoming = std::mem::take(&mut self.partial);
+        incoming.extend(bytes);
 
         let mut offset = 0;
-        while let Some(frame) = Frame::complete(&self.partial[offset..]) {
-            let frame_bytes = &self.partial[offset..offset + frame.len];
-            offset += frame.len;
-
-            let is_copy_of_frame = |(channel, reply): &(u16, Vec<u8>)| {
-                *channel == frame.channel
-                    && reply.first_chunk().is_some_and(|method| frame.is(*method))
-            };
-            let is_for_early_channel = self.is_channel_opened_early && frame.channel == CHANNEL;
-
-            if let Some(position) = self.answered.iter().position(is_copy_of_frame) {
-                // amiquip already has a locally generated copy of this reply, so drop the frame.
-                self.answered.remove(position);
-            } else if self.muted.contains(&frame.channel) {
-                // amiquip takes this channel's consumer as cancelled already, so pass on only the channel's closing.
-                if frame.is(CHANNEL_CLOSE) || frame.is(CHANNEL_CLOSE_OK) {
-                    self.ready.extend(frame_bytes);
-                }
-            } else if is_for_early_channel && self.held.len() < HELD_MAX {
-                // The channel was opened early, and amiquip does not know it yet, so hold the frame back.
-                self.held.extend(frame_bytes);
-            } else {
-                self.ready.extend(frame_bytes);
-            }
+        while let Some(frame) = Frame::complete(&incoming[offset..]) {
+            let end = offset + frame.len;
+            self.filter_frame(frame, &incoming[offset..end]);
+            offset = end;
 
             // A channel that the broker has closed gets no further replies.
             if frame.is(CHANNEL_CLOSE) {
@@ -192,7 +173,40 @@ impl EarlyReplies {
             }
         }
 
-        self.partial.drain(..offset);
+        incoming.drain(..offset);
+        self.partial = incoming;
+    }
+
+    /// Drops `frame`, holds it back or passes it on to amiquip. `bytes` is the frame's encoding.
+    fn filter_frame(&mut self, frame: Frame<'_>, bytes: &[u8]) {
+        if let Some(position) = self.position_in_answered(frame) {
+            // amiquip already has a locally generated copy of this reply, so drop the frame.
+            self.answered.remove(position);
+            return;
+        }
+
+        if self.muted.contains(&frame.channel) {
+            // amiquip takes this channel's consumer as cancelled already, so pass on only the channel's closing.
+            if frame.is(CHANNEL_CLOSE) || frame.is(CHANNEL_CLOSE_OK) {
+                self.ready.extend(bytes);
+            }
+            return;
+        }
+
+        let is_channel_unknown_to_amiquip =
+            self.is_channel_opened_early && frame.channel == CHANNEL;
+        if is_channel_unknown_to_amiquip && self.held.len() < HELD_MAX {
+            self.held.extend(bytes);
+        } else {
+            self.ready.extend(bytes);
+        }
+    }
+
+    /// Finds the locally generated reply that has the same channel and method as the broker's `frame`.
+    fn position_in_answered(&self, frame: Frame<'_>) -> Option<usize> {
+        self.answered.iter().position(|(channel, reply)| {
+            *channel == frame.channel && reply.first_chunk().is_some_and(|method| frame.is(*method))
+        })
     }
 }
 

@@ -37,6 +37,16 @@ const CONTENT_SIZE_END: usize = 2 + 2 + 8;
 /// broker would never be detected.
 const HEARTBEAT_SECONDS: u8 = 255;
 
+// Each of these constants holds the class ID and method ID with which an AMQP method frame's payload starts.
+const CONNECTION_TUNE: [u8; 4] = [0, 10, 0, 30];
+const CONNECTION_OPEN_OK: [u8; 4] = [0, 10, 0, 41];
+const CONNECTION_CLOSE: [u8; 4] = [0, 10, 0, 50];
+const CONNECTION_BLOCKED: [u8; 4] = [0, 10, 0, 60];
+const CONNECTION_UNBLOCKED: [u8; 4] = [0, 10, 0, 61];
+const BASIC_RETURN: [u8; 4] = [0, 60, 0, 50];
+const BASIC_ACK: [u8; 4] = [0, 60, 0, 80];
+const BASIC_NACK: [u8; 4] = [0, 60, 0, 120];
+
 /// Validates the AMQP frames that the server sends, however they are split across reads.
 #[derive(Debug, Default)]
 pub(super) struct FrameScanner {
@@ -135,60 +145,44 @@ impl FrameScanner {
             return Ok(Finding::Nothing);
         };
 
-        // A method's payload starts with its class ID and its method ID, of two bytes each.
-        match (frame.kind, frame.payload) {
-            // `connection.tune`
-            (
-                METHOD,
-                [
-                    0,
-                    10,
-                    0,
-                    30,
-                    max_high,
-                    max_low,
-                    size @ ..,
-                    beat_high,
-                    beat_low,
-                ],
-            ) => {
-                self.channel_max = u16::from_be_bytes([*max_high, *max_low]);
-                let size = size.try_into().map_err(|_| Violation::BadFrame)?;
-                self.frame_max = u32::from_be_bytes(size);
+        if frame.kind == CONTENT_HEADER {
+            check_body_size(frame.payload)?;
+            return Ok(Finding::Nothing);
+        }
+        let Some((method, arguments)) = frame.method_and_arguments() else {
+            return Ok(Finding::Nothing);
+        };
 
-                let heartbeat = u16::from_be_bytes([*beat_high, *beat_low]);
-                if heartbeat == 0 {
-                    return Ok(Finding::NoHeartbeat);
+        match method {
+            CONNECTION_TUNE => {
+                if let Some(tune) = Tune::parse(arguments)? {
+                    return Ok(self.record_tune(tune));
                 }
             }
-            // `connection.close`
-            (METHOD, [0, 10, 0, 50, code_high, code_low, text_len, rest @ ..]) => {
-                if let Some(text) = rest.get(..usize::from(*text_len)) {
-                    return Ok(Finding::Close(Reply {
-                        code: u16::from_be_bytes([*code_high, *code_low]),
-                        text: String::from_utf8_lossy(text).into_owned(),
-                    }));
+            CONNECTION_CLOSE => {
+                if let Some(reason) = parse_close(arguments) {
+                    return Ok(Finding::Close(reason));
                 }
             }
-            // `connection.open-ok`
-            (METHOD, [0, 10, 0, 41, ..]) => self.is_open = true,
-            // `basic.return`, `basic.ack` and `basic.nack`
-            (METHOD, [0, 60, 0, 50 | 80 | 120, ..]) => self.replies += 1,
-            // `connection.blocked` and `connection.unblocked`
-            (METHOD, [0, 10, 0, 60, ..]) => self.consecutive_blocks += 1,
-            (METHOD, [0, 10, 0, 61, ..]) => self.consecutive_blocks = 0,
-            // The body size follows the class ID and the weight.
-            (CONTENT_HEADER, [_, _, _, _, size @ ..]) => {
-                let size = size.try_into().map_err(|_| Violation::BadFrame)?;
-                if u64::from_be_bytes(size) > BODY_MAX {
-                    return Err(Violation::BodyTooLarge);
-                }
-            }
-            (CONTENT_HEADER, _) => return Err(Violation::BadFrame),
+            CONNECTION_OPEN_OK => self.is_open = true,
+            CONNECTION_BLOCKED => self.consecutive_blocks += 1,
+            CONNECTION_UNBLOCKED => self.consecutive_blocks = 0,
+            BASIC_RETURN | BASIC_ACK | BASIC_NACK => self.replies += 1,
             _ => {}
         }
-
         Ok(Finding::Nothing)
+    }
+
+    /// Records the limits that the broker proposes. Returns what the caller must act on.
+    fn record_tune(&mut self, tune: Tune) -> Finding {
+        self.channel_max = tune.channel_max;
+        self.frame_max = tune.frame_max;
+
+        if tune.heartbeat == 0 {
+            Finding::NoHeartbeat
+        } else {
+            Finding::Nothing
+        }
     }
 
     pub(super) fn is_between_frames(&self) -> bool {
@@ -229,6 +223,58 @@ impl FrameScanner {
         }
         Ok(())
     }
+}
+
+/// The broker's proposals in `connection.tune`.
+#[derive(Clone, Copy)]
+struct Tune {
+    channel_max: u16,
+    frame_max: u32,
+    heartbeat: u16,
+}
+
+impl Tune {
+    /// Parses the `arguments` of `connection.tune`. Returns `None` if they lack even the first and the last field.
+    fn parse(arguments: &[u8]) -> Result<Option<Self>, Violation> {
+        let Some((channel_max, rest)) = arguments.split_first_chunk() else {
+            return Ok(None);
+        };
+        let Some((frame_max, heartbeat)) = rest.split_last_chunk() else {
+            return Ok(None);
+        };
+        let frame_max = frame_max.try_into().map_err(|_| Violation::BadFrame)?;
+
+        Ok(Some(Self {
+            channel_max: u16::from_be_bytes(*channel_max),
+            frame_max: u32::from_be_bytes(frame_max),
+            heartbeat: u16::from_be_bytes(*heartbeat),
+        }))
+    }
+}
+
+/// Parses the reply code and text in the `arguments` of `connection.close`. Returns `None` if they are truncated.
+fn parse_close(arguments: &[u8]) -> Option<Reply> {
+    let (code, rest) = arguments.split_first_chunk()?;
+    let (text_len, rest) = rest.split_first()?;
+    let text = rest.get(..usize::from(*text_len))?;
+
+    Some(Reply {
+        code: u16::from_be_bytes(*code),
+        text: String::from_utf8_lossy(text).into_owned(),
+    })
+}
+
+/// Validates the body size in a content header, of whose payload `start` holds the class ID, the weight and that size.
+fn check_body_size(start: &[u8]) -> Result<(), Violation> {
+    let [_, _, _, _, size @ ..] = start else {
+        return Err(Violation::BadFrame);
+    };
+    let size = size.try_into().map_err(|_| Violation::BadFrame)?;
+
+    if u64::from_be_bytes(size) > BODY_MAX {
+        return Err(Violation::BodyTooLarge);
+    }
+    Ok(())
 }
 
 /// Validates as much of the first frame's `head` as has arrived. That frame must be a method on channel 0. Anything
@@ -343,6 +389,16 @@ impl<'a> Frame<'a> {
     /// Parses the frame at the start of `bytes`, if the whole frame is present.
     pub(super) fn complete(bytes: &'a [u8]) -> Option<Self> {
         Self::first(bytes).filter(|frame| frame.len <= bytes.len())
+    }
+
+    /// Splits a method frame's payload into its class and method IDs, and its arguments. Returns `None` for any other
+    /// frame.
+    fn method_and_arguments(&self) -> Option<([u8; 4], &'a [u8])> {
+        if self.kind != METHOD {
+            return None;
+        }
+        let (method, arguments) = self.payload.split_first_chunk()?;
+        Some((*method, arguments))
     }
 
     /// Whether this is a method frame with the given class and method IDs.

@@ -164,6 +164,17 @@ impl GuardedStream {
         Ok(())
     }
 
+    /// Starts pipelining if the connection has asked for it. Pipelining splits the incoming bytes into frames, so it
+    /// does not start until a frame boundary is known.
+    fn start_pipelining_if_wanted(&mut self) {
+        let replies = &mut self.outbound.early_replies;
+        let wants_pipelining = self.wire.pipelined.get().is_some();
+        let knows_boundary = replies.is_channel_opened_early || self.inbound.is_between_frames();
+        if wants_pipelining && knows_boundary {
+            replies.is_pipelined = true;
+        }
+    }
+
     /// Writes `self.replacement`, the rewritten frames that are sent instead of the bytes that amiquip asked to write.
     /// Returns the length of amiquip's original bytes, but only once the whole replacement is written. Until then it
     /// fails with `WouldBlock`, which makes amiquip repeat its write.
@@ -227,13 +238,7 @@ impl Write for GuardedStream {
     /// Writes the start of amiquip's `buffer`, either unchanged or as rewritten by `Outbound`. Returns how many bytes
     /// of `buffer` are dealt with.
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
-        // Pipelining splits the incoming bytes into frames, so it can start only where the frame boundary is known.
-        let replies = &mut self.outbound.early_replies;
-        let wants_pipelining = self.wire.pipelined.get().is_some();
-        let knows_boundary = replies.is_channel_opened_early || self.inbound.is_between_frames();
-        if wants_pipelining && knows_boundary {
-            replies.is_pipelined = true;
-        }
+        self.start_pipelining_if_wanted();
 
         // A replacement that is left from the previous call must be finished first. amiquip is then repeating that
         // write.

@@ -187,18 +187,14 @@ fn incomplete_after(
 
     // A message consists of a `basic.publish`, a content header with the body's size, and the body frames.
     let missing_before = incomplete.map(|message| message.missing);
-    let missing = match (frame.kind, missing_before) {
-        _ if frame.is(BASIC_PUBLISH) => Missing::Header,
-        (CONTENT_HEADER, _) => {
-            let size = frame.payload.get(BODY_SIZE)?.try_into().ok()?;
-            Missing::Body(u64::from_be_bytes(size))
-        }
-        (BODY, Some(Missing::Body(size))) => {
-            // The last byte of a frame is the frame-end byte.
-            let payload_len = frame.len - HEADER_LEN - 1;
-            Missing::Body(size.saturating_sub(payload_len as u64))
-        }
-        _ => return incomplete,
+    let missing = if frame.is(BASIC_PUBLISH) {
+        Missing::Header
+    } else if frame.kind == CONTENT_HEADER {
+        Missing::Body(announced_body_size(frame)?)
+    } else if let (BODY, Some(Missing::Body(size))) = (frame.kind, missing_before) {
+        Missing::Body(size.saturating_sub(payload_len(frame)))
+    } else {
+        return incomplete;
     };
 
     let is_complete = missing == Missing::Body(0);
@@ -209,6 +205,17 @@ fn incomplete_after(
         channel: frame.channel,
         missing,
     })
+}
+
+/// Returns the size of the body that follows `content_header`.
+fn announced_body_size(content_header: Frame<'_>) -> Option<u64> {
+    let size = content_header.payload.get(BODY_SIZE)?.try_into().ok()?;
+    Some(u64::from_be_bytes(size))
+}
+
+/// Returns the length of `frame` without its header and its frame-end byte.
+fn payload_len(frame: Frame<'_>) -> u64 {
+    (frame.len - HEADER_LEN - 1) as u64
 }
 
 /// Builds filler frames for the `missing` part of a partly written message. Returns `None` if the filler would exceed

@@ -135,22 +135,20 @@ impl Query {
                 let millis: u32 = number(name, value, "milliseconds, at most 4294967295")?;
                 self.options.connect_timeout = non_zero(Duration::from_millis(millis.into()));
             }
-            "cacertfile" | "certfile" | "keyfile" | "server_name_indication"
-                if value.is_empty() =>
-            {
-                return Err(invalid_url(&format!("`{name}` has no value")));
+            "cacertfile" => self.options.cacert = Some(non_empty(name, value)?.into()),
+            "certfile" => self.options.cert = Some(non_empty(name, value)?.into()),
+            "keyfile" => self.options.key = Some(non_empty(name, value)?.into()),
+            "server_name_indication" => {
+                if value == "disable" {
+                    return Err(cannot_weaken_verification(name));
+                }
+                self.server_name = Some(non_empty(name, value)?.into());
             }
-            "cacertfile" => self.options.cacert = Some(value.into()),
-            "certfile" => self.options.cert = Some(value.into()),
-            "keyfile" => self.options.key = Some(value.into()),
-            "server_name_indication" if value != "disable" => self.server_name = Some(value.into()),
-            "verify" if value == "verify_peer" => self.expects_tls = true,
-            // The remaining values of these two parameters would turn off a part of the verification.
-            "verify" | "server_name_indication" => {
-                return Err(invalid_url(&format!(
-                    "the broker's certificate is always verified; remove `{name}`, and name the \
-                     CA with `cacertfile` or --cacert"
-                )));
+            "verify" => {
+                if value != "verify_peer" {
+                    return Err(cannot_weaken_verification(name));
+                }
+                self.expects_tls = true;
             }
             // These parameters are ignored: the two maximums are negotiated with the broker, and
             // `fail_if_no_peer_cert` is a server setting.
@@ -164,6 +162,21 @@ impl Query {
         }
         Ok(())
     }
+}
+
+/// Returns the error for a parameter `name` whose value would turn off a part of the certificate's verification.
+fn cannot_weaken_verification(name: &str) -> Fault {
+    invalid_url(&format!(
+        "the broker's certificate is always verified; remove `{name}`, and name the CA with \
+         `cacertfile` or --cacert"
+    ))
+}
+
+fn non_empty<'a>(name: &str, value: &'a str) -> Result<&'a str, Fault> {
+    if value.is_empty() {
+        return Err(invalid_url(&format!("`{name}` has no value")));
+    }
+    Ok(value)
 }
 
 fn mechanism(value: &str) -> Result<AuthMechanism, Fault> {
