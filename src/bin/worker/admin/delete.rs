@@ -244,15 +244,14 @@ fn delete_exchanges(
     // An exchange holds none of the user's data, so a person need not read about it. Scripts get every line.
     let is_listed = !report.is_terminal() || report.is_json() || report.is_verbose();
     for result in results {
-        match result? {
-            (name, ExchangeOwnership::Own) if is_listed => {
-                emit(report, consent, "exchange", &name, None);
-            }
-            (name, ExchangeOwnership::Foreign) => report.warn(&format!(
+        let (name, ownership) = result?;
+        if ownership == ExchangeOwnership::Foreign {
+            report.warn(&format!(
                 "keeping exchange `{}`, which does not appear to belong to `{work}`",
                 escape(name.as_bytes())
-            )),
-            (_, ExchangeOwnership::Own | ExchangeOwnership::Missing) => {}
+            ));
+        } else if ownership == ExchangeOwnership::Own && is_listed {
+            emit(report, consent, "exchange", &name, None);
         }
     }
     Ok(())

@@ -51,21 +51,8 @@ pub fn list_bodies(
         let mut list = Vec::new();
         for Letter { task, .. } in &batch {
             let recorded = copies.record(task);
-            if recorded.is_repeat {
-                continue;
-            }
-            caveats.with_headers_or_priority += u64::from(has_options(task));
-
-            for item in task.items() {
-                if report.is_terminal() {
-                    list.extend((escape(item) + "\n").as_bytes());
-                } else if terminator.can_end(item) {
-                    list.extend(item);
-                    list.push(terminator.byte());
-                    caveats.empty_items += u64::from(item.is_empty());
-                } else {
-                    caveats.left_out += 1;
-                }
+            if !recorded.is_repeat {
+                append_items(&mut list, task, terminator, &mut caveats, report);
             }
         }
 
@@ -78,6 +65,38 @@ pub fn list_bodies(
 
     caveats.warn(report);
     caveats.ensure_none_left_out(terminator)
+}
+
+/// Appends the items of `task` to `list`, and counts in `caveats` what the list cannot reproduce. For a terminal, the
+/// items are escaped instead.
+fn append_items(
+    list: &mut Vec<u8>,
+    task: &Task,
+    terminator: Terminator,
+    caveats: &mut Caveats,
+    report: &Report,
+) {
+    if has_options(task) {
+        caveats.with_headers_or_priority += 1;
+    }
+
+    for item in task.items() {
+        if report.is_terminal() {
+            list.extend(escape(item).as_bytes());
+            list.push(b'\n');
+            continue;
+        }
+        if !terminator.can_end(item) {
+            caveats.left_out += 1;
+            continue;
+        }
+
+        list.extend(item);
+        list.push(terminator.byte());
+        if item.is_empty() {
+            caveats.empty_items += 1;
+        }
+    }
 }
 
 /// Counts the cases in which `new_task --file` would not recreate the original tasks from the printed list.

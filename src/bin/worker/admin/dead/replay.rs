@@ -97,7 +97,7 @@ impl Content for Replayed {
 struct Counts {
     published: u64,
     confirmed: u64,
-    copies: u64,
+    duplicates: u64,
 }
 
 /// The state of `worker dead replay`. It passes dead letters to the publisher as tasks, and
@@ -124,6 +124,22 @@ impl Replay<'_> {
         self.fault.get_or_insert(fault);
     }
 
+    /// Takes the next fetched dead letter that is not a duplicate of an earlier letter.
+    fn next_to_send(&mut self) -> Option<Letter> {
+        for letter in self.unsent.as_mut()? {
+            let recorded = self.copies.record(&letter.task);
+            if !recorded.is_repeat {
+                return Some(letter);
+            }
+
+            // A duplicate can be removed without being sent. The task cannot be lost, because the earlier letter stays
+            // in the queue until the broker has confirmed its replay.
+            self.counts.duplicates += 1;
+            self.to_acknowledge.push(letter.token);
+        }
+        None
+    }
+
     fn acknowledge_finished(&mut self) -> Result<(), Fault> {
         if self.to_acknowledge.is_empty() {
             return Ok(());
@@ -139,6 +155,24 @@ impl Replay<'_> {
         self.letters.with_bar_hidden(|| self.report.warn(text));
     }
 
+    /// Prints how many dead letters were sent again, and how many were removed as duplicates.
+    fn note_totals(&self) {
+        let Counts {
+            confirmed,
+            duplicates,
+            ..
+        } = self.counts;
+        let total = counted(self.letters.total().into(), "dead letter");
+        let mut text = format!(
+            "{confirmed} of {total} sent to queue `{}` again",
+            self.config.queue.name
+        );
+        if duplicates > 0 {
+            text = format!("{text}; {duplicates} removed as duplicates of those tasks");
+        }
+        self.letters.with_bar_hidden(|| self.report.note(&text));
+    }
+
     /// Acknowledges the replayed dead letters, requeues the others, and prints the totals.
     /// `unconfirmed` is the number of tasks that were sent but not confirmed.
     fn finish(mut self, publish_result: Result<(), Fault>, unconfirmed: u64) -> Result<(), Fault> {
@@ -146,22 +180,11 @@ impl Replay<'_> {
             .acknowledge_finished()
             .and_then(|()| self.letters.requeue());
 
-        let Counts {
-            confirmed, copies, ..
-        } = self.counts;
-        let total = counted(self.letters.total().into(), "dead letter");
-        let mut text = format!(
-            "{confirmed} of {total} sent to queue `{}` again",
-            self.config.queue.name
-        );
-        if copies > 0 {
-            text = format!("{text}; {copies} removed as duplicates of those tasks");
-        }
-        self.letters.with_bar_hidden(|| self.report.note(&text));
+        self.note_totals();
 
         // If settling failed, even the letters of confirmed tasks may still be in the dead-letter queue.
         let in_both_queues = if settle_result.is_err() {
-            confirmed + unconfirmed
+            self.counts.confirmed + unconfirmed
         } else {
             unconfirmed
         };
@@ -194,37 +217,25 @@ impl MessageSource for Replay<'_> {
 
     /// Passes the task of the next fetched dead letter to the publisher `core`, if the publisher has room for it.
     fn feed(&mut self, core: &mut Core<Replayed>, now: Instant) {
-        let Some(unsent) = &mut self.unsent else {
+        let has_unsent = self.unsent.as_ref().is_some_and(|unsent| unsent.len() > 0);
+        if !has_unsent || !core.has_room(&Destination::Work, now) {
+            return;
+        }
+        let Some(Letter { task, token }) = self.next_to_send() else {
             return;
         };
-        if unsent.len() == 0 || !core.has_room(&Destination::Work, now) {
-            return;
-        }
 
-        // Publish at most one task per call. The loop only skips duplicates.
-        for Letter { task, token } in unsent {
-            // A duplicate of an earlier dead letter can be removed without being sent. The task cannot be lost, because
-            // the earlier letter stays in the queue until the broker has confirmed its replay.
-            let recorded = self.copies.record(&task);
-            if recorded.is_repeat {
-                self.counts.copies += 1;
-                self.to_acknowledge.push(token);
-                continue;
-            }
-
-            self.counts.published += 1;
-            let message = Message {
-                number: self.counts.published,
-                to: Destination::Work,
-                payload: Replayed {
-                    task: headers::replayed(&task, SystemTime::now()),
-                    letter: token,
-                    attempts: headers::count(&task, headers::ATTEMPTS),
-                },
-            };
-            core.handle(Input::Message(message), now);
-            return;
-        }
+        self.counts.published += 1;
+        let message = Message {
+            number: self.counts.published,
+            to: Destination::Work,
+            payload: Replayed {
+                task: headers::replayed(&task, SystemTime::now()),
+                letter: token,
+                attempts: headers::count(&task, headers::ATTEMPTS),
+            },
+        };
+        core.handle(Input::Message(message), now);
     }
 
     /// Acknowledges the replayed dead letters and fetches the next batch. This is not done in

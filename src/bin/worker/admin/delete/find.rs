@@ -127,18 +127,14 @@ pub(super) fn find_queues(
     let evidence = connection.batch(&existing, |connection, (candidate, _)| {
         candidate.is_own(work, connection)
     });
-    let mut has_only_own_letters = || {
-        let owner_check = match early_owner_check.take() {
-            Some(opened) => opened?,
-            None => OwnerCheck::open(config, &dead, report)?,
-        };
-        owner_check.has_only_own_letters(report)
-    };
 
     let mut queues = Vec::new();
     for ((candidate, counts), has_evidence) in existing.into_iter().zip(evidence) {
         let is_own = match candidate.contents {
-            Contents::DeadLetters => has_evidence? && has_only_own_letters()?,
+            Contents::DeadLetters => {
+                has_evidence?
+                    && has_only_own_letters(config, &dead, early_owner_check.take(), report)?
+            }
             _ => has_evidence?,
         };
 
@@ -156,6 +152,21 @@ pub(super) fn find_queues(
         }
     }
     Ok(queues)
+}
+
+/// Whether every message in the dead-letter queue `dead` failed in the work queue. Uses `early_check` if the check was
+/// opened ahead of time.
+fn has_only_own_letters<'a>(
+    config: &'a Config,
+    dead: &'a QueueName,
+    early_check: Option<Result<OwnerCheck<'a>, Fault>>,
+    report: &Report,
+) -> Result<bool, Fault> {
+    let owner_check = match early_check {
+        Some(opened) => opened?,
+        None => OwnerCheck::open(config, dead, report)?,
+    };
+    owner_check.has_only_own_letters(report)
 }
 
 /// Opens the check of the dead-letter queue `dead` ahead of time, if that queue exists and the broker is far away. The
@@ -205,14 +216,6 @@ fn existing_candidates(
 /// deleted.
 fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>, Fault> {
     let work = &config.queue.name;
-    let mut all = Vec::new();
-    let mut add = |name, evidence, contents| {
-        all.push(Candidate {
-            name,
-            evidence,
-            contents,
-        });
-    };
 
     // The names of the delay queues and results queues must be looked up on the broker.
     let mut finder = DelayFinder::new(work, &config.retry_delays);
@@ -225,37 +228,56 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
         return Err(fault.clone());
     }
 
-    let longest_delay_first = delays.found.into_keys().rev();
-    for delay in longest_delay_first.map(Auxiliary::Delay) {
-        let arguments = delay.arguments(work);
-        add(
-            delay.name(work),
-            Evidence::Arguments(arguments),
-            Contents::Tasks,
-        );
-    }
-
     let results_names = results?.unwrap_or_default();
-    let results_queues = results_names
-        .iter()
-        .filter_map(|name| name.parse::<ResultsName>().ok()?.queue(work));
-    for queue in results_queues {
-        add(
-            Auxiliary::ResultsState.name(&queue),
-            Evidence::Expires,
-            Contents::Bookkeeping,
-        );
-        add(queue, Evidence::Expires, Contents::Results);
+
+    let mut all = Vec::new();
+    let longest_delay_first = delays.found.into_keys().rev();
+    for delay in longest_delay_first {
+        all.push(Candidate::delay_queue(Auxiliary::Delay(delay), work));
     }
+    for name in &results_names {
+        all.extend(results_candidates(name, work));
+    }
+    all.push(Candidate {
+        name: Auxiliary::DeadLetters.name(work),
+        evidence: Evidence::Named,
+        contents: Contents::DeadLetters,
+    });
+    all.push(Candidate {
+        name: work.as_str().to_owned(),
+        evidence: Evidence::Named,
+        contents: Contents::Tasks,
+    });
+    all.extend(bookkeeping_candidates(work));
+    Ok(all)
+}
 
-    add(
-        Auxiliary::DeadLetters.name(work),
-        Evidence::Named,
-        Contents::DeadLetters,
-    );
-    add(work.as_str().to_owned(), Evidence::Named, Contents::Tasks);
+/// Returns the two queues that keep the results called `name`: the queue of their state, and the results queue. Returns
+/// no queues if `name` is invalid.
+fn results_candidates(name: &str, work: &QueueName) -> Vec<Candidate> {
+    let Ok(name) = name.parse::<ResultsName>() else {
+        return Vec::new();
+    };
+    let Some(queue) = name.queue(work) else {
+        return Vec::new();
+    };
 
-    // The bookkeeping queues and streams come last.
+    let state = Candidate {
+        name: Auxiliary::ResultsState.name(&queue),
+        evidence: Evidence::Expires,
+        contents: Contents::Bookkeeping,
+    };
+    let results = Candidate {
+        name: queue,
+        evidence: Evidence::Expires,
+        contents: Contents::Results,
+    };
+    vec![state, results]
+}
+
+/// Returns the queues and streams that hold the bookkeeping of the queue `work`.
+fn bookkeeping_candidates(work: &QueueName) -> Vec<Candidate> {
+    let mut candidates = Vec::new();
     for object in Auxiliary::SINGLETONS {
         let is_stored = matches!(object.lifetime(), Lifetime::Permanent | Lifetime::Expiring);
         let holds_messages = matches!(
@@ -267,13 +289,25 @@ fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>
                 Auxiliary::ResultsIndex => Evidence::ResultsIndex,
                 _ => Evidence::Arguments(object.arguments(work)),
             };
-            add(object.name(work), evidence, Contents::Bookkeeping);
+            candidates.push(Candidate {
+                name: object.name(work),
+                evidence,
+                contents: Contents::Bookkeeping,
+            });
         }
     }
-    Ok(all)
+    candidates
 }
 
 impl Candidate {
+    fn delay_queue(delay: Auxiliary, work: &QueueName) -> Self {
+        Self {
+            name: delay.name(work),
+            evidence: Evidence::Arguments(delay.arguments(work)),
+            contents: Contents::Tasks,
+        }
+    }
+
     fn is_own(&self, work: &QueueName, connection: &mut Connection) -> Result<bool, Fault> {
         // Redeclares the queue, and returns the broker's error text if the queue has other arguments.
         let mut mismatch = |arguments| match connection.channel()?.declare(&self.name, arguments) {

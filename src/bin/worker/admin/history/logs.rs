@@ -73,12 +73,18 @@ impl Found {
     }
 }
 
+/// A matching attempt from the history.
+struct Recorded {
+    /// The [`Attempt::sequence`], which tells which of two attempts of a task is later.
+    sequence: (u64, u64, u64),
+    found: Found,
+}
+
 struct Search<'a> {
     text: String,
     whole_bodies: Vec<RecordedBody<'a>>,
-    /// The last recorded attempt of each matching task, keyed by `Attempt::task_number`. It is
-    /// stored with its [`Attempt::sequence`], which tells which of two attempts is later.
-    recorded: HashMap<u128, ((u64, u64, u64), Found)>,
+    /// The last recorded attempt of each matching task, keyed by [`Attempt::task_number`].
+    recorded: HashMap<u128, Recorded>,
     has_cut_bodies: bool,
 }
 
@@ -113,7 +119,7 @@ impl Search<'_> {
         let has_later_attempt = self
             .recorded
             .get(&task)
-            .is_some_and(|(latest, _)| *latest > sequence);
+            .is_some_and(|latest| latest.sequence > sequence);
         if has_later_attempt {
             return;
         }
@@ -129,38 +135,43 @@ impl Search<'_> {
             log: attempt.log.clone(),
             stderr: attempt.stderr.clone(),
         };
-        self.recorded.insert(task, (sequence, found));
+        self.recorded.insert(task, Recorded { sequence, found });
+    }
+
+    /// Returns the attempt of `task` that is running on `worker`, if it matches the search.
+    fn match_running(&self, worker: &WorkerStatus, task: &RunningTask) -> Option<Found> {
+        let is_whole_body = self
+            .whole_bodies
+            .iter()
+            .any(|whole| whole.start == task.body);
+        let quality = self.match_quality(&task.id, &task.body, is_whole_body)?;
+
+        Some(Found {
+            quality,
+            id: task.id.clone(),
+            body: task.body.clone(),
+            attempt: task.attempt,
+            outcome: None,
+            start_ms: now_ms().saturating_sub(task.age_ms),
+            host: worker.host.clone(),
+            log: task.log.clone(),
+            stderr: None,
+        })
     }
 
     /// Returns the last attempts of the tasks that match best, oldest first. Attempts that are running on `workers`
     /// are not in the history yet, so they are added here and replace the earlier attempts of their tasks.
     fn finish(mut self, workers: &[WorkerStatus]) -> Vec<Found> {
-        let mut all: Vec<_> = self.recorded.drain().map(|(_, (_, found))| found).collect();
+        let recorded = self.recorded.drain();
+        let mut all: Vec<_> = recorded.map(|(_, latest)| latest.found).collect();
 
-        let running = workers
-            .iter()
-            .flat_map(|worker| worker.tasks.iter().map(move |task| (worker, task)));
-        for (worker, task) in running {
-            let is_whole_body = self
-                .whole_bodies
-                .iter()
-                .any(|whole| whole.start == task.body);
-            let Some(quality) = self.match_quality(&task.id, &task.body, is_whole_body) else {
-                continue;
-            };
-
-            all.retain(|found| !found.is_superseded_by(task));
-            all.push(Found {
-                quality,
-                id: task.id.clone(),
-                body: task.body.clone(),
-                attempt: task.attempt,
-                outcome: None,
-                start_ms: now_ms().saturating_sub(task.age_ms),
-                host: worker.host.clone(),
-                log: task.log.clone(),
-                stderr: None,
-            });
+        for worker in workers {
+            for task in &worker.tasks {
+                if let Some(running) = self.match_running(worker, task) {
+                    all.retain(|found| !found.is_superseded_by(task));
+                    all.push(running);
+                }
+            }
         }
 
         let best = all.iter().map(|found| found.quality).max();

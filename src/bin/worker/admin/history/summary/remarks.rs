@@ -6,6 +6,7 @@ use crate::admin::history::statistics::Statistics;
 use crate::admin::history::time;
 use anstyle::Style;
 use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
+use std::cmp::Ordering;
 use work_queue::base::escape;
 use work_queue::queues::QueueName;
 
@@ -14,29 +15,11 @@ const MAX_GAPS: usize = 4;
 
 /// Returns the lines that say where the history is incomplete, and that explain numbers which could mislead.
 pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<String> {
-    let mut alerts = Vec::new();
-    let gaps = &balance.gaps;
-    alerts.extend(
-        gaps.iter()
-            .take(MAX_GAPS)
-            .map(|gap| format!("incomplete: {gap}")),
-    );
-    if gaps.len() > MAX_GAPS {
-        let more = gaps.len() - MAX_GAPS;
-        alerts.push(format!(
-            "incomplete: and {more} more; --log-format json lists all"
-        ));
+    let mut lines = Vec::new();
+    for warning in warnings(balance) {
+        let text = escape(warning.as_bytes());
+        lines.push(format!("{alert}! {text}{alert:#}"));
     }
-    if balance.unaccounted.minimum() > 0 {
-        alerts.push(
-            "unaccounted for: done without a record, purged, expired (--ttl) or lost".to_owned(),
-        );
-    }
-
-    let alerts = alerts.iter().map(|text| escape(text.as_bytes()));
-    let mut lines: Vec<_> = alerts
-        .map(|text| format!("{alert}! {text}{alert:#}"))
-        .collect();
 
     // If the oldest records are gone, the statistics cover only the rest of the job.
     if balance.is_trimmed() {
@@ -48,17 +31,43 @@ pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<
         }
     }
 
-    // Explain why the dead-letter queue holds another number of tasks than the history counts as dead.
-    let recorded_dead = balance.totals.dead;
-    if let Some(count) = balance.dead_letters.filter(|count| *count != recorded_dead) {
-        let reason = if count < recorded_dead {
-            "replays and drops are not recorded"
-        } else {
-            "not all are in these records"
-        };
-        lines.push(format!("the dead-letter queue holds {count} now; {reason}"));
-    }
+    lines.extend(explain_dead_letter_count(balance));
     lines
+}
+
+/// Returns the warnings about gaps in the history, and about tasks that are unaccounted for.
+fn warnings(balance: &Balance) -> Vec<String> {
+    let mut warnings = Vec::new();
+
+    for gap in balance.gaps.iter().take(MAX_GAPS) {
+        warnings.push(format!("incomplete: {gap}"));
+    }
+    if balance.gaps.len() > MAX_GAPS {
+        let more = balance.gaps.len() - MAX_GAPS;
+        warnings.push(format!(
+            "incomplete: and {more} more; --log-format json lists all"
+        ));
+    }
+
+    if balance.unaccounted.minimum() > 0 {
+        warnings.push(
+            "unaccounted for: done without a record, purged, expired (--ttl) or lost".to_owned(),
+        );
+    }
+    warnings
+}
+
+/// Returns an explanation if the dead-letter queue holds another number of tasks than the history counts as dead.
+fn explain_dead_letter_count(balance: &Balance) -> Option<String> {
+    let in_queue = balance.dead_letters?;
+    let reason = match in_queue.cmp(&balance.totals.dead) {
+        Ordering::Equal => return None,
+        Ordering::Less => "replays and drops are not recorded",
+        Ordering::Greater => "not all are in these records",
+    };
+    Some(format!(
+        "the dead-letter queue holds {in_queue} now; {reason}"
+    ))
 }
 
 /// If the history covers several `runs` (separate periods of work), returns lines that tell the
