@@ -201,15 +201,28 @@ fn ensure_running(
         "waiting until the private broker in {} accepts connections",
         path.display()
     ));
-    let saved = match directory.load()? {
-        Some(state) if node::wait_until_ready(directory, &state, report)? => {
-            check_running_broker(&state, listen, report)?;
-            return Ok(state);
-        }
-        saved => saved,
+    let Some(saved) = directory.load()? else {
+        return find_and_start(directory, None, listen, lifetime, report);
     };
+    let is_running = node::wait_until_ready(directory, &saved, report)?;
+    if !is_running {
+        return find_and_start(directory, Some(saved), listen, lifetime, report);
+    }
 
-    // The broker has never been started, or is not running now.
+    check_running_broker(&saved, listen, report)?;
+    Ok(saved)
+}
+
+/// Finds a RabbitMQ installation that suits the broker's data, and starts the broker from it. `saved` is the state of
+/// the previous start, if any.
+fn find_and_start(
+    directory: &Directory,
+    saved: Option<State>,
+    listen: Option<&Listen>,
+    lifetime: Lifetime,
+    report: &Report,
+) -> Result<State> {
+    let path = directory.path();
     directory.warn_about_others(report);
     if saved.is_none() && has_data(path) {
         let text = format!(
@@ -260,15 +273,7 @@ fn start(
     lifetime: Lifetime,
     report: &Report,
 ) -> Result<State> {
-    let previous_address = saved.as_ref().map(|state| &state.address);
-    let address = choose_address(listen, previous_address, report.host())?;
-    address.check_free()?;
-
-    let mut state = match saved {
-        Some(saved) => State { address, ..saved },
-        None => State::new(address, installation.clone())?,
-    };
-
+    let mut state = state_for_start(saved, &installation, listen, report.host())?;
     let path = directory.path();
     let had_data = has_data(path);
 
@@ -297,6 +302,25 @@ fn start(
     // recorded version for the version that wrote the data.
     state.installation = installation;
     directory.save(&state)?;
+    Ok(state)
+}
+
+/// Returns the state with which the broker starts, and fails if its address is in use. A `saved` state changes only its
+/// address, so it still names the installation of the previous start.
+fn state_for_start(
+    saved: Option<State>,
+    installation: &Installation,
+    listen: Option<&Listen>,
+    host: &str,
+) -> Result<State> {
+    let previous_address = saved.as_ref().map(|state| &state.address);
+    let address = choose_address(listen, previous_address, host)?;
+    address.check_free()?;
+
+    let state = match saved {
+        Some(saved) => State { address, ..saved },
+        None => State::new(address, installation.clone())?,
+    };
     Ok(state)
 }
 

@@ -238,27 +238,43 @@ pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> 
 
     let pid_file = directory.path().join(PID_FILE);
     for signal in [Signal::TERM, Signal::KILL] {
-        let deadline = Instant::now() + STOP_TIMEOUT;
-        let mut is_signal_sent = false;
-        while Instant::now() < deadline {
-            // Keep trying until the signal is sent, because a broker that is just starting may not have written its
-            // process ID yet.
-            if !is_signal_sent {
-                if let Some(group) = read_process_group(&pid_file) {
-                    is_signal_sent = kill_process_group(group, signal).is_ok();
-                }
-            }
-
-            thread::sleep(POLL_INTERVAL);
-            if !is_running(directory)? {
-                report.note("the broker has stopped; `worker broker` starts it with its tasks");
-                return Ok(());
-            }
+        let has_stopped = signal_and_wait(directory, &pid_file, signal)?;
+        if has_stopped {
+            report.note("the broker has stopped; `worker broker` starts it with its tasks");
+            return Ok(());
         }
     }
 
     let text = format!("cannot stop the process group in {}", pid_file.display());
     Err(Fault::new(Kind::Other, text))
+}
+
+/// Sends `signal` to the process group in `pid_file`. Returns whether the broker exits within [`STOP_TIMEOUT`].
+fn signal_and_wait(directory: &Directory, pid_file: &Path, signal: Signal) -> Result<bool, Fault> {
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    let mut is_signal_sent = false;
+
+    while Instant::now() < deadline {
+        // Keep trying until the signal is sent, because a broker that is just starting may not have written its
+        // process ID yet.
+        if !is_signal_sent {
+            is_signal_sent = try_signal(pid_file, signal);
+        }
+
+        thread::sleep(POLL_INTERVAL);
+        if !is_running(directory)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Sends `signal` to the process group in `pid_file`, and returns whether it was sent.
+fn try_signal(pid_file: &Path, signal: Signal) -> bool {
+    let Some(group) = read_process_group(pid_file) else {
+        return false;
+    };
+    kill_process_group(group, signal).is_ok()
 }
 
 /// Returns the broker's process group, or `None` if `pid_file` holds no usable ID.

@@ -107,28 +107,25 @@ fn run_with(
         return ssh::run(&config, sink, report);
     }
 
-    // `is_for_run` enables the warning about an input that the command would take as an option. Only `worker run`
-    // warns, because its inputs are mostly file names, whereas the body of any other task may be meant as an option.
-    let config = args
-        .command
-        .config(&args.common)?
-        .map(|config| CommandConfig {
-            is_for_run: sink.is_some(),
-            ..config
-        });
-    let command = match config.map(TaskCommand::new).transpose() {
-        Ok(command) => command,
-        Err(fault) => {
-            report.tell_launcher(Tag::NoProgram, "");
-            return Err(fault.into());
-        }
+    // Only `worker run` warns about an input that the command would take as an option, because its inputs are mostly
+    // file names. The body of any other task may be meant as an option.
+    let is_for_run = sink.is_some();
+    let command = match args.command.config(&args.common)? {
+        Some(config) => Some(resolve_command(
+            CommandConfig {
+                is_for_run,
+                ..config
+            },
+            report,
+        )?),
+        None => None,
     };
 
     for hint in args.command.hints() {
         report.warn(&hint);
     }
     // A `worker run` has already printed this warning before it started its workers.
-    if sink.is_none() {
+    if !is_for_run {
         if let Some(warning) = args.command.unreplaced_out_warning() {
             report.warn_always(warning);
         }
@@ -138,6 +135,15 @@ fn run_with(
         return dry_run(command, body.as_encoded_bytes(), report);
     }
     startup::run(args, command, sink, report)
+}
+
+/// Looks up the command's program. A failure is also reported to `worker -S`, if that has started this worker.
+fn resolve_command(config: CommandConfig, report: &Report) -> Result<TaskCommand, Fault> {
+    let command = TaskCommand::new(config);
+    if command.is_err() {
+        report.tell_launcher(Tag::NoProgram, "");
+    }
+    command
 }
 
 /// Prints the command that would run for a task with this `body`, quoted for a shell. The task is given the number 1.

@@ -20,33 +20,43 @@ pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
 
     let (_, oldest) = tasks[0];
     let logs = Logs::choose(layout, max_rows, oldest);
-    let max_tasks = max_rows - usize::from(logs == Logs::OfOldest);
+    let rows_for_tasks = max_rows - logs.rows_taken();
 
     // More tasks may be running than the workers have listed.
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
-    if running > max_tasks as u64 {
+    if running > rows_for_tasks as u64 {
         // Leave one row for the number of hidden tasks.
-        tasks.truncate(max_tasks - 1);
+        tasks.truncate(rows_for_tasks - 1);
     }
+    let hidden = running - tasks.len() as u64;
 
-    let (rows, ids) = render_to_fit(&tasks, layout);
-    let mut rows = rows.into_iter();
-    let header = rows.next();
     let mut lines = vec![String::new()];
-    lines.extend(header);
-    for (index, (row, (_, task))) in rows.zip(&tasks).enumerate() {
-        lines.push(row);
+    lines.extend(render_with_details(&tasks, layout, logs));
+    if hidden > 0 {
+        lines.push(format!("… and {hidden} more"));
+    }
+    lines
+}
+
+/// Returns the heading and a row for each of `tasks`. Below a row are the task's ID and log path, if they are shown.
+fn render_with_details(
+    tasks: &[(&WorkerStatus, &RunningTask)],
+    layout: Layout,
+    logs: Logs,
+) -> Vec<String> {
+    let (rows, ids) = render_to_fit(tasks, layout);
+    let mut rows = rows.into_iter();
+    let heading = rows.next();
+
+    let mut lines = Vec::from_iter(heading);
+    for (index, (_, task)) in tasks.iter().enumerate() {
+        lines.extend(rows.next());
         if ids == Ids::BelowRow && !task.id.is_empty() {
             lines.push(detail("ID", &task.id));
         }
-        if logs == Logs::OfAll || (logs == Logs::OfOldest && index == 0) {
+        if logs.is_shown_for(index) {
             lines.extend(task.log.as_ref().map(|log| detail("log", log)));
         }
-    }
-
-    let hidden = running - tasks.len() as u64;
-    if hidden > 0 {
-        lines.push(format!("… and {hidden} more"));
     }
     lines
 }
@@ -67,6 +77,23 @@ impl Logs {
             Layout::Unlimited | Layout::Scrolling { .. } => Self::OfAll,
             Layout::Live { .. } if max_rows > 2 && oldest.log.is_some() => Self::OfOldest,
             Layout::Live { .. } => Self::Omitted,
+        }
+    }
+
+    /// Returns how many of the table's rows the log paths use up.
+    fn rows_taken(self) -> usize {
+        match self {
+            Self::OfOldest => 1,
+            Self::OfAll | Self::Omitted => 0,
+        }
+    }
+
+    /// Whether the task at `index` has its log path printed. The oldest task has index 0.
+    fn is_shown_for(self, index: usize) -> bool {
+        match self {
+            Self::OfAll => true,
+            Self::OfOldest => index == 0,
+            Self::Omitted => false,
         }
     }
 }

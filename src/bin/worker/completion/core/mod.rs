@@ -290,22 +290,26 @@ impl Completion {
         match self.stage {
             // Only this stage has the workers' replies, which are needed to decide whether the job is finished.
             Stage::Look(depth) => return self.judge(during, depth, seen),
-            // The recount has found no task, so go on to the final check at `until`.
-            Stage::Recount(until)
-                if self.was_queue_empty && !seen.observation().has_unknown_count =>
-            {
-                self.steps.push_back(Step::Sleep { until });
-            }
-            // The recount has found tasks, or could not count a queue.
-            Stage::Recount(_) => {
-                self.settling.record_tasks();
-                self.ask_workers_or_end_round(during.end);
-            }
+            Stage::Recount(final_check_at) => self.on_recount(&seen, final_check_at, during.end),
             Stage::Count | Stage::Announce | Stage::AskBusy => {
                 self.ask_workers_or_end_round(during.end);
             }
         }
         Ok(())
+    }
+
+    /// Sleeps until the final check if the recount in `seen` shows that all queues are still empty. Otherwise the job
+    /// counts as unfinished again.
+    fn on_recount(&mut self, seen: &Snapshot, final_check_at: Instant, now: Instant) {
+        let is_still_empty = self.was_queue_empty && !seen.observation().has_unknown_count;
+        if is_still_empty {
+            self.steps.push_back(Step::Sleep {
+                until: final_check_at,
+            });
+        } else {
+            self.settling.record_tasks();
+            self.ask_workers_or_end_round(now);
+        }
     }
 
     /// Queues the step that follows a count of the queues without the workers' replies.

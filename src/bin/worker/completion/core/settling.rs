@@ -110,6 +110,15 @@ struct Idle {
 }
 
 impl Idle {
+    /// Returns when the job will have settled, taking into account the new observation `seen` and its `counters`.
+    fn settled_at_after(&self, seen: &Observation, counters: &Counters, now: Instant) -> Instant {
+        if self.must_settle_again(seen, counters) {
+            self.settled_at.max(now + settle_time(seen))
+        } else {
+            self.settled_at
+        }
+    }
+
     /// Whether the wait for the job to settle must start again, because the observation `seen`, with its `counters`,
     /// may have missed a task.
     fn must_settle_again(&self, seen: &Observation, counters: &Counters) -> bool {
@@ -217,23 +226,15 @@ impl Settling {
         self.reconnected_at = self.reconnected_at.max(seen.reconnected_at);
         let hidden_until = self.track_hidden_tasks(seen, now);
 
-        let waits_for_unknown = self.on_unknown == OnUnknown::KeepWaiting;
-        if (waits_for_unknown && seen.has_blind_spot()) || seen.may_have_tasks() {
+        if self.suspects_tasks(seen) {
             self.idle = None;
             self.misses_senders_since = None;
             return JobState::Unfinished;
         }
 
-        // No task is visible, but the idle period also ends if the counters show activity since the last observation.
         let counters = Counters::of(seen);
-        let previous = self.idle.take();
-        let unbroken = previous.filter(|idle| counters.is_unchanged_since(&idle.counters));
-
-        let settled_at = match unbroken {
-            Some(idle) if idle.must_settle_again(seen, &counters) => {
-                idle.settled_at.max(now + settle_time(seen))
-            }
-            Some(idle) => idle.settled_at,
+        let settled_at = match self.take_unbroken_idle(&counters) {
+            Some(idle) => idle.settled_at_after(seen, &counters, now),
             // Only a search can start an idle period.
             None if depth == Depth::Search => now + settle_time(seen),
             None => return JobState::NeedsSearch,
@@ -253,6 +254,18 @@ impl Settling {
         } else {
             JobState::Settling { until }
         }
+    }
+
+    /// Whether `seen` shows that tasks may remain, or has a blind spot that must be waited out.
+    fn suspects_tasks(&self, seen: &Observation) -> bool {
+        let waits_for_unknown = self.on_unknown == OnUnknown::KeepWaiting;
+        (waits_for_unknown && seen.has_blind_spot()) || seen.may_have_tasks()
+    }
+
+    /// Removes the current idle period, and returns it unless `counters` show activity since the last observation.
+    fn take_unbroken_idle(&mut self, counters: &Counters) -> Option<Idle> {
+        let idle = self.idle.take()?;
+        counters.is_unchanged_since(&idle.counters).then_some(idle)
     }
 
     /// Updates the timers of everything that can keep tasks invisible: a lost cluster node, a restarted broker, unseen

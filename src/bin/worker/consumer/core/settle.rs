@@ -113,54 +113,67 @@ impl Worker {
                 Disposition::Defer { .. } => self.on_deferral_refused(held, &fault),
                 _ => self.on_failed_task_refused(held, &fault),
             },
-            // The copy would only have counted a redelivery, so the original runs without that count.
-            PublishOutcome::Undecided(_) | PublishOutcome::Withdrawn
-                if disposition == Disposition::CountRedelivery =>
-            {
-                if held.token.is_some() {
-                    let text = "the broker does not let this worker record how often a task was redelivered";
-                    self.warn_once(
-                        text,
-                        "; redelivered tasks still run, but their redeliveries are not counted",
-                    );
-                }
-                self.run_uncounted(held);
-            }
-            PublishOutcome::Undecided(fault) => self.requeue_unconfirmed(held, &fault),
-            PublishOutcome::Withdrawn if disposition == Disposition::Release => self.requeue(held),
+            PublishOutcome::Undecided(fault) => match disposition {
+                Disposition::CountRedelivery => self.on_count_unconfirmed(held),
+                _ => self.requeue_unconfirmed(held, &fault),
+            },
+            PublishOutcome::Withdrawn => match disposition {
+                Disposition::CountRedelivery => self.on_count_unconfirmed(held),
+                Disposition::Release => self.requeue(held),
+                _ => self.leave_to_broker(&held),
+            },
+        }
+    }
+
+    /// Handles an unconfirmed copy that would only have counted a redelivery. The original runs without that count.
+    fn on_count_unconfirmed(&mut self, held: Held) {
+        if held.token.is_some() {
+            let text =
+                "the broker does not let this worker record how often a task was redelivered";
+            self.warn_once(
+                text,
+                "; redelivered tasks still run, but their redeliveries are not counted",
+            );
+        }
+        self.run_uncounted(held);
+    }
+
+    /// Handles the outcome of publishing a task's result.
+    fn on_result_outcome(&mut self, held: Held, outcome: PublishOutcome) {
+        match outcome {
+            PublishOutcome::Confirmed(_) => self.finish_settlement(held),
+            PublishOutcome::Undecided(fault) => self.on_result_unconfirmed(held, &fault),
+            PublishOutcome::Refused(fault) => self.on_result_refused(held, &fault),
             PublishOutcome::Withdrawn => self.leave_to_broker(&held),
         }
     }
 
-    /// Handles the outcome of publishing a task's result. A refused result is sent once more without the command's
-    /// output. If that cannot help or is refused too, the task is settled without a result.
-    fn on_result_outcome(&mut self, mut held: Held, outcome: PublishOutcome) {
+    /// Requeues the task of an unconfirmed result, unless the result went directly to a waiting sender. Such a result
+    /// counts as sent even without the broker's confirm.
+    fn on_result_unconfirmed(&mut self, held: Held, fault: &Fault) {
         let is_direct_reply = matches!(held.settlement.reply, Some(Destination::Reply(_)));
-        match outcome {
-            PublishOutcome::Confirmed(_) => self.finish_settlement(held),
-            // A result that goes directly to a waiting sender counts as sent even without the broker's confirm. The
-            // exception is a worker whose stdout has failed, because such a worker does not send results at all.
-            PublishOutcome::Undecided(_) if is_direct_reply && !self.has_lost_output() => {
-                self.finish_settlement(held);
-            }
-            PublishOutcome::Undecided(fault) => self.requeue_unconfirmed(held, &fault),
-            PublishOutcome::Refused(fault)
-                if held.settlement.is_reduced || affects_all_messages(&fault) =>
-            {
-                let text = "a result could not be delivered; its task counts as done: ";
-                self.warn_once(text, &fault.to_string());
-                self.finish_settlement(held);
-            }
-            PublishOutcome::Refused(fault) => {
-                self.warn_about(
-                    &held,
-                    &format!("{fault}; sending the result without its output"),
-                );
-                held.settlement.is_reduced = true;
-                self.publish(held);
-            }
-            PublishOutcome::Withdrawn => self.leave_to_broker(&held),
+        // A worker whose stdout has failed does not send results at all.
+        let counts_as_sent = is_direct_reply && !self.has_lost_output();
+        if counts_as_sent {
+            self.finish_settlement(held);
+        } else {
+            self.requeue_unconfirmed(held, fault);
         }
+    }
+
+    /// Sends a refused result once more without the command's output. If that cannot help or is refused too, the task
+    /// is settled without a result.
+    fn on_result_refused(&mut self, mut held: Held, fault: &Fault) {
+        if held.settlement.is_reduced || affects_all_messages(fault) {
+            let text = "a result could not be delivered; its task counts as done: ";
+            self.warn_once(text, &fault.to_string());
+            return self.finish_settlement(held);
+        }
+
+        let text = format!("{fault}; sending the result without its output");
+        self.warn_about(&held, &text);
+        held.settlement.is_reduced = true;
+        self.publish(held);
     }
 
     /// Requeues a task whose retry, dead letter or result the broker has not confirmed. Running the task twice is

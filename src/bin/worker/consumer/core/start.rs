@@ -48,9 +48,7 @@ impl Worker {
         };
 
         if self.finished_inputs.has(&first.job.task) {
-            if let Some(held) = self.tasks.take_first(stages) {
-                self.skip_finished(held);
-            }
+            self.remove_first(stages, Self::skip_finished);
             return ControlFlow::Continue(());
         }
 
@@ -66,9 +64,7 @@ impl Worker {
         };
 
         if self.cancelled.has(&first.job.task) {
-            if let Some(held) = self.tasks.take_first(stages) {
-                self.skip_cancelled(held);
-            }
+            self.remove_first(stages, Self::skip_cancelled);
             return ControlFlow::Continue(());
         }
 
@@ -89,6 +85,13 @@ impl Worker {
         }
         self.start_first(stages);
         ControlFlow::Continue(())
+    }
+
+    /// Removes the first task in `stages`, and passes it to `dispose`.
+    fn remove_first(&mut self, stages: &[Stage], dispose: impl FnOnce(&mut Self, Held)) {
+        if let Some(held) = self.tasks.take_first(stages) {
+            dispose(self, held);
+        }
     }
 
     /// Lets the first task in `stages` start without a permit of `--rate` if its `--output` file is up to date, because
@@ -172,27 +175,18 @@ impl Worker {
                     held.is_placed = true;
                 }
             }
-            _ if self.is_stopping() => {
-                if let Some(held) = self.tasks.take_first(stages) {
-                    self.release(held);
-                }
-            }
-            Placement::Peer => {
-                if let Some(held) = self.tasks.take_first(stages) {
-                    self.defer(held);
-                }
-            }
+            // A stopping worker releases every task that is not placed here, instead of deferring it or waiting.
+            _ if self.is_stopping() => self.remove_first(stages, Self::release),
+            Placement::Peer => self.remove_first(stages, Self::defer),
+            Placement::Later(delay) => self.remove_first(stages, |worker, held| {
+                let deferral = Disposition::Defer { delay: Some(delay) };
+                worker.settle(held, deferral, AttemptReport::default());
+            }),
             // The decision needs the status of the other workers.
             Placement::Unknown => {
                 self.health.start_survey(self.now);
                 self.apply_health_decisions();
                 return ControlFlow::Break(());
-            }
-            Placement::Later(delay) => {
-                if let Some(held) = self.tasks.take_first(stages) {
-                    let deferral = Disposition::Defer { delay: Some(delay) };
-                    self.settle(held, deferral, AttemptReport::default());
-                }
             }
         }
         ControlFlow::Continue(())

@@ -74,58 +74,67 @@ impl EventLoop<'_> {
         action: WorkerAction,
         subscription: Option<&mut Subscription>,
     ) -> Result<Option<Transition>, Fault> {
-        match (action, subscription) {
-            (WorkerAction::Connect, _) => return Ok(Some(Transition::Connect)),
-            (WorkerAction::Consume(on), _) => return Ok(Some(Transition::Consume(on))),
-            (WorkerAction::Exit(exit), subscription) => {
+        match action {
+            WorkerAction::Connect => return Ok(Some(Transition::Connect)),
+            WorkerAction::Consume(on) => return Ok(Some(Transition::Consume(on))),
+            WorkerAction::Exit(exit) => {
                 if let Some(subscription) = subscription {
                     self.await_and_acknowledge_last(subscription);
                 }
                 return Ok(Some(Transition::Exit(exit)));
             }
-            (WorkerAction::Report(event), _) => self.report(event),
-            (WorkerAction::Prepare(slot), _) => self.executor.prepare(slot),
-            (WorkerAction::CheckOutput(slot, task), _) => self.executor.check_output(slot, task),
-            (WorkerAction::Start(slot, job), _) => self.start(slot, job),
-            (WorkerAction::TerminateTask(slot, task), _) => {
-                self.executor.terminate_task(slot, task);
-            }
-            (WorkerAction::Signal(signal), _) => self.executor.signal(signal),
-            (WorkerAction::Publish(outgoing), _) => self.publish(*outgoing),
-            (WorkerAction::Withdraw(number), _) => self.publishing.withdraw(number),
-            (WorkerAction::CheckPeers, _) => self.peers.check(),
-            (WorkerAction::Watch(occupation), _) => {
+
+            WorkerAction::Report(event) => self.report(event),
+            WorkerAction::Prepare(slot) => self.executor.prepare(slot),
+            WorkerAction::CheckOutput(slot, task) => self.executor.check_output(slot, task),
+            WorkerAction::Start(slot, job) => self.start(slot, job),
+            WorkerAction::TerminateTask(slot, task) => self.executor.terminate_task(slot, task),
+            WorkerAction::Signal(signal) => self.executor.signal(signal),
+            WorkerAction::Publish(outgoing) => self.publish(*outgoing),
+            WorkerAction::Withdraw(number) => self.publishing.withdraw(number),
+            WorkerAction::CheckPeers => self.peers.check(),
+            WorkerAction::Watch(occupation) => {
                 self.watcher
                     .watch(self.config, self.core.watcher_id(), occupation);
             }
-            (WorkerAction::StopWatching, _) => self.watcher.stop(),
-            (WorkerAction::RequestPermit, _) => {
+            WorkerAction::StopWatching => self.watcher.stop(),
+            WorkerAction::RequestPermit => {
                 if let Some(limiter) = &self.rate_limiter {
                     limiter.request();
                 }
             }
-            (WorkerAction::Acknowledge(tokens), Some(subscription)) => {
-                self.acknowledge(tokens, subscription)?;
+
+            // The remaining actions need a channel.
+            WorkerAction::Acknowledge(tokens) => match subscription {
+                Some(subscription) => self.acknowledge(tokens, subscription)?,
+                None => self.on_acks_unsent(tokens.len()),
+            },
+            WorkerAction::Requeue(token) => {
+                if let Some(subscription) = subscription {
+                    subscription.requeue(token)?;
+                }
             }
-            (WorkerAction::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
-            (WorkerAction::CancelConsumer, Some(subscription)) => {
-                self.cancel_consumer(subscription)?;
+            WorkerAction::CancelConsumer => {
+                if let Some(subscription) = subscription {
+                    self.cancel_consumer(subscription)?;
+                }
             }
-            (WorkerAction::Count(queues), Some(subscription)) => {
-                self.count(&queues, subscription)?;
+            WorkerAction::Count(queues) => {
+                if let Some(subscription) = subscription {
+                    self.count(&queues, subscription)?;
+                }
             }
-            // In a `worker run`, an acknowledgement is simply dropped while there is no connection. The run records
-            // finished inputs itself, and skips them when it is resumed.
-            (WorkerAction::Acknowledge(_), None) if self.outcomes.is_some() => {}
-            (WorkerAction::Acknowledge(tokens), None) => {
-                self.input(Input::NotAcknowledged(tokens.len()));
-            }
-            (
-                WorkerAction::Requeue(_) | WorkerAction::CancelConsumer | WorkerAction::Count(_),
-                None,
-            ) => {}
         }
         Ok(None)
+    }
+
+    /// Tells the state machine that `count` tasks could not be acknowledged for lack of a channel. A `worker run` need
+    /// not know: it records finished inputs itself, and skips them when it is resumed.
+    fn on_acks_unsent(&mut self, count: usize) {
+        let belongs_to_run = self.outcomes.is_some();
+        if !belongs_to_run {
+            self.input(Input::NotAcknowledged(count));
+        }
     }
 
     fn start(&mut self, slot: usize, job: DeliveredTask) {

@@ -10,7 +10,7 @@ use crate::consumer::inbox::Incoming;
 use crate::consumer::outcomes::Outcomes;
 use crate::observe::hold_time;
 use crate::requests::Distance;
-use crossbeam_channel::{after, never, select};
+use crossbeam_channel::{RecvError, after, never, select};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 use work_queue::amqp::connector::Connecting;
@@ -85,24 +85,27 @@ impl EventLoop<'_> {
                     }
                 },
                 recv(progress) -> step => match step {
-                    Ok(Connecting::Retrying(fault)) => {
-                        self.reporter.warn(&self.reconnector.retry_warning(&fault));
-                        if fault.is_outage() {
-                            self.input(Input::Unreachable);
-                        }
-                    }
-                    Ok(Connecting::Done(connection)) if !self.core.is_stopping() => {
-                        return Continue(connection);
-                    }
-                    // A stopping worker has no use for the new connection: it only waits for its running tasks.
-                    Ok(Connecting::Done(_)) | Err(_) => progress = never(),
+                    Ok(Connecting::Retrying(fault)) => self.on_connect_retry(&fault),
                     Ok(Connecting::Failed(fault)) => self.input(Input::Failed(fault)),
+                    // A stopping worker has no use for the new connection: it only waits for its running tasks.
+                    Ok(Connecting::Done(_)) if self.core.is_stopping() => progress = never(),
+                    Ok(Connecting::Done(connection)) => return Continue(connection),
+                    // The attempt has ended, and has nothing more to report.
+                    Err(RecvError) => progress = never(),
                 },
                 recv(self.inbox) -> incoming => if let Ok(incoming) = incoming {
                     self.receive(incoming);
                 },
                 default(self.timeout()) => self.input(Input::Time),
             }
+        }
+    }
+
+    /// Reports that connecting has failed with `fault`, and is being retried.
+    fn on_connect_retry(&mut self, fault: &Fault) {
+        self.reporter.warn(&self.reconnector.retry_warning(fault));
+        if fault.is_outage() {
+            self.input(Input::Unreachable);
         }
     }
 

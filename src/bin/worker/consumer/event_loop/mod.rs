@@ -92,12 +92,7 @@ impl<'a> EventLoop<'a> {
             report,
         )?;
 
-        // The state machine must know whether the host is busy before it takes its first task.
-        let mut core = Worker::new(config.core.clone(), Moment::now());
-        let first_host_check = host::watch(config.host.clone(), outbox.clone())?;
-        for input in first_host_check {
-            core.handle(Moment::now(), input);
-        }
+        let mut core = start_state_machine(config, &outbox)?;
 
         // A `sink` means that this worker belongs to a `worker run`, which receives the outcomes of the tasks.
         if sink.is_some() {
@@ -121,8 +116,7 @@ impl<'a> EventLoop<'a> {
             None
         };
 
-        // A dismissal is handled on the thread that receives it, because the event loop may be blocked.
-        let obey_dismissal = hosted::obey_dismissal(config, &executor);
+        let on_notice = notice_handler(config, &executor, outbox.clone());
 
         Ok(Self {
             config,
@@ -139,7 +133,7 @@ impl<'a> EventLoop<'a> {
                 outbox.clone(),
             ),
             rate_limiter: rate_limiter.transpose()?,
-            watcher: Watcher::new(outbox.clone()),
+            watcher: Watcher::new(outbox),
             reporter: Reporter::new(reporter_settings(config), report),
             outcomes,
             monitoring,
@@ -147,14 +141,7 @@ impl<'a> EventLoop<'a> {
             statistics: Statistics::new(),
             has_stalled: hosted::stall_flag(config),
             fleet: Fleet::new(fleet_settings(config), Instant::now()),
-            fleet_threads: Threads::new(
-                connector,
-                queue.name.clone(),
-                Arc::new(move |notice| {
-                    obey_dismissal(&notice);
-                    outbox.send(Incoming::Fleet(notice));
-                }),
-            ),
+            fleet_threads: Threads::new(connector, queue.name.clone(), Arc::new(on_notice)),
         })
     }
 
@@ -305,5 +292,27 @@ fn fleet_settings(config: &Config) -> fleet::core::Settings {
         alias: config.alias().unwrap_or_default().to_owned(),
         pid: std::process::id(),
         obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
+    }
+}
+
+/// Creates the worker's state machine, and starts to watch the host's load and memory for it.
+fn start_state_machine(config: &Config, outbox: &Outbox) -> Result<Worker, Fault> {
+    let mut core = Worker::new(config.core.clone(), Moment::now());
+
+    // The state machine must know whether the host is busy before it takes its first task.
+    let first_host_check = host::watch(config.host.clone(), outbox.clone())?;
+    for input in first_host_check {
+        core.handle(Moment::now(), input);
+    }
+    Ok(core)
+}
+
+/// Returns the callback with which the fleet's threads pass their notices to the event loop. A dismissal is first
+/// handled on the thread that receives it, because the event loop may be blocked.
+fn notice_handler(config: &Config, executor: &Executor, outbox: Outbox) -> impl Fn(Notice) + use<> {
+    let obey_dismissal = hosted::obey_dismissal(config, executor);
+    move |notice| {
+        obey_dismissal(&notice);
+        outbox.send(Incoming::Fleet(notice));
     }
 }

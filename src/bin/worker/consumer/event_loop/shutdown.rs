@@ -18,6 +18,15 @@ const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
 const HURRIED_HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How the problems found while closing the persistent commands affect the worker's exit.
+#[derive(Default)]
+struct ExitImpact {
+    /// The first problem that makes the worker fail.
+    fault: Option<Fault>,
+    /// Whether a problem casts doubt on results that were already accepted.
+    has_doubtful_results: bool,
+}
+
 impl EventLoop<'_> {
     /// Closes the history and the persistent commands, prints the summary, and returns the worker's exit code or error.
     pub(super) fn shut_down(mut self, exit: Exit) -> Result<ExitCode, Fault> {
@@ -25,20 +34,8 @@ impl EventLoop<'_> {
         self.reporter.hide_progress();
         self.close_history(exit.reason);
 
-        let mut fault = exit.fault;
-        let mut has_doubtful_results = false;
-        // The kind says how serious a problem is. `Other` is harmless, `NotAccepted` casts doubt on results that were
-        // already accepted, and any other kind makes the worker fail.
-        for problem in self.close_persistent_commands() {
-            match problem.kind {
-                Kind::Other => self.reporter.warn(&problem.to_string()),
-                Kind::NotAccepted => {
-                    self.reporter.warn_always(&problem.to_string());
-                    has_doubtful_results = true;
-                }
-                _ => fault = fault.or(Some(problem)),
-            }
-        }
+        let problems = self.close_persistent_commands();
+        let impact = self.report_closing_problems(problems);
 
         let is_voluntary = matches!(
             exit.reason,
@@ -49,7 +46,27 @@ impl EventLoop<'_> {
         }
 
         self.report_stop(exit.reason, exit.requeued_done);
-        self.exit_code(exit.reason, fault, has_doubtful_results)
+        if let Some(fault) = exit.fault.or(impact.fault) {
+            return Err(fault);
+        }
+        self.exit_code(exit.reason, impact.has_doubtful_results)
+    }
+
+    /// Warns about those `problems` of persistent commands that are not fatal, and returns how they all affect the
+    /// worker's exit. The kind of a problem says how serious it is.
+    fn report_closing_problems(&mut self, problems: Vec<Fault>) -> ExitImpact {
+        let mut impact = ExitImpact::default();
+        for problem in problems {
+            match problem.kind {
+                Kind::Other => self.reporter.warn(&problem.to_string()),
+                Kind::NotAccepted => {
+                    self.reporter.warn_always(&problem.to_string());
+                    impact.has_doubtful_results = true;
+                }
+                _ => impact.fault = impact.fault.or(Some(problem)),
+            }
+        }
+        impact
     }
 
     /// Prints the last event and the summary. `requeued_done` is how many of the done tasks will run again.
@@ -71,16 +88,7 @@ impl EventLoop<'_> {
 
     /// Returns the exit code or error of a worker that has stopped for `reason`. `has_doubtful_results` means that a
     /// persistent command may have given wrong replies.
-    fn exit_code(
-        &self,
-        reason: StopReason,
-        fault: Option<Fault>,
-        has_doubtful_results: bool,
-    ) -> Result<ExitCode, Fault> {
-        if let Some(fault) = fault {
-            return Err(fault);
-        }
-
+    fn exit_code(&self, reason: StopReason, has_doubtful_results: bool) -> Result<ExitCode, Fault> {
         if self.config.is_embedded {
             // In a `worker run`, failed tasks do not affect this exit code, because the run judges them itself. The
             // exit code is `FAILURE` only to tell the run about doubtful results, which the run cannot know otherwise.

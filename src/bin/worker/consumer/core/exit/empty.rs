@@ -56,30 +56,38 @@ impl EmptyCheck {
 
     /// Returns the next step in checking that the queue is empty, if a step is due.
     pub fn step(&mut self, retries: &Retries, situation: Situation) -> Option<Decision> {
-        let now = situation.now;
-        let has_pending_retry = retries.is_any_pending(now);
-
-        // Phase 1: poll the queue until a count finds it empty. `on_counts` then cancels the consumer.
-        if self.next_poll(situation).is_some_and(|at| at <= now) {
-            let interval = if situation.is_paused {
-                SLOW_POLL_INTERVAL
-            } else {
-                POLL_INTERVAL
-            };
-            self.next_poll = Some(now + interval);
-
-            if has_pending_retry {
-                return None;
-            }
-            return Some(self.start_count(Progress::FirstCount, retries));
+        let is_poll_due = self
+            .poll_due_at(situation)
+            .is_some_and(|at| at <= situation.now);
+        if is_poll_due {
+            self.poll(retries, situation)
+        } else if self.has_cancelled(situation) {
+            self.confirm(retries, situation)
+        } else {
+            None
         }
+    }
 
-        // Phase 2: once the consumer is cancelled, confirm with a final count.
-        let is_consumer_cancelled = self.has_cancelled(situation);
-        if !is_consumer_cancelled {
+    /// Schedules the next poll, and starts a first count unless a retry is pending. If that count finds the queue
+    /// empty, [`Self::on_counts`] cancels the consumer.
+    fn poll(&mut self, retries: &Retries, situation: Situation) -> Option<Decision> {
+        let interval = if situation.is_paused {
+            SLOW_POLL_INTERVAL
+        } else {
+            POLL_INTERVAL
+        };
+        self.next_poll = Some(situation.now + interval);
+
+        if retries.is_any_pending(situation.now) {
             return None;
         }
-        if has_pending_retry {
+        Some(self.start_count(Progress::FirstCount, retries))
+    }
+
+    /// Starts the final count once it is due. The consumer has been cancelled.
+    fn confirm(&mut self, retries: &Retries, situation: Situation) -> Option<Decision> {
+        let now = situation.now;
+        if retries.is_any_pending(now) {
             // A retry will return to the queue, so give up the check and consume again.
             return Some(Decision::Consume);
         }
@@ -95,7 +103,7 @@ impl EmptyCheck {
     pub fn deadline(&self, situation: Situation) -> Option<Instant> {
         let is_waiting = self.has_cancelled(situation) && situation.may_count;
         let final_count = self.final_count_at.filter(|_| is_waiting);
-        self.next_poll(situation).or(final_count)
+        self.poll_due_at(situation).or(final_count)
     }
 
     /// Handles the broker's `counts`, and decides whether the queue is confirmed to be empty. `may_hide_tasks` means
@@ -108,25 +116,31 @@ impl EmptyCheck {
     ) -> Option<Decision> {
         let is_empty =
             counts.ready == 0 && counts.delayed == 0 && situation.is_idle && situation.may_count;
-        match self.progress {
-            Progress::FirstCount if is_empty => {
-                self.progress = Progress::Cancelling;
-                // A quorum queue that is electing a leader reports zero tasks and zero consumers. If this count may be
-                // such a report, the count that confirms the empty queue is delayed until an election would be over.
-                if counts.includes_cancelled && counts.consumers == 0 {
-                    self.final_count_at = Some(situation.now + ELECTION_TIME);
-                }
-                Some(Decision::CancelConsumer)
-            }
-            Progress::FinalCount if is_empty && may_hide_tasks => {
-                self.await_redeliveries(situation.now)
-            }
-            Progress::FinalCount if is_empty => Some(Decision::Stop(StopReason::Empty)),
-            _ => {
-                self.restart();
-                None
-            }
+        if !is_empty || !self.is_counting() {
+            self.restart();
+            return None;
         }
+
+        if self.progress == Progress::FirstCount {
+            return Some(self.cancel_before_final_count(counts, situation.now));
+        }
+        if may_hide_tasks {
+            return self.await_redeliveries(situation.now);
+        }
+        Some(Decision::Stop(StopReason::Empty))
+    }
+
+    /// Cancels the consumer, after the first `counts` have found the queue empty.
+    fn cancel_before_final_count(&mut self, counts: Counts, now: Instant) -> Decision {
+        self.progress = Progress::Cancelling;
+
+        // A quorum queue that is electing a leader reports zero tasks and zero consumers, so the final count waits
+        // until an election would be over.
+        let may_be_electing = counts.includes_cancelled && counts.consumers == 0;
+        if may_be_electing {
+            self.final_count_at = Some(now + ELECTION_TIME);
+        }
+        Decision::CancelConsumer
     }
 
     pub fn on_counts_unknown(&mut self) {
@@ -160,7 +174,8 @@ impl EmptyCheck {
         self.progress == Progress::Cancelling && situation.phase == Phase::Stopped
     }
 
-    fn next_poll(&self, situation: Situation) -> Option<Instant> {
+    /// Returns when the queue is to be polled next, or `None` if it may not be polled in this `situation`.
+    fn poll_due_at(&self, situation: Situation) -> Option<Instant> {
         let may_poll =
             situation.follows_queue && situation.may_count && self.progress == Progress::NotStarted;
         if !may_poll {

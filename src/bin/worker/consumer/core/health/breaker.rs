@@ -263,16 +263,29 @@ impl Breaker {
         self.checks.is_any_done = true;
         self.checks.is_stranded = false;
 
-        // Tasks succeed elsewhere, so this host is to blame. The breaker opens, and `gap` is the time until its next
-        // trial task.
+        // Tasks succeed elsewhere, so this host is to blame.
         if fleet == Fleet::HasHealthyPeer {
-            let gap = self.pace.next_gap_beside_healthy_peer();
-            return self.open(now + gap, &format!(" here, but not on another {WORKER}"));
+            let next_trial_at = now + self.pace.next_gap_beside_healthy_peer();
+            return self.open(
+                next_trial_at,
+                &format!(" here, but not on another {WORKER}"),
+            );
         }
 
-        // No other worker is healthy. The breaker still opens during a suspected outage, until the time limit of
-        // `--circuit-breaker` is used up.
-        let gap = self.pace.next_gap_shared_by(probing_peers + 1);
+        self.decide_without_healthy_peer(fleet, probing_peers, now)
+    }
+
+    /// Opens the breaker if an outage or this host may explain the failures although no other worker is healthy.
+    /// Otherwise closes the breaker.
+    fn decide_without_healthy_peer(
+        &mut self,
+        fleet: Fleet,
+        probing_peers: usize,
+        now: Instant,
+    ) -> Option<Event> {
+        let trial_gap = self.pace.next_gap_shared_by(probing_peers + 1);
+
+        // A suspected outage is waited out until the time limit of `--circuit-breaker` is used up.
         let outage_limit = self.limit_of_suspected_outage();
         if let Some(limit) = outage_limit {
             let remaining = limit.saturating_sub(self.track_outage(now));
@@ -281,7 +294,7 @@ impl Breaker {
                     ", which may be an outage (--circuit-breaker {})",
                     format_duration(limit)
                 );
-                return self.open(now + gap.min(remaining), &text);
+                return self.open(now + trial_gap.min(remaining), &text);
             }
         }
 
@@ -289,7 +302,7 @@ impl Breaker {
         if fleet == Fleet::SuccessfulPeersLeft {
             self.checks.is_stranded = true;
             let text = format!(" here, and the {WORKER}s on which {TASK}s succeeded have left");
-            return self.open(now + gap, &text);
+            return self.open(now + trial_gap, &text);
         }
 
         // Nothing but the tasks themselves explains the failures, so the breaker closes.

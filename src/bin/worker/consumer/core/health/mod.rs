@@ -206,21 +206,25 @@ impl HostHealth {
             return false;
         }
 
-        let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
-        // If a persistent command keeps exiting before it reads a task, the worker gives up only if it is meant to exit
-        // when the job ends. Other workers keep trying, since a service that the command needs may still be starting.
-        let may_give_up =
-            self.rules.ends_with_job && !matches!(self.rules.mode, BreakerMode::Outage(_));
-        let is_suspected = if outcome.is_unread && may_give_up {
+        let is_suspected = if outcome.is_unread && self.may_give_up_on_command() {
             self.missing_program.on_unread(outcome);
             true
         } else {
+            let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
             self.missing_program.on_outcome(task, outcome, blames_task)
         };
 
         let fault = self.missing_program.take_fault();
         self.decisions.extend(fault.map(Decision::Fail));
         is_suspected
+    }
+
+    /// Whether the worker gives up on a persistent command that keeps exiting before it reads a task. A worker that
+    /// outlives the job or waits out outages keeps trying, since a service that the command needs may still be
+    /// starting.
+    fn may_give_up_on_command(&self) -> bool {
+        let waits_out_outages = matches!(self.rules.mode, BreakerMode::Outage(_));
+        self.rules.ends_with_job && !waits_out_outages
     }
 
     /// Records an attempt, and returns what becomes of its task.
