@@ -71,12 +71,7 @@ pub(super) fn guess(action: &AdminAction, args: &EntryArgs, report: &Report) -> 
         return Guess::Hinted;
     }
 
-    // Do not guess a job for `worker status` if its stdout is a pipe: a script may be checking the default queue, and
-    // must not get the status of a job instead.
-    let may_be_script_check = matches!(action, AdminAction::Status(_));
-    let may_be_read_by_person =
-        || report.is_terminal() || (is_stdout_piped() && !may_be_script_check);
-    if action.only_shows() && may_be_read_by_person() {
+    if action.only_shows() && may_be_read_by_person(action, report) {
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);
     }
@@ -84,6 +79,15 @@ pub(super) fn guess(action: &AdminAction, args: &EntryArgs, report: &Report) -> 
     report.note("for the latest job in this directory, write:");
     report.line_on_stderr(&format!("  {}", command_line_with_job(&name)));
     Guess::Hinted
+}
+
+/// Whether the output of `action` probably goes to a person, on a terminal or through a pipe.
+fn may_be_read_by_person(action: &AdminAction, report: &Report) -> bool {
+    match action {
+        // A script may be checking the default queue through a pipe, and must not get the status of a job instead.
+        AdminAction::Status(_) => report.is_terminal(),
+        _ => report.is_terminal() || is_stdout_piped(),
+    }
 }
 
 /// Returns the job that the user probably means, which is the latest job of the current directory, and whether that job

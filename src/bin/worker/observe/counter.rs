@@ -1,6 +1,7 @@
 //! Counts the work queue and its auxiliary queues. Counting publishes nothing, so a broker alarm cannot block it.
 
 use super::count::Count;
+use super::delay_index::DelayIndex;
 use super::delays::DelayFinder;
 use super::plan::{Plan, Workers};
 use super::presence::{Presence, Scope};
@@ -16,6 +17,9 @@ use work_queue::queues::{Auxiliary, QueueName, inspect_briefly, verify_zeros};
 
 /// The maximum number of different dead-letter queues that are counted. Each worker may report its own.
 const MAX_DEAD_LETTER_QUEUES: usize = 32;
+
+/// The scope that makes [`Presence`] ask the broker for a queue even if that queue was missing before.
+const EVEN_IF_MISSING: Scope = Scope::Listed;
 
 /// The queues of a job, as far as the command line names them.
 #[derive(Clone, Debug)]
@@ -102,24 +106,17 @@ impl Counter {
         self.has_counted = true;
         let counts_tasks_early = knows_delay_queues && connection.hide_latency();
 
-        // `count_tasks` borrows all of `self`, so the steps that run beside it work on locals, which are stored
-        // afterwards.
-        let work = self.work.clone();
-        let mut worker_lists = take(&mut self.worker_lists);
-        let mut new_index = self.delays.index.clone();
-
-        let ((workers, ()), early_tasks) = connection.overlap(
-            |connection| {
-                connection.overlap(
-                    |connection| count_workers(connection, &work, &mut worker_lists, plan.scope),
-                    |connection| new_index.update(connection, plan.scope),
-                )
-            },
+        let mut lists = Lists {
+            work: self.work.clone(),
+            workers: take(&mut self.worker_lists),
+            index: self.delays.index.clone(),
+        };
+        let (workers, early_tasks) = connection.overlap(
+            |connection| lists.read(connection, plan.scope),
             |connection| counts_tasks_early.then(|| self.count_tasks(connection, plan)),
         );
-
-        self.worker_lists = worker_lists;
-        let old_index = replace(&mut self.delays.index, new_index);
+        self.worker_lists = lists.workers;
+        let old_index = replace(&mut self.delays.index, lists.index);
 
         if self.delays.index.adds_nothing_to(&old_index.content) {
             Ok((workers?, early_tasks.transpose()?))
@@ -164,6 +161,25 @@ impl Counter {
     }
 }
 
+/// The state for reading the broker's lists of workers and of delay queues. It is held outside the [`Counter`] during
+/// the read, so that the counter is free to count tasks meanwhile.
+struct Lists {
+    work: QueueName,
+    workers: Presence,
+    index: DelayIndex,
+}
+
+impl Lists {
+    /// Counts the workers, and updates `index`.
+    fn read(&mut self, connection: &Connection, scope: Scope) -> Result<WorkerCounts, Fault> {
+        let (counts, ()) = connection.overlap(
+            |connection| count_workers(connection, &self.work, &mut self.workers, scope),
+            |connection| self.index.update(connection, scope),
+        );
+        counts
+    }
+}
+
 /// The numbers of workers that have registered on the broker. See the fields of the same names in [`Snapshot`].
 struct WorkerCounts {
     roster: Option<u32>,
@@ -180,31 +196,33 @@ fn count_workers(
     presence: &mut Presence,
     scope: Scope,
 ) -> Result<WorkerCounts, Fault> {
+    // Only the narrowest scope, `Known`, includes the roster. A wider scope always comes with a survey of the workers.
     let roster_queue = Auxiliary::Roster.name(work);
-    let counts_roster = scope == Scope::Known && presence.is_due(&roster_queue, scope);
-    let roster = if counts_roster {
-        // `Scope::Listed` looks for the queue even if it was missing before.
-        let counted = presence.count(connection, &roster_queue, Scope::Listed);
-        consumers(connection, counted)?
-    } else {
-        None
-    };
+    let is_roster_due = scope == Scope::Known && presence.is_due(&roster_queue, scope);
+    if !is_roster_due {
+        return count_paused_and_unlisted(connection, work, presence, scope);
+    }
 
-    // If the roster shows no worker, only the other two queues can show that a worker exists. So look for them even if
-    // they were missing before.
-    let is_roster_empty = counts_roster && roster.unwrap_or(0) == 0;
-    let scope_of_others = if is_roster_empty {
-        Scope::Listed
-    } else {
-        scope
-    };
+    let counted = presence.count(connection, &roster_queue, EVEN_IF_MISSING);
+    let roster = consumers(connection, counted)?;
 
+    // If the roster shows no worker, only the other two queues can show that a worker exists.
+    let others = match roster {
+        None | Some(0) => count_paused_and_unlisted(connection, work, presence, EVEN_IF_MISSING)?,
+        Some(_) => count_paused_and_unlisted(connection, work, presence, scope)?,
+    };
+    Ok(WorkerCounts { roster, ..others })
+}
+
+/// Like [`count_workers`], but leaves out the roster.
+fn count_paused_and_unlisted(
+    connection: &Connection,
+    work: &QueueName,
+    presence: &mut Presence,
+    scope: Scope,
+) -> Result<WorkerCounts, Fault> {
     let queues = [Auxiliary::Paused, Auxiliary::Unlisted].map(|queue| queue.name(work));
-    let results = presence.count_all(
-        connection,
-        queues.iter().map(String::as_str),
-        scope_of_others,
-    );
+    let results = presence.count_all(connection, queues.iter().map(String::as_str), scope);
     let mut counts = results
         .into_iter()
         .map(|counted| consumers(connection, counted));
@@ -212,7 +230,7 @@ fn count_workers(
     let unlisted = counts.next().unwrap_or(Ok(None))?;
 
     Ok(WorkerCounts {
-        roster,
+        roster: None,
         paused: paused.unwrap_or(0).into(),
         unlisted: unlisted.unwrap_or(0).into(),
     })

@@ -2,6 +2,7 @@
 
 use super::delay_queues::DelayQueues;
 use super::presence::{Presence, Scope};
+use std::collections::BTreeSet;
 use work_queue::amqp::Connection;
 use work_queue::base::Fault;
 use work_queue::history::CutShort;
@@ -88,25 +89,27 @@ impl DelayIndex {
         }
 
         let entries = Index::Delays.read_existing(connection, &self.work)?;
-        let texts = entries.iter().flatten();
-        self.content = DelayQueues {
-            has_index: entries.is_some(),
-            listed: texts.clone().flat_map(|entry| entry.parse()).collect(),
-            has_hold_notice: texts.clone().any(|entry| entry == HOLD_NOTICE),
-            markers: texts
-                .clone()
-                .filter_map(|entry| entry.strip_prefix(MARKER_PREFIX)?.parse().ok())
-                .collect(),
-            cut_short: texts
-                .filter_map(|entry| CutShort::from_entry(entry))
-                .collect(),
-            ..DelayQueues::default()
-        };
+        self.content = entries.as_ref().map(parse_entries).unwrap_or_default();
 
         // Remember the message count for the next read, but only if it is reliable. A hold notice expires, which could
         // cancel out an added entry in the count.
         let is_stable = !has_other_reader && !self.content.has_hold_notice;
         self.last_message_count = if is_stable { Some(counts.ready) } else { None };
         Ok(())
+    }
+}
+
+/// Returns the content of an existing index queue, whose messages are `entries`.
+fn parse_entries(entries: &BTreeSet<String>) -> DelayQueues {
+    let texts = || entries.iter().map(String::as_str);
+    let parse_marker = |entry: &str| entry.strip_prefix(MARKER_PREFIX)?.parse().ok();
+
+    DelayQueues {
+        has_index: true,
+        listed: texts().flat_map(str::parse).collect(),
+        has_hold_notice: entries.contains(HOLD_NOTICE),
+        markers: texts().filter_map(parse_marker).collect(),
+        cut_short: texts().filter_map(CutShort::from_entry).collect(),
+        ..DelayQueues::default()
     }
 }

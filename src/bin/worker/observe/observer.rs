@@ -129,37 +129,19 @@ impl Observer {
     /// the broker is nearby, the steps run in this order and use one channel at a time. Otherwise they run
     /// concurrently.
     pub fn observe(&mut self, connection: &mut Connection, plan: Plan) -> Result<Snapshot, Fault> {
-        let is_concurrent = connection.hide_latency();
-        let mut client_steps = ClientSteps {
-            client: &mut self.client,
-            work: &self.work,
-            feeds: self.feeds,
-            reads_senders: plan.reads_senders && self.may_read_history,
-            workers: plan.workers,
-            is_concurrent,
-        };
+        let (ClientResults { senders, survey }, mut counted) = self.run_steps(connection, plan);
 
-        let mut read_senders_and_survey = || client_steps.run();
-        let mut count = || self.counter.count(connection, plan);
-        let (ClientResults { senders, survey }, first_count) = if is_concurrent {
-            concurrently(read_senders_and_survey, count)
-        } else {
-            (read_senders_and_survey(), count())
-        };
-
-        let has_new_queue = match &survey {
-            Some(Ok(survey)) => self.remember_queues_of(survey),
-            _ => false,
-        };
         // Count again if a worker's reply has named a queue that the counts should have covered.
-        let covers_named_queues = plan.scope > Scope::Known;
-        let count_result = match first_count {
-            Ok(_) if has_new_queue && covers_named_queues => self.counter.count(connection, plan),
-            result => result,
-        };
+        if let Some(Ok(survey)) = &survey {
+            let has_new_queue = self.remember_queues_of(survey);
+            let covers_named_queues = plan.scope >= Scope::Listed;
+            if has_new_queue && covers_named_queues && counted.is_ok() {
+                counted = self.counter.count(connection, plan);
+            }
+        }
 
         // After a failure, the next count may use another connection, and must reread the list of delay queues.
-        let mut snapshot = count_result.inspect_err(|_| self.counter.delays.index.forget())?;
+        let mut snapshot = counted.inspect_err(|_| self.counter.delays.index.forget())?;
 
         match survey {
             Some(Err(fault)) if fault.kind == Kind::Interrupted => return Err(fault),
@@ -173,6 +155,30 @@ impl Observer {
         };
         snapshot.lost_sender = self.lost_sender.take();
         Ok(snapshot)
+    }
+
+    /// Runs each step of [`Self::observe`] once. Returns the results of the client's steps, and the queues' counts.
+    fn run_steps(
+        &mut self,
+        connection: &Connection,
+        plan: Plan,
+    ) -> (ClientResults, Result<Snapshot, Fault>) {
+        let is_concurrent = connection.hide_latency();
+        let mut client_steps = ClientSteps {
+            client: &mut self.client,
+            work: &self.work,
+            feeds: self.feeds,
+            reads_senders: plan.reads_senders && self.may_read_history,
+            workers: plan.workers,
+            is_concurrent,
+        };
+
+        let mut count_queues = || self.counter.count(connection, plan);
+        if is_concurrent {
+            concurrently(|| client_steps.run(), count_queues)
+        } else {
+            (client_steps.run(), count_queues())
+        }
     }
 
     /// Remembers the queues that the workers in `survey` use. Returns whether any of them is new.

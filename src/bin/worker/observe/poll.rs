@@ -51,15 +51,8 @@ impl<'a> Poller<'a> {
         // Try the existing connection first.
         if let Some(connection) = self.connection.current() {
             match observe_within_limit(connection) {
-                Some(Err(_)) if is_interrupted(&self.connector.options.when_interrupted) => {
-                    return Err(Fault::interrupted());
-                }
-                Some(Err(fault)) if fault.is_transient() => {
-                    warn(&format!("{fault}; reconnecting"));
-                    self.disruption.was_lost = true;
-                    self.connection.discard();
-                }
-                Some(result) => return result,
+                Some(Ok(observation)) => return Ok(observation),
+                Some(Err(fault)) => self.prepare_to_reconnect(fault, warn)?,
                 // The channel limit was hit. A new connection will use fewer channels.
                 None => self.connection.discard(),
             }
@@ -79,5 +72,21 @@ impl<'a> Poller<'a> {
                 self.disruption.was_unreachable |= fault.is_outage();
                 warn(&format!("{fault}; retrying"));
             })
+    }
+
+    /// Discards the connection on which `fault` has occurred. Fails instead if `fault` is permanent, or if this process
+    /// was interrupted.
+    fn prepare_to_reconnect(&mut self, fault: Fault, warn: &dyn Fn(&str)) -> Result<(), Fault> {
+        if is_interrupted(&self.connector.options.when_interrupted) {
+            return Err(Fault::interrupted());
+        }
+        if !fault.is_transient() {
+            return Err(fault);
+        }
+
+        warn(&format!("{fault}; reconnecting"));
+        self.disruption.was_lost = true;
+        self.connection.discard();
+        Ok(())
     }
 }

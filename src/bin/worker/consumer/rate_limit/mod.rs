@@ -161,17 +161,20 @@ impl Pacer {
                 return;
             };
 
-            let may_be_temporary = if fault.is_limit() {
+            if fault.is_limit() {
                 self.outbox.send(Incoming::LimitReached(fault.clone()));
                 limit_refusals += 1;
+            }
+            if fault.kind == Kind::Interrupted {
+                return;
+            }
+
+            // Give up only during the setup. Once the lock has worked, retry after any failure.
+            let may_be_temporary = if fault.is_limit() {
                 limit_refusals < MAX_LIMIT_REFUSALS
             } else {
                 fault.is_transient()
             };
-            if fault.kind == Kind::Interrupted {
-                return;
-            }
-            // Give up only during the setup. Once the lock has worked, retry after any failure.
             if !may_be_temporary && !self.has_set_up_lock {
                 let text = format!("cannot set up --rate: {fault}");
                 self.outbox

@@ -7,7 +7,7 @@ mod task_events;
 
 use super::core::{Ack, DeliveredTask, Event, ExitStatus, Outcome, StopReason, TaskEvent};
 use super::counters::Counters;
-use super::run_output::{OutputStream, RunOutput};
+use super::run_output::{CommandOutput, OutputStream, RunOutput};
 use super::simulator::simulated_duration;
 use crate::job_control::waiting_line;
 use crate::requests::WorkerState;
@@ -276,18 +276,7 @@ impl<'a> Reporter<'a> {
         let stream = OutputStream::of(self.report);
         let is_line_open = run.output.is_line_open;
         if !run.output.is_empty() {
-            self.flush();
-            // A pipe never interleaves a write of up to `PIPE_BUF` bytes, so only larger output needs `keep_together`.
-            let is_atomic = run.output.size() <= PIPE_BUF;
-            let write = || self.bars.suspend(|| run.output.write(stream));
-            let written = if is_atomic {
-                self.report.bar().suspend(write)
-            } else {
-                self.report.keep_together(write)
-            };
-            if let Err(error) = written {
-                self.report.output_failed(&error);
-            }
+            self.write_output(run.output, stream);
         }
 
         // Make the worker's next line start with a line break if the command's output lacked its final newline. On a
@@ -296,6 +285,24 @@ impl<'a> Reporter<'a> {
             self.report.record_foreign_output(is_line_open);
         }
         run.outcome
+    }
+
+    /// Writes a command's `output` in one piece, with the progress bars hidden meanwhile.
+    fn write_output(&mut self, output: CommandOutput, stream: OutputStream) {
+        self.flush();
+
+        // A pipe never interleaves a write of up to `PIPE_BUF` bytes, so only larger output needs `keep_together`.
+        let is_atomic = output.size() <= PIPE_BUF;
+        let write = || self.bars.suspend(|| output.write(stream));
+        let written = if is_atomic {
+            self.report.bar().suspend(write)
+        } else {
+            self.report.keep_together(write)
+        };
+
+        if let Err(error) = written {
+            self.report.output_failed(&error);
+        }
     }
 
     pub fn lines_on_stderr(&self, text: &SpillBuffer) {

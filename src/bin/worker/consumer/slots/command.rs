@@ -9,7 +9,8 @@ use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus};
 use crate::output_file::OutputSettings;
 use crate::sink::Tag;
 use crate::template::{
-    Arguments, Input, Invocation, Surprises, Suspects, TagTemplate, Unfilled, log_dir_hint,
+    Arguments, Input, Invocation, Line, Surprises, Suspects, Syntax, TagTemplate, Unfilled,
+    log_dir_hint,
 };
 use crate::transfer::Client;
 use rustix::io::Errno;
@@ -30,6 +31,47 @@ pub(super) struct Paths<'a> {
     pub staged: Option<&'a Path>,
     /// The command's working directory, unless it is the worker's.
     pub directory: Option<&'a Path>,
+}
+
+/// What is started for each task. See the fields of the same names in [`TaskCommand`].
+struct Executable {
+    path: CString,
+    prefix: Vec<CString>,
+    arguments: Arguments,
+}
+
+impl Executable {
+    /// Finds the shell that runs `line`.
+    fn shell(
+        line: Line,
+        syntax: &Syntax,
+        transferred_program: Option<&Path>,
+    ) -> Result<Self, Fault> {
+        let shell = Shell::for_line(&line, transferred_program)?;
+        Ok(Self {
+            path: c_string(&shell.path),
+            prefix: shell.words().iter().map(c_string).collect(),
+            arguments: Arguments::of_line(line, syntax),
+        })
+    }
+
+    /// Finds the user's program, which runs without a shell.
+    fn program(config: &CommandConfig, transferred_program: Option<&Path>) -> Result<Self, Fault> {
+        let path = match transferred_program {
+            Some(program) => program.to_owned(),
+            None => find_program(&config.program)?,
+        };
+        Ok(Self {
+            path: c_string(&path),
+            prefix: vec![c_string(&config.program)],
+            arguments: Arguments::parse(&config.arguments, config.mode.syntax()),
+        })
+    }
+}
+
+/// Converts a command-line argument, which cannot contain NUL.
+fn c_string(word: &impl AsRef<OsStr>) -> CString {
+    CString::new(word.as_ref().as_bytes()).unwrap_or_default()
 }
 
 /// A command whose program exists and is executable.
@@ -53,8 +95,6 @@ pub struct TaskCommand {
 impl TaskCommand {
     /// Resolves the command. Fails with [`Kind::Config`] if its program is missing or not executable.
     pub fn new(config: CommandConfig) -> Result<Self, Fault> {
-        // Command-line arguments cannot contain NUL.
-        let c_string = |word: &OsStr| CString::new(word.as_bytes()).unwrap_or_default();
         let dev_null = File::open("/dev/null")
             .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
 
@@ -75,27 +115,15 @@ impl TaskCommand {
 
         // Under `--transfer` the program may arrive only with the first task, so it cannot be looked up yet.
         let transferred_program = config.transfer.as_ref().and_then(Client::program);
-        let (path, prefix, arguments) = if let Some(line) = config.line {
-            let shell = Shell::for_line(&line, transferred_program)?;
-            let prefix = shell.words().iter().map(|word| c_string(word.as_ref()));
-            (
-                shell.path,
-                prefix.collect(),
-                Arguments::of_line(line, syntax),
-            )
-        } else {
-            let path = match transferred_program {
-                Some(program) => program.to_owned(),
-                None => find_program(&config.program)?,
-            };
-            let arguments = Arguments::parse(&config.arguments, syntax);
-            (path, vec![c_string(&config.program)], arguments)
+        let executable = match config.line {
+            Some(line) => Executable::shell(line, syntax, transferred_program)?,
+            None => Executable::program(&config, transferred_program)?,
         };
 
         Ok(Self {
-            path: c_string(path.as_os_str()),
-            prefix,
-            arguments,
+            path: executable.path,
+            prefix: executable.prefix,
+            arguments: executable.arguments,
             is_for_run: config.is_for_run,
             suspects,
             surprises,

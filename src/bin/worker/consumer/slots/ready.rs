@@ -116,27 +116,39 @@ impl ReadyQueue {
         control: &Control,
         run: Result<RunOutput, CannotRun>,
     ) -> Option<DeliveredTask> {
-        let may_continue = run.as_ref().is_ok_and(|run| !run.outcome.may_stop_worker());
-        // Output in temporary files must not pile up while the event loop sleeps.
-        let holds_file = run.as_ref().is_ok_and(|run| run.output.holds_file());
-        let is_urgent = holds_file || !may_continue;
-
-        let mut state = lock(&self.state);
-        let next = if may_continue {
-            state = self.await_offer(state);
-            state.jobs.pop_front()
-        } else {
-            None
-        };
-
-        match (run, &next) {
-            (Ok(run), Some(job)) => {
-                // Assign the task while the lock is held, because the event loop may cancel it as soon as the lock is
-                // released.
-                control.assign(&job.task);
-                self.store_result(&mut state, slot, run);
+        match run {
+            Ok(run) if !run.outcome.may_stop_worker() => {
+                self.report_and_take_next(slot, control, run)
             }
-            (run, _) => self.outbox.send(Incoming::Ended { slot, run }),
+            run => {
+                let mut state = lock(&self.state);
+                self.outbox.send(Incoming::Ended { slot, run });
+                state.finished += 1;
+                self.wake_event_loop(state);
+                None
+            }
+        }
+    }
+
+    /// Does the work of [`Self::complete`] for a result that cannot stop the worker.
+    fn report_and_take_next(
+        &self,
+        slot: usize,
+        control: &Control,
+        run: RunOutput,
+    ) -> Option<DeliveredTask> {
+        // Output in temporary files must not pile up while the event loop sleeps.
+        let is_urgent = run.output.holds_file();
+
+        let mut state = self.await_offer(lock(&self.state));
+        let next = state.jobs.pop_front();
+        if let Some(job) = &next {
+            // Assign the task while the lock is held, because the event loop may cancel it as soon as the lock is
+            // released.
+            control.assign(&job.task);
+            self.store_result(&mut state, slot, run);
+        } else {
+            self.outbox.send(Incoming::Ended { slot, run: Ok(run) });
         }
 
         state.finished += 1;

@@ -109,25 +109,25 @@ impl Reader {
     ) -> Result<bool, Fault> {
         let last_offset = self.position.as_ref().map(|position| position.offset);
         let start_offset = last_offset.or(first);
-        // Unless this is the first read, it must begin with the message that was read last.
-        let mut expects_last_read = self.position.is_some();
+        // The first read is in place from the start. A later read is in place once it has found the message that was
+        // read last.
+        let mut is_in_place = self.position.is_none();
 
         let stream = self.stream.clone();
         let on_message = |offset: u64, message: &[u8]| {
             let position = Position::of(offset, message);
-            if expects_last_read {
-                if self.position != Some(position) {
-                    return ControlFlow::Break(());
-                }
-                expects_last_read = false;
-                return ControlFlow::Continue(());
+            if is_in_place {
+                self.advance_to(position);
+                self.accounts.add(message, &mut *on_attempt)
+            } else if self.position == Some(position) {
+                is_in_place = true;
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
             }
-
-            self.advance_to(position);
-            self.accounts.add(message, &mut *on_attempt)
         };
         read_from(connection, &stream, start_offset, on_message)?;
-        Ok(!expects_last_read)
+        Ok(is_in_place)
     }
 
     /// Records that the message at `position` was read. If older messages were never read, the history is trimmed.

@@ -82,11 +82,7 @@ impl HttpRequest {
             return Ok(None);
         }
 
-        let hosts = head.headers.iter();
-        let hosts = hosts.filter(|header| header.name.eq_ignore_ascii_case("host"));
-        // HTTP/1.1 requires exactly one `Host` header (RFC 9112, section 3.2).
-        let min_hosts = usize::from(head.version == Some(1));
-        if !(min_hosts..=1).contains(&hosts.count()) {
+        if !has_valid_host_count(&head) {
             return Err(bad_request());
         }
 
@@ -100,6 +96,21 @@ impl HttpRequest {
             is_head: method == "HEAD",
             path: path(head.path.unwrap_or_default()).to_owned(),
         }))
+    }
+}
+
+/// HTTP/1.1 requires exactly one `Host` header (RFC 9112, section 3.2). HTTP/1.0 may omit it.
+fn has_valid_host_count(head: &httparse::Request<'_, '_>) -> bool {
+    let names = head.headers.iter().map(|header| header.name);
+    let host_count = names
+        .filter(|name| name.eq_ignore_ascii_case("host"))
+        .count();
+
+    let is_http_1_1 = head.version == Some(1);
+    if is_http_1_1 {
+        host_count == 1
+    } else {
+        host_count <= 1
     }
 }
 

@@ -17,6 +17,9 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+/// The maximum size of one read from a client.
+const READ_BYTES: usize = 2048;
+
 /// The maximum number of clients that are served at once. Further clients wait in the listen backlog.
 const MAX_CLIENTS: usize = 16;
 
@@ -97,30 +100,53 @@ fn serve_client(
     handler: &impl Fn(&HttpRequest) -> HttpResponse,
 ) -> io::Result<()> {
     let deadline = Instant::now() + CONNECTION_TIMEOUT;
-    let mut buffer = [0; 2048];
-
-    let mut request = Vec::new();
-    let response = loop {
-        let count = read(socket, &mut buffer, deadline)?;
-        if count == 0 {
-            return Ok(());
-        }
-        request.extend_from_slice(&buffer[..count]);
-        match HttpRequest::parse(&request) {
-            // The headers are incomplete, so read more.
-            Ok(None) if request.len() < MAX_REQUEST_BYTES => {}
-            Ok(None) => break HttpResponse::too_large().serialize(),
-            Ok(Some(request)) if request.is_head => break handler(&request).head(),
-            Ok(Some(request)) => break handler(&request).serialize(),
-            Err(rejection) => break rejection.serialize(),
-        }
+    let response = match read_request(socket, deadline)? {
+        Received::Request(request) if request.is_head => handler(&request).head(),
+        Received::Request(request) => handler(&request).serialize(),
+        Received::Invalid(rejection) => rejection.serialize(),
+        Received::Closed => return Ok(()),
     };
 
     socket.set_write_timeout(Some(CONNECTION_TIMEOUT))?;
     socket.write_all(response.as_bytes())?;
     socket.shutdown(Shutdown::Write)?;
 
-    // Discard any further input: closing a socket with unread data resets it, which can discard the response.
+    // Closing a socket with unread data resets it, which can discard the response.
+    discard_input(socket, deadline)
+}
+
+/// What a client has sent.
+enum Received {
+    Request(HttpRequest),
+    /// An invalid request, with the response that rejects it.
+    Invalid(HttpResponse),
+    /// The input ended before the request was complete.
+    Closed,
+}
+
+fn read_request(socket: &Socket, deadline: Instant) -> io::Result<Received> {
+    let mut buffer = [0; READ_BYTES];
+    let mut bytes = Vec::new();
+    while bytes.len() < MAX_REQUEST_BYTES {
+        let count = read(socket, &mut buffer, deadline)?;
+        if count == 0 {
+            return Ok(Received::Closed);
+        }
+        bytes.extend_from_slice(&buffer[..count]);
+
+        match HttpRequest::parse(&bytes) {
+            Ok(Some(request)) => return Ok(Received::Request(request)),
+            Err(rejection) => return Ok(Received::Invalid(rejection)),
+            // The headers are incomplete, so read more.
+            Ok(None) => {}
+        }
+    }
+    Ok(Received::Invalid(HttpResponse::too_large()))
+}
+
+/// Reads until the client closes, or has sent [`MAX_DRAIN_BYTES`].
+fn discard_input(socket: &Socket, deadline: Instant) -> io::Result<()> {
+    let mut buffer = [0; READ_BYTES];
     let mut drained = 0;
     while drained < MAX_DRAIN_BYTES {
         match read(socket, &mut buffer, deadline)? {

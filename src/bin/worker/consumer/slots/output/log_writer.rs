@@ -80,12 +80,12 @@ impl Directory {
             (Operation::Create { stem, path }, _) => {
                 let log = self.create(&stem)?;
                 let _ = path.set(log.path.to_string_lossy().into_owned());
-                return Ok(Some(log));
+                Ok(Some(log))
             }
             (Operation::Write(bytes), Some(mut log)) => {
                 log.file.write_all(&bytes)?;
                 log.is_empty = false;
-                return Ok(Some(log));
+                Ok(Some(log))
             }
             (Operation::Close, Some(log)) => {
                 // Close the file explicitly, because NFS reports a full disk only on `close`, and a drop would ignore
@@ -95,14 +95,16 @@ impl Directory {
                 if !log.is_empty {
                     self.is_failing.store(false, Ordering::Relaxed);
                 }
+                Ok(None)
             }
             (Operation::Remove, Some(log)) => {
                 drop(log.file);
                 let _ = fs::remove_file(log.path);
+                Ok(None)
             }
-            (_, None) => {}
+            // An earlier error has closed the file, or has prevented its creation.
+            (_, None) => Ok(None),
         }
-        Ok(None)
     }
 }
 

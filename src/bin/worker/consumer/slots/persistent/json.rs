@@ -81,14 +81,21 @@ pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
     let reply = if let Some(error) = response.error {
         text(error).map(|reason| Reply::refusal(reason.as_bytes()))
     } else if let Some(encoded) = response.output_base64 {
-        text(encoded).map(|encoded| match BASE64_STANDARD.decode(encoded) {
-            Ok(bytes) => Reply::Output(bytes),
-            Err(error) => Reply::Error(format!("COMMAND sent invalid output_base64: {error}")),
-        })
+        text(encoded).map(|encoded| decode_base64_output(&encoded))
+    } else if let Some(output) = response.output {
+        text(output).map(|output| Reply::Output(output.into_bytes()))
     } else {
-        text(response.output?).map(|output| Reply::Output(output.into_bytes()))
+        // A line with neither an output nor an error is no reply.
+        return None;
     };
     Some(reply.unwrap_or_else(malformed))
+}
+
+fn decode_base64_output(encoded: &str) -> Reply {
+    match BASE64_STANDARD.decode(encoded) {
+        Ok(bytes) => Reply::Output(bytes),
+        Err(error) => Reply::Error(format!("COMMAND sent invalid output_base64: {error}")),
+    }
 }
 
 /// Returns the ID of the request to which `line` replies, if the line has the form of a reply.

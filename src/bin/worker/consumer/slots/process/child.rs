@@ -47,6 +47,36 @@ pub struct Readable {
     pub stderr: bool,
 }
 
+/// A pipe between the worker and a command. The worker's end is non-blocking.
+struct Pipe {
+    worker_end: File,
+    command_end: OwnedFd,
+}
+
+impl Pipe {
+    fn for_input() -> io::Result<Self> {
+        let (command_end, worker_end) = pipe()?;
+        Self::new(worker_end, command_end)
+    }
+
+    fn for_output() -> io::Result<Self> {
+        let (worker_end, command_end) = pipe()?;
+        Self::new(worker_end, command_end)
+    }
+
+    fn new(worker_end: OwnedFd, command_end: OwnedFd) -> io::Result<Self> {
+        fcntl_setfl(&worker_end, OFlags::NONBLOCK)?;
+        Ok(Self {
+            worker_end: File::from(worker_end),
+            command_end,
+        })
+    }
+
+    fn command_fd(&self) -> BorrowedFd<'_> {
+        self.command_end.as_fd()
+    }
+}
+
 /// A command's process, and the worker's ends of its pipes. Each pipe is `None` if it is closed, or if that stream is
 /// not piped.
 pub struct Child {
@@ -62,58 +92,59 @@ pub struct Child {
 }
 
 impl Child {
-    /// Creates the pipes, calls `spawn` with the command's ends, and attaches the process to `control`.
+    /// Creates the pipes, calls `spawn` with the command's ends, and attaches the process to `control`. If
+    /// `inherited` is given, the command's stdout is that stream of the worker instead of a pipe.
     pub fn start(
         control: &Control,
         source: Stdin<'_>,
         inherited: Option<OutputStream>,
         spawn: impl FnOnce(Stdio<'_>) -> io::Result<Pid>,
     ) -> io::Result<Self> {
-        // The command gets the `child_` end of each pipe, and the worker keeps the other end.
-        let (child_stdin, stdin) = match source {
-            Stdin::Pipe | Stdin::RetainedPipe => Some(pipe()?).unzip(),
-            Stdin::File(_) => (None, None),
+        let stdin_pipe = match source {
+            Stdin::Pipe | Stdin::RetainedPipe => Some(Pipe::for_input()?),
+            Stdin::File(_) => None,
         };
-        let (stdout, child_stdout) = match inherited {
-            None => Some(pipe()?).unzip(),
-            Some(_) => (None, None),
+        let stdout_pipe = match inherited {
+            None => Some(Pipe::for_output()?),
+            Some(_) => None,
         };
-        let (stderr, child_stderr) = pipe()?;
-        for end in stdin.iter().chain(&stdout).chain([&stderr]) {
-            fcntl_setfl(end, OFlags::NONBLOCK)?;
-        }
+        let stderr_pipe = Pipe::for_output()?;
 
-        // Choose the descriptors that become the command's stdin and stdout.
-        let input = match source {
+        let command_stdin = match source {
             Stdin::File(file) => Some(file),
-            Stdin::Pipe | Stdin::RetainedPipe => child_stdin.as_ref().map(AsFd::as_fd),
+            Stdin::Pipe | Stdin::RetainedPipe => stdin_pipe.as_ref().map(Pipe::command_fd),
         };
         let worker_stderr = io::stderr();
-        let output = match inherited {
+        let command_stdout = match inherited {
             // A stream that is `None` for `spawn` is inherited from the worker.
             Some(OutputStream::Stdout) => None,
             Some(OutputStream::Stderr) => Some(worker_stderr.as_fd()),
-            None => child_stdout.as_ref().map(AsFd::as_fd),
+            None => stdout_pipe.as_ref().map(Pipe::command_fd),
         };
+        let streams = [
+            command_stdin,
+            command_stdout,
+            Some(stderr_pipe.command_fd()),
+        ];
+        let pid = spawn_attached(control, &stderr_pipe.worker_end, || spawn(streams))?;
 
-        let stderr = File::from(stderr);
-        let streams = [input, output, Some(child_stderr.as_fd())];
-        let pid = spawn_attached(control, &stderr, || spawn(streams))?;
-
-        let retained = match source {
-            Stdin::RetainedPipe => child_stdin,
-            Stdin::Pipe | Stdin::File(_) => None,
-        };
-        Ok(Self {
+        let mut child = Self {
             pid,
             pidfd: pidfd(pid),
             has_exited: false,
             term_handler: None,
-            stdin: stdin.map(File::from),
-            retained_stdin: retained.map(File::from),
-            stdout: stdout.map(File::from),
-            stderr: Some(stderr),
-        })
+            stdin: None,
+            retained_stdin: None,
+            stdout: stdout_pipe.map(|pipe| pipe.worker_end),
+            stderr: Some(stderr_pipe.worker_end),
+        };
+        if let Some(pipe) = stdin_pipe {
+            child.stdin = Some(pipe.worker_end);
+            if matches!(source, Stdin::RetainedPipe) {
+                child.retained_stdin = Some(File::from(pipe.command_end));
+            }
+        }
+        Ok(child)
     }
 
     pub fn pid(&self) -> Pid {
@@ -175,11 +206,7 @@ impl Child {
     /// Waits until the process exits, accepts input (`OUT`) or has output (`IN`), or until `until`. May return
     /// earlier.
     pub fn poll(&mut self, interest: PollFlags, until: Option<Instant>) -> Readable {
-        let handler_check = self.term_handler.as_mut().and_then(TermHandlerWatch::check);
-        let next_timer = until.into_iter().chain(handler_check).min();
-        let until_timer = next_timer.map(|at| at.saturating_duration_since(Instant::now()));
-        let until_exit_check = self.check_exit_without_pidfd();
-        let limit = until_timer.into_iter().chain(until_exit_check).min();
+        let timeout = self.poll_timeout(until);
 
         let mut fds = Vec::with_capacity(4);
         // The descriptor that signals the process's exit (the pidfd) comes first, so that `poll` checks it before the
@@ -189,7 +216,6 @@ impl Child {
         let stdout = add_poll_fd(&mut fds, self.stdout.as_ref(), interest & PollFlags::IN);
         let stderr = add_poll_fd(&mut fds, self.stderr.as_ref(), interest & PollFlags::IN);
 
-        let timeout = limit.and_then(|limit| Timespec::try_from(limit).ok());
         // Ignore an error such as `EINTR`: no descriptor is then marked as ready, and the caller polls again.
         let _ = poll(&mut fds, timeout.as_ref());
 
@@ -199,6 +225,17 @@ impl Child {
             stdout: is_ready(stdout),
             stderr: is_ready(stderr),
         }
+    }
+
+    /// Runs the periodic checks of the process. Returns the time to the next check or to `until`, whichever is sooner.
+    fn poll_timeout(&mut self, until: Option<Instant>) -> Option<Timespec> {
+        let next_handler_check = self.term_handler.as_mut().and_then(TermHandlerWatch::check);
+        let next_timer = until.into_iter().chain(next_handler_check).min();
+        let time_to_timer = next_timer.map(|at| at.saturating_duration_since(Instant::now()));
+        let time_to_exit_check = self.check_exit_without_pidfd();
+
+        let shortest = time_to_timer.into_iter().chain(time_to_exit_check).min()?;
+        Timespec::try_from(shortest).ok()
     }
 
     /// Checks whether the process has exited, and returns how long [`Self::poll`] may wait before the next check. Does
