@@ -10,6 +10,12 @@ pub(super) enum Found {
     Directory,
 }
 
+impl Found {
+    fn is_directory(self) -> bool {
+        matches!(self, Self::EmptyDirectory | Self::Directory)
+    }
+}
+
 /// How the input files compare with those in the output's stamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Inputs {
@@ -69,10 +75,8 @@ pub(super) enum Refusal {
 
 /// Decides whether the command must run to make the output, or whether the input is skipped or refused.
 pub(super) fn judge(facts: Facts) -> Decision {
-    let is_stamped = facts.origin.is_some();
-    let is_directory = matches!(facts.found, Found::EmptyDirectory | Found::Directory);
-
     // An empty directory counts as no output, unless a command has made it or the command reads it.
+    let is_stamped = facts.origin.is_some();
     let is_placeholder = facts.found == Found::EmptyDirectory && !is_stamped && !facts.is_input;
     if facts.found == Found::Nothing || is_placeholder {
         return Decision::Make;
@@ -82,23 +86,40 @@ pub(super) fn judge(facts: Facts) -> Decision {
         return Decision::Skip(skip);
     }
 
-    // `origin` is what the output's stamp says, so it is `None` for an output without a valid stamp.
     if facts.is_forced {
-        return match facts.origin {
-            None if is_directory => Decision::Refuse(Refusal::UnstampedDirectory),
-            Some(origin) if origin.inputs == Inputs::Fewer => Decision::Refuse(Refusal::InputGone),
-            _ if facts.holds_input => Decision::Refuse(Refusal::HoldsInput),
-            _ => Decision::Make,
-        };
+        judge_with_force(facts)
+    } else {
+        judge_without_force(facts)
     }
+}
 
-    // Without `--force`, only a stale file is made again. A directory may hold the user's later work.
+/// With `--force`, an existing output is made again, unless that could destroy data.
+fn judge_with_force(facts: Facts) -> Decision {
+    let is_stamped = facts.origin.is_some();
+    let is_input_gone = facts
+        .origin
+        .is_some_and(|origin| origin.inputs == Inputs::Fewer);
+
+    if facts.found.is_directory() && !is_stamped {
+        Decision::Refuse(Refusal::UnstampedDirectory)
+    } else if is_input_gone {
+        Decision::Refuse(Refusal::InputGone)
+    } else if facts.holds_input {
+        Decision::Refuse(Refusal::HoldsInput)
+    } else {
+        Decision::Make
+    }
+}
+
+/// Without `--force`, only a stale file is made again. A directory may hold the user's later work.
+fn judge_without_force(facts: Facts) -> Decision {
     let is_stale = match facts.origin {
         Some(origin) => origin.inputs == Inputs::Changed,
         None => facts.is_older_than_input,
     };
     let is_from_other_command = facts.origin.is_some_and(|origin| !origin.is_same_command);
-    if is_stale && is_directory {
+
+    if is_stale && facts.found.is_directory() {
         Decision::Skip(Skip::StaleDirectory)
     } else if is_stale {
         Decision::Make

@@ -1,7 +1,7 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
 use super::plan::Plan;
-use crate::output_file::Target;
+use crate::output_file::{OutputSettings, Target};
 use crate::run::job::outputs::Owners;
 use crate::template::{CommandDisplay, Input};
 use std::collections::VecDeque;
@@ -32,19 +32,20 @@ pub fn print_commands(
     let mut owners = Owners::new(settings.clone(), Path::new("."));
     let mut records = records.fuse();
     while let Some(record) = records.next() {
-        let mut group = VecDeque::from([record?]);
-        // If this output may itself be a later input, claim the outputs of the whole remaining list together.
-        if owners.may_replace_later_input(&group[0]) {
-            group.extend(records.by_ref().collect::<Result<Vec<_>, _>>()?);
+        let record = record?;
+        let needs_rest_of_list = owners.may_replace_later_input(&record);
+
+        // An output that may be a later input is claimed together with the outputs of all remaining inputs.
+        let mut group = VecDeque::from([record]);
+        if needs_rest_of_list {
+            for later in records.by_ref() {
+                group.push_back(later?);
+            }
         }
         owners.claim_all(&mut group);
 
         for record in &group {
-            let target =
-                Target::new(&settings, &record.body).map_err(|why| input_fault(record, &why))?;
-            if let Some(owner) = record.same_output_as {
-                return Err(input_fault(record, &target.conflict_with(owner.get())).into());
-            }
+            let target = target_of(record, &settings)?;
             let is_up_to_date = is_in_workdir && target.is_skipped();
             if !is_up_to_date {
                 print_command(&display, record)?;
@@ -53,6 +54,18 @@ pub fn print_commands(
     }
 
     Ok(ExitCode::DONE)
+}
+
+/// Returns the `--output` file of `record`. Fails if the file cannot be named, or is also the output of another input.
+fn target_of<'a>(
+    record: &'a ListRecord,
+    settings: &'a OutputSettings,
+) -> Result<Target<'a>, Fault> {
+    let target = Target::new(settings, &record.body).map_err(|why| input_fault(record, &why))?;
+    match record.same_output_as {
+        Some(owner) => Err(input_fault(record, &target.conflict_with(owner.get()))),
+        None => Ok(target),
+    }
 }
 
 fn print_command(display: &CommandDisplay, record: &ListRecord) -> Result<(), Fault> {

@@ -163,12 +163,9 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
 
 /// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
 fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Result<(), String> {
-    let value_of = |name: Name| name.value(&request.given);
-    let tip = |option| advice::tip(option).unwrap_or_default();
-
     let body_option = BODY_OPTIONS
         .into_iter()
-        .find(|name| value_of(*name).is_some());
+        .find(|name| name.is_in(&request.given));
     if command.is_empty() && (request.list.is_missing || body_option.is_some()) {
         return Err(NO_COMMAND.to_owned());
     }
@@ -179,32 +176,40 @@ fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Re
         ));
     }
 
-    match value_of(Name::Group) {
-        Some(_) if value_of(Name::Output).is_some() => {
-            return Err(
-                "--output names a file for each input, so it cannot be used with -n".to_owned(),
-            );
-        }
-        Some(_) if value_of(Name::Transfer).is_some() => {
-            return Err(
-                "--transfer sends the files of single inputs, so it cannot be used with -n, which makes groups of inputs"
-                    .to_owned(),
-            );
-        }
-        Some(size) if size == "0" => {
-            return Err(format!("-n must be at least 1; {}", tip("-N0")));
-        }
-        Some(_) if value_of(Name::Stdin).is_none() => {
-            let tip = tip("-X");
-            return Err(format!(
-                "-n needs --stdin, because an argument holds one input; {tip}"
-            ));
-        }
-        _ => {}
+    if let Some(size) = Name::Group.value(&request.given) {
+        check_grouping(size, request)?;
     }
 
     if request.output.keeps_order && request.output.is_json {
         return Err("--keep-order applies to text output, not to JSON events".to_owned());
+    }
+    Ok(())
+}
+
+/// Fails if `-n SIZE` is invalid, or does not fit the other options of `request`.
+fn check_grouping(size: &OsStr, request: &RunRequest) -> Result<(), String> {
+    let has = |name: Name| name.is_in(&request.given);
+    let tip = |option| advice::tip(option).unwrap_or_default();
+
+    if has(Name::Output) {
+        return Err(
+            "--output names a file for each input, so it cannot be used with -n".to_owned(),
+        );
+    }
+    if has(Name::Transfer) {
+        return Err(
+            "--transfer sends the files of single inputs, so it cannot be used with -n, which makes groups of inputs"
+                .to_owned(),
+        );
+    }
+    if size == "0" {
+        return Err(format!("-n must be at least 1; {}", tip("-N0")));
+    }
+    if !has(Name::Stdin) {
+        let tip = tip("-X");
+        return Err(format!(
+            "-n needs --stdin, because an argument holds one input; {tip}"
+        ));
     }
     Ok(())
 }

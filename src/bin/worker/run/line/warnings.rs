@@ -117,32 +117,35 @@ fn about_tag(work: &Work) -> Option<String> {
     None
 }
 
-/// Returns the shell command `line` without the content of its quoted strings.
+/// Returns the shell command `line` without its quoted text. Only the opening quote is left of a quoted string, and
+/// only the backslash of an escaped character.
 fn without_quoted_text(line: &str) -> String {
     let mut unquoted = String::new();
-    let mut open_quote = None;
 
     let mut characters = line.chars();
     while let Some(character) = characters.next() {
-        match (open_quote, character) {
-            (None | Some('"'), '\\') => {
-                characters.next();
-                if open_quote.is_none() {
-                    unquoted.push(character);
-                }
-            }
-            (None, _) => {
-                if matches!(character, '\'' | '"') {
-                    open_quote = Some(character);
-                }
-                unquoted.push(character);
-            }
-            (Some(quote), _) if character == quote => open_quote = None,
-            (Some(_), _) => {}
+        unquoted.push(character);
+        if character == '\\' {
+            characters.next();
+        } else if matches!(character, '\'' | '"') {
+            skip_past_closing_quote(&mut characters, character);
         }
     }
 
     unquoted
+}
+
+fn skip_past_closing_quote(characters: &mut std::str::Chars<'_>, quote: char) {
+    while let Some(character) = characters.next() {
+        if character == quote {
+            return;
+        }
+
+        let escapes_next = character == '\\' && quote == '"';
+        if escapes_next {
+            characters.next();
+        }
+    }
 }
 
 /// Returns a warning if `-I`, `--lines` or `--colsep` makes a placeholder in `command` behave unlike in GNU parallel.

@@ -110,26 +110,26 @@ impl Conclusion<'_> {
 
         // Reuse the verdict's counts only if they include all dead letters of this run. If some are missing, a user may
         // have replayed them and another worker may have run them, so count the queues again.
-        let dead = self.sink.totals().inputs.dead;
+        let dead_in_ledger = self.sink.totals().inputs.dead;
         let verdict_counts = stop.verdict.and_then(|verdict| verdict.leftovers);
-        if let Some(leftovers) = verdict_counts.filter(|leftovers| leftovers.dead >= dead) {
+        if let Some(leftovers) = verdict_counts.filter(|leftovers| leftovers.dead >= dead_in_ledger)
+        {
             return Ok(self.figures_with(leftovers, Progress::Exhausted));
         }
 
         let has_stopped_early = stop.verdict.is_none();
         let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
-        let leftovers = match with_connection(&config.connector, report, count) {
-            Ok(Some(leftovers)) => leftovers,
-            Ok(None) => return Err(Fault::new(Kind::Queue, "its queue is gone")),
+        let counted = with_connection(&config.connector, report, count);
+        if counted.is_err() && has_stopped_early {
             // The queues cannot be counted, so use the ledger's count of dead letters.
-            Err(_) if has_stopped_early => {
-                let leftovers = Leftovers {
-                    dead,
-                    ..Leftovers::default()
-                };
-                return Ok(self.figures_with(leftovers, Progress::Stopped));
-            }
-            Err(fault) => return Err(fault),
+            let leftovers = Leftovers {
+                dead: dead_in_ledger,
+                ..Leftovers::default()
+            };
+            return Ok(self.figures_with(leftovers, Progress::Stopped));
+        }
+        let Some(leftovers) = counted? else {
+            return Err(Fault::new(Kind::Queue, "its queue is gone"));
         };
 
         let is_finished = !has_stopped_early && leftovers.tasks == 0;

@@ -28,15 +28,8 @@ pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut 
 
     let connector = connector.without_retries();
     for job in old {
-        // A job whose ledger a later `--resume` needs loses only its queues, unless those are gone already.
-        let extent = if superseded.contains(job.name.as_str()) {
-            Extent::WholeJob
-        } else if job.record.keeps_ledger && job.record.queues.is_pruned {
+        let Some(extent) = extent_to_delete(job, &superseded, earlier) else {
             continue;
-        } else if job.record.keeps_ledger || is_small_rerun(job, earlier) {
-            Extent::Queues
-        } else {
-            Extent::WholeJob
         };
 
         // After a transient error, such as a lost connection, the remaining deletions would fail too.
@@ -45,6 +38,25 @@ pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut 
             return;
         }
     }
+}
+
+/// Returns how much of the old `job` is to be deleted, or `None` if nothing is. `superseded` has the names of the jobs
+/// whose inputs are all decided by newer jobs.
+fn extent_to_delete(job: &Job, superseded: &HashSet<&str>, earlier: &[Job]) -> Option<Extent> {
+    if superseded.contains(job.name.as_str()) {
+        return Some(Extent::WholeJob);
+    }
+
+    // A job whose ledger a later `--resume` needs loses only its queues.
+    if job.record.keeps_ledger {
+        let has_queues = !job.record.queues.is_pruned;
+        return has_queues.then_some(Extent::Queues);
+    }
+    if is_small_rerun(job, earlier) {
+        return Some(Extent::Queues);
+    }
+
+    Some(Extent::WholeJob)
 }
 
 /// Returns a record for each command line whose `old` jobs may have become superseded. That check reads the hashes of

@@ -12,10 +12,14 @@ use work_queue::new_task::joblog::has_content;
 /// latest first.
 pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
     let is_of_line = |job: &&Job| job.record.kinship(line) == Some(Kinship::SameLine);
-    let jobs: Vec<&Job> = jobs.iter().filter(is_of_line).collect();
+    let jobs_of_line: Vec<&Job> = jobs.iter().filter(is_of_line).collect();
 
     // Only a lasting job can supersede another job or be superseded, so this takes at least two.
-    let lasting: Vec<&Job> = jobs.iter().copied().filter(|job| is_lasting(job)).collect();
+    let lasting: Vec<&Job> = jobs_of_line
+        .iter()
+        .copied()
+        .filter(|job| is_lasting(job))
+        .collect();
     if lasting.len() < 2 {
         return Vec::new();
     }
@@ -23,14 +27,14 @@ pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
     let mut inputs_of_newer = Merger::default();
     let mut superseded = Vec::new();
     for (index, &job) in lasting.iter().enumerate() {
-        let Ok(own_inputs) = add_inputs(&mut inputs_of_newer, job) else {
+        let Ok(has_own_inputs) = add_inputs(&mut inputs_of_newer, job) else {
             break;
         };
 
         let newer = &lasting[..index];
         let is_needed = newer.is_empty()
-            || own_inputs > 0
-            || hides_jobs(job, &jobs)
+            || has_own_inputs
+            || hides_jobs(job, &jobs_of_line)
             || has_own_joblog(job, newer);
         if !is_needed {
             superseded.push(job);
@@ -39,15 +43,15 @@ pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
     superseded
 }
 
-/// Adds the inputs of `job` to `merger`, and returns how many of them `merger` did not have yet.
-fn add_inputs(merger: &mut Merger, job: &Job) -> Result<usize, Fault> {
+/// Adds the inputs of `job` to `merger`, and returns whether `merger` lacked any of them.
+fn add_inputs(merger: &mut Merger, job: &Job) -> Result<bool, Fault> {
     // The latest job that has an input decides that input, whether it has succeeded or not.
     let no_outcomes = Ledger::new(Order::AsFinished);
     let is_continued = false;
 
     let count_before = merger.inputs();
     job.read_digests(|digests| merger.add(digests, &no_outcomes, is_continued))?;
-    Ok(merger.inputs() - count_before)
+    Ok(merger.inputs() > count_before)
 }
 
 /// Whether `job` stays with its command line until newer jobs supersede it. A job that the user has named does not

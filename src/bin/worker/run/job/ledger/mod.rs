@@ -388,18 +388,27 @@ impl Ledger {
 
     /// Returns the fewest entries that restore this ledger.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
-        // If the job has had several input lists, the latest list comes first: its start, and which inputs it has.
-        let list_entries = self.before_list.into_iter().flat_map(|inputs| {
+        self.list_entries().chain(self.outcome_entries())
+    }
+
+    /// Returns the entries for the start of the latest input list, and for the inputs that it has. A job that has had
+    /// only one list needs none.
+    fn list_entries(&self) -> impl Iterator<Item = Entry> {
+        self.before_list.into_iter().flat_map(|inputs| {
             let listed = self.turns.all().map(Entry::Listed);
             std::iter::once(Entry::NewList(inputs)).chain(listed)
-        });
+        })
+    }
 
+    /// Returns the entries for the outcomes of the tasks, in order of position.
+    fn outcome_entries(&self) -> impl Iterator<Item = Entry> {
         // `NewList` already marks the inputs that the latest list omits, so they need an entry only if they failed.
         let states = self.states.iter_from(0);
         let mut states = states
             .filter(|(_, state)| state.has_failed || !state.is_unlisted)
             .peekable();
-        let outcomes = std::iter::from_fn(move || {
+
+        std::iter::from_fn(move || {
             let (first, state) = states.next()?;
             if state.is_held {
                 return Some(Entry::Held(first, state.ending));
@@ -414,9 +423,7 @@ impl Ledger {
                 Some(ending) => Entry::Settled(first..end, ending),
                 None => Entry::Failed(first..end),
             })
-        });
-
-        list_entries.chain(outcomes)
+        })
     }
 
     /// Returns the positions of the inputs that must not run again.

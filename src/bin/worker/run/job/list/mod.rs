@@ -199,10 +199,10 @@ pub fn note_next_step(
         return Ok(());
     };
 
-    let count = |connection: &mut _| figures(&job, connector, connection, report);
-    if let Some((figures, has_queue)) = with_connection(connector, report, count)? {
+    let count = |connection: &mut _| row_of(&job, connector, connection, report);
+    if let Some(row) = with_connection(connector, report, count)? {
         let broker = Broker::offline(common, given, report)?;
-        next_step::note(&job, figures, has_queue, &broker, report);
+        next_step::note(&row.job, row.figures, row.has_queue, &broker, report);
     }
     Ok(())
 }
@@ -291,12 +291,8 @@ fn with_figures(
 ) -> Result<Vec<Row>, Fault> {
     let mut jobs = Vec::new();
     for job in recorded.into_iter().rev() {
-        match figures(&job, connector, connection, report) {
-            Ok(figures) => jobs.extend(figures.map(|(figures, has_queue)| Row {
-                job,
-                figures,
-                has_queue,
-            })),
+        match row_of(&job, connector, connection, report) {
+            Ok(row) => jobs.extend(row),
             Err(_) if connection.is_alive() && is_pruned(&job) => {}
             Err(fault) => return Err(fault),
         }
@@ -304,19 +300,17 @@ fn with_figures(
     Ok(jobs)
 }
 
-/// Returns the state and counts of `job` and whether its queue exists, or `None` if nothing is left of the job.
-fn figures(
+/// Returns the row that describes `job`, or `None` if nothing is left of the job.
+fn row_of(
     job: &Job,
     connector: &Connector,
     connection: &mut Connection,
     report: &Report,
-) -> Result<Option<(Figures, bool)>, Fault> {
+) -> Result<Option<Row>, Fault> {
     // A job that has succeeded is not running even if it is locked: `worker run` also locks old jobs to delete them.
     let is_running = !job.record.has_succeeded() && job.is_running();
     let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
-        let has_queue = false;
-        let figures = figures_without_queue(job, is_running, report)?;
-        return Ok(figures.map(|figures| (figures, has_queue)));
+        return row_without_queue(job, is_running, report);
     };
 
     let mut ledger = job.read_ledger()?;
@@ -334,26 +328,18 @@ fn figures(
     } else {
         Progress::Stopped
     };
-    let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
-    let has_queue = true;
-    Ok(Some((figures, has_queue)))
+    Ok(Some(Row {
+        job: job.clone(),
+        figures: Figures::new(&job.record, ledger.totals(), leftovers, progress),
+        has_queue: true,
+    }))
 }
 
-/// Returns the state and counts of a job whose queue is gone. Returns `None` if the job has ended and its outcomes are
-/// not kept for `--resume`. The files of such a job are also removed, if it was started on this machine.
-fn figures_without_queue(
-    job: &Job,
-    is_running: bool,
-    report: &Report,
-) -> Result<Option<Figures>, Fault> {
-    let record = &job.record;
-    if !record.outlives_queues() {
-        // Remove only this machine's jobs. For another machine that shares the home directory, `localhost` is a
-        // different broker, which may still have the queue.
-        let is_from_here = record.host == report.host();
-        if let Some(lock) = job.try_lock()?.filter(|_| is_from_here) {
-            job.remove(lock);
-        }
+/// Returns the row of a job whose queue is gone. If the job has ended and its outcomes are not kept for `--resume`,
+/// removes the job and returns `None`.
+fn row_without_queue(job: &Job, is_running: bool, report: &Report) -> Result<Option<Row>, Fault> {
+    if !job.record.outlives_queues() {
+        remove_if_started_here(job, report)?;
         return Ok(None);
     }
 
@@ -362,15 +348,29 @@ fn figures_without_queue(
     } else {
         Progress::Stopped
     };
-    let figures = Figures::new(
-        record,
-        job.read_ledger()?.totals(),
-        Leftovers::default(),
-        progress,
-    );
+    let totals = job.read_ledger()?.totals();
+    let row = Row {
+        job: job.clone(),
+        figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
+        has_queue: false,
+    };
+
     // Another process may have deleted the job meanwhile.
     let still_exists = job.reload()?.is_some();
-    Ok(still_exists.then_some(figures))
+    Ok(still_exists.then_some(row))
+}
+
+/// Removes the files of `job`, unless it is locked or was started on another machine. For another machine that shares
+/// the home directory, `localhost` is a different broker, which may still have the job's queue.
+fn remove_if_started_here(job: &Job, report: &Report) -> Result<(), Fault> {
+    let Some(lock) = job.try_lock()? else {
+        return Ok(());
+    };
+
+    if job.record.host == report.host() {
+        job.remove(lock);
+    }
+    Ok(())
 }
 
 /// Returns the counts of the queues in `names` that are neither a job's queue nor an auxiliary queue. Queues that

@@ -55,20 +55,26 @@ pub fn check_store(
     };
     let job_elsewhere = jobs_elsewhere(common, report)?.into_iter().find(is_meant);
 
-    match (job_here, job_elsewhere) {
-        (None, Some(job)) if job.is_running() => Err(broker.already_running_fault(&job)),
-        (None, Some(job)) => Err(on_other_machine(&job, Kind::Queue)),
-        (None, None) => Err(no_job(name)),
-        (Some(job_here), Some(job)) => {
-            let is_newer = job.record.started_ms > job_here.record.started_ms;
-            if is_newer && job.record.end.is_none() {
-                // The warning reuses the text of the fault, which starts with "job NAME".
-                let fault = on_other_machine(&job, Kind::Queue);
-                report.warn_always(&format!("the newer {fault} {}", fault.commands().concat()));
-            }
-            Ok(())
-        }
-        (Some(_), None) => Ok(()),
+    let Some(job_here) = job_here else {
+        return Err(match job_elsewhere {
+            Some(job) if job.is_running() => broker.already_running_fault(&job),
+            Some(job) => on_other_machine(&job, Kind::Queue),
+            None => no_job(name),
+        });
+    };
+
+    if let Some(job_elsewhere) = job_elsewhere {
+        warn_if_newer_and_unfinished(&job_elsewhere, &job_here, report);
+    }
+    Ok(())
+}
+
+fn warn_if_newer_and_unfinished(job_elsewhere: &Job, job_here: &Job, report: &Report) {
+    let is_newer = job_elsewhere.record.started_ms > job_here.record.started_ms;
+    if is_newer && job_elsewhere.record.end.is_none() {
+        // The warning reuses the text of the fault, which starts with "job NAME".
+        let fault = on_other_machine(job_elsewhere, Kind::Queue);
+        report.warn_always(&format!("the newer {fault} {}", fault.commands().concat()));
     }
 }
 

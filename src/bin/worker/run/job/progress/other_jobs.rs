@@ -39,19 +39,7 @@ pub fn warn_if_superseded(job: &Job, report: &Report) {
         return;
     };
 
-    let jobs: Vec<&Job> = newer.iter().chain([job]).collect();
-    let own_index = newer.len();
-    let verdicts = job
-        .read_ledger()
-        .and_then(|ledger| merge(&jobs, own_index, &ledger));
-
-    // Each `Settled` correction is an input that a newer job has done and `job` has not.
-    let corrections = verdicts
-        .map(|verdicts| verdicts.entries)
-        .unwrap_or_default();
-    let is_done = |entry: &&Entry| matches!(entry, Entry::Settled(..));
-    let count = corrections.iter().filter(is_done).count();
-
+    let count = count_done_only_by_newer(job, &newer).unwrap_or(0);
     if count > 0 {
         report.warn_always(&format!(
             "job {} may repeat {} that newer jobs such as {} have finished; to skip those inputs, interrupt this run \
@@ -61,4 +49,14 @@ pub fn warn_if_superseded(job: &Job, report: &Report) {
             latest.name
         ));
     }
+}
+
+/// Counts the inputs of `job` that it has not done, but that one of the `newer` jobs has done.
+fn count_done_only_by_newer(job: &Job, newer: &[Job]) -> Result<usize, Fault> {
+    let jobs: Vec<&Job> = newer.iter().chain([job]).collect();
+    let own_index = newer.len();
+    let corrections = merge(&jobs, own_index, &job.read_ledger()?)?.entries;
+
+    let is_done = |entry: &&Entry| matches!(entry, Entry::Settled(..));
+    Ok(corrections.iter().filter(is_done).count())
 }

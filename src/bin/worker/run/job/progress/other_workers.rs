@@ -99,7 +99,8 @@ impl Others {
         Ok(others)
     }
 
-    /// Notes the outcome of each attempt in the job's history, until the history ends or cannot be read further.
+    /// Notes the final outcomes in the job's history, until the history ends or cannot be read further. These are the
+    /// outcomes of the inputs that other workers have run, and of the tasks that were added from outside the list.
     fn note_history(
         &mut self,
         record: &Record,
@@ -117,22 +118,24 @@ impl Others {
                 return;
             };
 
-            match position_of_id(&attempt.id, batches.latest()) {
-                // `worker run` records the outcomes of its own workers directly. If it has missed such an outcome, it
-                // has also lost the output, so the input must run again.
-                Some(_) if header.run => {}
-                Some(position) => {
-                    if expects_argument {
-                        self.note_use_of_stdin(header, ending);
-                    }
-                    self.note_input(position, ending, attempt);
-                }
-                // The task is not an input of the latest list, and counts as added from outside.
-                None if !record.keeps_ledger || is_added_since(attempt, record) => {
+            let Some(position) = position_of_id(&attempt.id, batches.latest()) else {
+                if counts_as_added(attempt, record) {
                     self.note_added_task(attempt.task_number(), ending);
                 }
-                None => {}
+                return;
+            };
+
+            // `worker run` records the outcomes of its own workers directly. If it has missed such an outcome, it has
+            // also lost the output, so the input must run again.
+            let is_from_own_worker = header.run;
+            if is_from_own_worker {
+                return;
             }
+
+            if expects_argument {
+                self.note_use_of_stdin(header, ending);
+            }
+            self.note_input(position, ending, attempt);
         })
     }
 
@@ -259,13 +262,17 @@ fn unreadable(fault: &Fault) -> String {
     )
 }
 
-/// Whether `attempt` is for a task that was added to the job's queue after the job got its latest input list. This is
-/// assumed if the attempt ended after that time, and its task does not come from an earlier input list.
-fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
-    let is_input = attempt
+/// Whether the task of `attempt`, which is not an input of the job's latest list, counts as added from outside.
+fn counts_as_added(attempt: &Attempt<'_>, record: &Record) -> bool {
+    if !record.keeps_ledger {
+        return true;
+    }
+
+    // The job may have had earlier lists. Leave out their inputs, and any task that ended before the latest list.
+    let is_of_earlier_list = attempt
         .batch()
         .is_some_and(|batch| record.batches().is_replaced(&batch));
-    !is_input && attempt.end_ms() >= record.started_ms
+    !is_of_earlier_list && attempt.end_ms() >= record.started_ms
 }
 
 /// Whether the history (the log of attempts) of the queue in `config` has a task with one of the batch IDs in the job's

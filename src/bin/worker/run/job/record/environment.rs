@@ -49,19 +49,7 @@ impl Needs {
             .flat_map(|text| variables_in(&text.to_string_lossy()))
             .collect();
 
-        // Keep only the variables that the command would get from this environment. The worker sets `TASK_*` and
-        // `WORKER_SLOT` itself, and remote hosts get only the variables named with `--env`.
-        let hosts = within(&work.options, &[Scope::Hosts]);
-        // The host `:` is this machine.
-        let is_local = hosts.iter().all(|host| host.value() == ":");
-        let is_passed = |name: &str| {
-            let mut options = work.options.iter();
-            is_local || options.any(|option| Name::Env.matches(option) && option.value() == name)
-        };
-        variables.retain(|name| {
-            let is_set_by_worker = name.starts_with("TASK_") || name == "WORKER_SLOT";
-            env::var_os(name).is_some() && is_passed(name) && !is_set_by_worker
-        });
+        variables.retain(|name| is_inherited(name, work));
 
         let checksums = variables
             .iter()
@@ -116,6 +104,26 @@ impl Needs {
             "the variable {name}, which is not set now; export it, or set it to nothing with `{name}=`"
         ))
     }
+}
+
+/// Whether the command of `work` would get the variable `name` from the current environment.
+fn is_inherited(name: &str, work: &Work) -> bool {
+    let is_set_by_worker = name.starts_with("TASK_") || name == "WORKER_SLOT";
+    if is_set_by_worker || env::var_os(name).is_none() {
+        return false;
+    }
+
+    // The host `:` is this machine.
+    let hosts = within(&work.options, &[Scope::Hosts]);
+    let is_local = hosts.iter().all(|host| host.value() == ":");
+    if is_local {
+        return true;
+    }
+
+    // Remote hosts get only the variables named with `--env`.
+    work.options
+        .iter()
+        .any(|option| Name::Env.matches(option) && option.value() == name)
 }
 
 /// Returns a checksum of the value of the variable `name`, unless the name suggests a secret.

@@ -254,15 +254,8 @@ impl Record {
         }
 
         // With the same directory and `--workdir`, what is left to compare is how the inputs reach the command.
-        let has_same_workdir = match (&self.workdir_place(), &line.workdir_place()) {
-            (Some(own), Some(other)) => own.relation_to(other) == Relation::Own,
-            (None, None) => true,
-            (Some(_), None) | (None, Some(_)) => false,
-        };
-        if has_same_workdir && self.runs_in(&line.directory()) {
-            let sources = self.source.as_ref().zip(line.source.as_ref());
-            let reads_alike = sources.is_none_or(|(own, other)| own.reading() == other.reading());
-            let is_same_line = is_same_command && reads_alike && self.format() == line.format();
+        if self.has_same_workdir(line) && self.runs_in(&line.directory()) {
+            let is_same_line = is_same_command && self.treats_inputs_like(line);
             return Some(if is_same_line {
                 Kinship::SameLine
             } else {
@@ -276,6 +269,24 @@ impl Record {
             Relation::Moved => Some(Kinship::Moved),
             Relation::Other => None,
         }
+    }
+
+    /// Whether both jobs have the same `--workdir`, or neither has that option.
+    fn has_same_workdir(&self, line: &Self) -> bool {
+        match (&self.workdir_place(), &line.workdir_place()) {
+            (Some(own), Some(other)) => own.relation_to(other) == Relation::Own,
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        }
+    }
+
+    /// Whether both jobs read their lists alike, as far as that is recorded, and pass the inputs to the command alike.
+    fn treats_inputs_like(&self, line: &Self) -> bool {
+        let reads_alike = match (&self.source, &line.source) {
+            (Some(own), Some(other)) => own.reading() == other.reading(),
+            _ => true,
+        };
+        reads_alike && self.format() == line.format()
     }
 
     /// Whether `line` only adds words to this job's command, or only removes words. A command in which a word differs,

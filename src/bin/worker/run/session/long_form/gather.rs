@@ -3,7 +3,7 @@
 
 use super::Call;
 use super::decision::{Facts, JobFacts, LineFacts, Memory};
-use crate::run::job::ledger::matching::{Match, digest_of};
+use crate::run::job::ledger::matching::{Digest, Match, digest_of};
 use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::lookup;
 use crate::run::job::record::source::Source;
@@ -168,9 +168,7 @@ impl Gathered {
             facts.listed = if facts.group.is_some() {
                 count_groups(job, sample.clone())?
             } else {
-                let mut unseen = digests.clone();
-                // Removing each match counts a repeated input only once.
-                job.read_digests(|stored| stored.filter(|digest| unseen.remove(digest)).count())?
+                count_inputs(job, digests.clone())?
             };
 
             // Held output and a running job matter only if the job is unfinished and may share inputs with the list.
@@ -191,6 +189,12 @@ impl Gathered {
         self.list = Some(list);
         Ok(())
     }
+}
+
+/// Returns how many of the inputs with the digests in `sample` are inputs of `job`.
+fn count_inputs(job: &Job, mut sample: HashSet<Digest>) -> Result<usize, Fault> {
+    // Removing each match counts a repeated input only once.
+    job.read_digests(|stored| stored.filter(|digest| sample.remove(digest)).count())
 }
 
 /// Returns how many of the inputs of `job`, which are groups of lines (`-n`), are repeated at the start of `sample`.

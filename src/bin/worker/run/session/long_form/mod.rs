@@ -56,18 +56,18 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
     let broker = &Broker::offline(common, &request.given, report)?;
 
     let directory = working_directory()?;
-    // If the line names an existing job, that job supplies what the line leaves out.
     let named_job = match name {
         Some(name) => lookup::named_job(name, &directory, &broker.store)?,
         None => None,
     };
+
+    // Without a new list, the job is resumed as it is recorded.
+    if named_job.is_some() && request.list.is_missing && !request.is_dry_run {
+        return resume::resume(request, common, report);
+    }
+
     let request = &match named_job {
-        // Without a new list, the job is resumed as it is recorded.
-        Some(_) if request.list.is_missing && !request.is_dry_run => {
-            return resume::resume(request, common, report);
-        }
-        Some(job) if !request.has_command() => line::with_recorded_command(request, &job.record),
-        Some(job) => line::with_output_of(request, &job.record),
+        Some(job) => completed_from(&job.record, request),
         None => request.clone(),
     };
     if name.is_none() {
@@ -99,6 +99,20 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
         line_lock,
     };
 
+    carry_out(call, report)
+}
+
+/// Returns `request` with what it leaves out taken from `record`, the record of the job that it names.
+fn completed_from(record: &Record, request: &RunRequest) -> RunRequest {
+    if request.has_command() {
+        line::with_output_of(request, record)
+    } else {
+        line::with_recorded_command(request, record)
+    }
+}
+
+/// Compares `call` with the stored jobs, and then refuses it, starts a new job or continues a job.
+fn carry_out(call: Call<'_>, report: &mut Report) -> anyhow::Result<ExitCode> {
     let gathered = Gathered::new(&call, report)?;
     match decision::decide(&gathered.facts) {
         Action::Refuse(refusal) => Err(messages::refusal(refusal, &gathered.jobs, &call).into()),
