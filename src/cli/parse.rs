@@ -122,33 +122,41 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => return error,
     };
 
-    let word = context_text(&error, word_context);
-    let subcommand = given_subcommand(command, arguments);
-    let subcommand = subcommand.as_deref();
+    let word = context_text(&error, word_context).map(str::to_owned);
+    with_advice::<P>(error, word.as_deref(), command, arguments)
+}
 
-    if let Some(tip) = word.and_then(|word| P::tip(word, subcommand, arguments)) {
-        // The program's own tip also replaces the "similar option" that clap suggests.
+/// Replaces clap's advice in an `error` about the unexpected `word`.
+fn with_advice<P: CommandLine>(
+    mut error: Error,
+    word: Option<&str>,
+    command: &Command,
+    arguments: &[OsString],
+) -> Error {
+    let subcommand = given_subcommand(command, arguments);
+
+    // The program's own tip comes first, and also replaces the "similar option" that clap suggests.
+    if let Some(tip) = word.and_then(|word| P::tip(word, subcommand.as_deref(), arguments)) {
         error.remove(ContextKind::SuggestedArg);
         return with_tip(error, Some(tip));
     }
 
-    let tip = match word {
-        Some(word) if !word.starts_with(DASHES) && subcommand.is_none() => {
-            Some(stray_word_tip(command, word))
+    if let Some(subcommand) = subcommand {
+        // After `run`, the word may be an option of another program, so clap's "similar option" only helps with a typo.
+        let is_typo = word.is_some_and(|word| is_typo_of_similar_option(word, &error));
+        if subcommand == "run" && !is_typo {
+            error.remove(ContextKind::SuggestedArg);
         }
-        _ => None,
-    };
-
-    // After `run`, the word may be an option of another program, so clap's "similar option" only helps with a typo.
-    let similar_option = context_text(&error, ContextKind::SuggestedArg);
-    let is_typo = word
-        .zip(similar_option)
-        .is_some_and(|(word, option)| is_typo_of(word, option));
-    if subcommand == Some("run") && !is_typo {
-        error.remove(ContextKind::SuggestedArg);
+        return with_tip(error, None);
     }
 
-    with_tip(error, tip)
+    let stray_word = word.filter(|word| !word.starts_with(DASHES));
+    with_tip(error, stray_word.map(|word| stray_word_tip(command, word)))
+}
+
+/// Whether `word` is a typo of the "similar option" that clap suggests in `error`.
+fn is_typo_of_similar_option(word: &str, error: &Error) -> bool {
+    context_text(error, ContextKind::SuggestedArg).is_some_and(|option| is_typo_of(word, option))
 }
 
 fn context_text(error: &Error, kind: ContextKind) -> Option<&str> {

@@ -49,10 +49,10 @@ fn fed_pipes() -> BTreeSet<Pipe> {
     let ancestors = iter::successors(parent(&own_process), |process| parent(process));
 
     let mut pipes: BTreeSet<Pipe> = outputs(&own_process).collect();
-    let mut visited = BTreeSet::new();
+    let mut visited_ancestors = BTreeSet::new();
     for ancestor in ancestors {
         // Process IDs can be reused during the walk, so guard against a cycle.
-        let is_new = visited.insert(ancestor.clone());
+        let is_new = visited_ancestors.insert(ancestor.clone());
         if !is_new {
             break;
         }
@@ -66,14 +66,17 @@ fn fed_pipes() -> BTreeSet<Pipe> {
         }
     }
 
-    // Follow the pipelines downstream: a process that reads one of the pipes passes the data on to its own outputs.
-    let mut filters = pipe_readers(&visited);
-    while let Some(index) = filters.iter().position(|(stdin, _)| pipes.contains(stdin)) {
-        let (_, filter) = filters.swap_remove(index);
-        pipes.extend(outputs(&filter));
-    }
-
+    add_downstream_pipes(&mut pipes, pipe_readers(&visited_ancestors));
     pipes
+}
+
+/// Follows the pipelines downstream: each of the `readers` whose stdin is one of the `pipes` passes the data on, so its
+/// outputs are added to `pipes`.
+fn add_downstream_pipes(pipes: &mut BTreeSet<Pipe>, mut readers: Vec<(Pipe, PathBuf)>) {
+    while let Some(index) = readers.iter().position(|(stdin, _)| pipes.contains(stdin)) {
+        let (_stdin, process) = readers.swap_remove(index);
+        pipes.extend(outputs(&process));
+    }
 }
 
 /// Returns the stdin and the `/proc` directory of each process whose stdin is a pipe, except the `excluded` processes.

@@ -5,7 +5,7 @@ use crate::amqp::{Channel, Connection, ConsumerEvent, Consuming, Delivery};
 use crate::base::{Fault, Kind};
 use crate::queues::{Auxiliary, QueueName, inspect};
 use crossbeam_channel::{Receiver, never};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::time::{Duration, Instant};
 
 /// How long the broker may take to deliver a record that is known to exist.
@@ -121,32 +121,43 @@ pub fn find_latest(
     is_wanted: impl Fn(&[u8]) -> bool,
 ) -> Result<Option<u64>, Fault> {
     let channel = connection.channel()?;
-    // Search backwards in growing windows. The offsets below `searched_from` have not been searched yet.
-    let mut searched_from = end_offset(connection, &channel, name)?.map_or(0, |end| end + 1);
+    let mut window_end = end_offset(connection, &channel, name)?.map_or(0, |last| last + 1);
+    let mut window_size = FIRST_WINDOW;
 
-    let mut window = FIRST_WINDOW;
-    let mut found = None;
-    while searched_from > 0 && found.is_none() {
-        let start = searched_from.saturating_sub(window);
-        read_from(connection, name, Some(start), |offset, message| {
-            // A window is read forwards, so a later match replaces an earlier match.
-            if offset < searched_from && is_wanted(message) {
-                found = Some(offset);
-            }
+    // Search backwards in growing windows.
+    while window_end > 0 {
+        let window_start = window_end.saturating_sub(window_size);
+        let found = find_latest_within(connection, name, window_start..window_end, &is_wanted)?;
+        if found.is_some() {
+            return Ok(found);
+        }
 
-            let is_end_of_window = offset + 1 >= searched_from;
-            if is_end_of_window {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
-        })?;
-
-        searched_from = start;
-        window = window.saturating_mul(WINDOW_GROWTH);
+        window_end = window_start;
+        window_size = window_size.saturating_mul(WINDOW_GROWTH);
     }
+    Ok(None)
+}
 
-    Ok(found)
+/// Like [`find_latest`], but reads only the messages whose offsets are in `window`.
+fn find_latest_within(
+    connection: &mut Connection,
+    name: &str,
+    window: Range<u64>,
+    is_wanted: impl Fn(&[u8]) -> bool,
+) -> Result<Option<u64>, Fault> {
+    let mut latest = None;
+    read_from(connection, name, Some(window.start), |offset, message| {
+        if offset < window.end && is_wanted(message) {
+            latest = Some(offset);
+        }
+
+        if offset + 1 < window.end {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    })?;
+    Ok(latest)
 }
 
 /// Passes to `on_message` the body of each message that the stream `name` has received within the last `period`.
@@ -185,29 +196,41 @@ fn end_offset(
     name: &str,
 ) -> Result<Option<u64>, Fault> {
     let mut consumer = channel.consume_stream(connection, name, "last")?;
-
-    // Wait for the first delivery, or until the broker has reported an empty stream `EMPTY_CHECKS` times.
-    let started = Instant::now();
-    let mut empty_checks = 0;
-    let mut first_offset = None;
-    while first_offset.is_none() && empty_checks < EMPTY_CHECKS {
-        if started.elapsed() > STREAM_TIMEOUT {
-            return Err(timed_out());
-        }
-
-        let received = receive_and_ack(&mut consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)?;
-        if let Some(delivery) = received {
-            first_offset = offset(&delivery);
-        } else if channel.inspect(name)?.ready == 0 {
-            empty_checks += 1;
-        }
-    }
+    let first_offset = await_first_offset(&mut consumer, channel, name)?;
 
     // The first delivery need not be the stream's last message, because the consumer started at the last chunk, which
     // may hold several messages. The broker delivers the whole chunk before it confirms a cancel, so cancelling the
     // consumer returns the remaining messages.
     let rest = consumer.cancel()?;
     Ok(rest.last().and_then(offset).or(first_offset))
+}
+
+/// Waits for the first delivery to `consumer`, and returns its offset. Returns `None` once the broker has reported
+/// `EMPTY_CHECKS` times that the stream `name` is empty.
+fn await_first_offset(
+    consumer: &mut Consuming<'_>,
+    channel: &Channel,
+    name: &str,
+) -> Result<Option<u64>, Fault> {
+    let started = Instant::now();
+    let mut empty_checks = 0;
+    while empty_checks < EMPTY_CHECKS {
+        if started.elapsed() > STREAM_TIMEOUT {
+            return Err(timed_out());
+        }
+
+        let Some(delivery) = receive_and_ack(consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)?
+        else {
+            if channel.inspect(name)?.ready == 0 {
+                empty_checks += 1;
+            }
+            continue;
+        };
+        if let Some(first_offset) = offset(&delivery) {
+            return Ok(Some(first_offset));
+        }
+    }
+    Ok(None)
 }
 
 /// Receives and acknowledges a message that is known to exist. Fails if it does not arrive within `STREAM_TIMEOUT`.

@@ -190,17 +190,9 @@ impl<'a, 'r> Collector<'a, 'r> {
         let mut is_last_pass = false;
 
         loop {
-            if let Some(delivery) = consumer.receive(connector, self.receive_timeout())? {
+            let received = self.work_until_idle(&mut consumer, connection, &channel, connector)?;
+            if received > 0 {
                 is_last_pass = false;
-                self.accept_result(delivery)?;
-                if self.is_ack_batch_full() {
-                    self.record_and_ack(connection, &channel)?;
-                }
-                continue;
-            }
-            if !self.is_all_recorded_and_acked() {
-                self.record_and_ack(connection, &channel)?;
-                continue;
             }
 
             // No work is pending, so check whether to stop.
@@ -237,6 +229,31 @@ impl<'a, 'r> Collector<'a, 'r> {
         drop(consumer);
         self.delete_queues(&channel);
         Ok(())
+    }
+
+    /// Accepts, records and acknowledges results until none is pending. Returns the number of messages received.
+    fn work_until_idle(
+        &mut self,
+        consumer: &mut Consumer<'_>,
+        connection: &mut Connection,
+        channel: &Channel,
+        connector: &Connector,
+    ) -> Result<usize, Fault> {
+        let mut received = 0;
+        loop {
+            while let Some(delivery) = consumer.receive(connector, self.receive_timeout())? {
+                received += 1;
+                self.accept_result(delivery)?;
+                if self.is_ack_batch_full() {
+                    self.record_and_ack(connection, channel)?;
+                }
+            }
+
+            if self.is_all_recorded_and_acked() {
+                return Ok(received);
+            }
+            self.record_and_ack(connection, channel)?;
+        }
     }
 
     /// Returns how long to wait for the next result. The collector waits only if it has nothing else to do.

@@ -252,21 +252,33 @@ impl Launcher<'_> {
             let announcement_at = self.outcomes.as_ref().and_then(Outcomes::wakes_at);
             let deadline = announcement_at.map_or(next_tick, |at| at.min(next_tick));
             match inbox.recv_deadline(deadline) {
-                Ok(Input::Signal(request)) => self.on_signal(&request),
-                Ok(Input::Session(index, serial, notice)) => self.on_notice(index, serial, notice),
-                Ok(Input::FreeWorkers(count)) => self.supervisor.on_free_workers(count),
-                Err(_) if Instant::now() >= next_tick => {
-                    self.supervisor.on_tick();
-                    self.abandoned.release_expired();
-                    self.show_traffic();
-                    next_tick = Instant::now() + TICK;
+                Ok(input) => self.on_input(input),
+                Err(_timeout) => {
+                    if Instant::now() >= next_tick {
+                        self.on_tick();
+                        next_tick = Instant::now() + TICK;
+                    }
                 }
-                // Only a notice or the announcement is due, which the next iteration sends.
-                Ok(Input::Wake) | Err(_) => {}
             }
 
             self.fail_if_output_is_lost()?;
         }
+    }
+
+    fn on_input(&mut self, input: Input) {
+        match input {
+            Input::Signal(request) => self.on_signal(&request),
+            Input::Session(index, serial, notice) => self.on_notice(index, serial, notice),
+            Input::FreeWorkers(count) => self.supervisor.on_free_workers(count),
+            // This only wakes the main loop, whose next iteration passes on the notices that are due.
+            Input::Wake => {}
+        }
+    }
+
+    fn on_tick(&mut self) {
+        self.supervisor.on_tick();
+        self.abandoned.release_expired();
+        self.show_traffic();
     }
 
     /// Fails if stdout has failed, because workers would acknowledge tasks whose output is lost.

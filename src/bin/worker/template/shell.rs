@@ -90,42 +90,61 @@ fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<Scri
     let mut words = arguments.iter().map(|word| word.as_bytes());
 
     while let Some(word) = words.next() {
-        match word {
-            // The `--command` of fish is like `-c`, and may hold the script itself, as in `--command=SCRIPT`.
-            [b'-', b'-', long @ ..] if long.starts_with(b"command") => {
-                if syntax.has_placeholder(long) {
-                    return Some(ScriptMistake::RunsTask);
-                }
-                is_script_next = true;
+        if is_option(word) {
+            let value = if takes_value(word) {
+                words.next().unwrap_or_default()
+            } else {
+                &[]
+            };
+            if code_in_option(word, value).is_some_and(|code| syntax.has_placeholder(code)) {
+                return Some(ScriptMistake::RunsTask);
             }
-            // Skip the file name that follows these options.
-            b"--rcfile" | b"--init-file" => {
-                words.next();
-            }
-            [b'-', b'-', ..] => {}
-            [b'-' | b'+', letters @ ..] if !letters.is_empty() => {
-                is_script_next |= word[0] == b'-' && letters.contains(&b'c');
-                // These options take a value, as in `-o pipefail`. The value of fish's `-C` is code, so it must not
-                // contain a placeholder either.
-                if letters.iter().any(|letter| b"oOC".contains(letter)) {
-                    let value = words.next().unwrap_or_default();
-                    if letters.contains(&b'C') && syntax.has_placeholder(value) {
-                        return Some(ScriptMistake::RunsTask);
-                    }
-                }
-            }
-            script if is_script_next => {
-                let script_arguments: Vec<&[u8]> = words.collect();
-                return check_script(script, &script_arguments, syntax);
-            }
-            // Skip a shell's name before the script, as in `busybox sh -c ...`.
-            name if SHELLS.contains(&name) => {}
-            // Any other word before `-c` names a script file, so there is no script to check.
-            _ => return None,
+            is_script_next |= announces_script(word);
+            continue;
+        }
+
+        if is_script_next {
+            let script_arguments: Vec<&[u8]> = words.collect();
+            return check_script(word, &script_arguments, syntax);
+        }
+
+        // A word before `-c` names a script file, unless it is a shell's name, as in `busybox sh -c ...`.
+        let is_script_file = !SHELLS.contains(&word);
+        if is_script_file {
+            return None;
         }
     }
 
     None
+}
+
+/// Whether `word` is an option of a shell, such as `-ec`, `+x` or `--login`.
+fn is_option(word: &[u8]) -> bool {
+    matches!(word, [b'-' | b'+', _, ..])
+}
+
+/// Whether `option` is a group of short options, such as `-ec` or `+x`, that includes `letter`.
+fn has_letter(option: &[u8], letter: u8) -> bool {
+    !option.starts_with(b"--") && option.contains(&letter)
+}
+
+/// Whether the word after a shell's `option` is its value, as in `-o pipefail`.
+fn takes_value(option: &[u8]) -> bool {
+    matches!(option, b"--rcfile" | b"--init-file")
+        || b"oOC".iter().any(|letter| has_letter(option, *letter))
+}
+
+/// Whether a shell's `option` is `-c`, or the equivalent `--command` of fish.
+fn announces_script(option: &[u8]) -> bool {
+    option.starts_with(b"--command") || (option.starts_with(b"-") && has_letter(option, b'c'))
+}
+
+/// Returns the text that holds code, if `option` and its `value` are fish's `--command=SCRIPT` or `-C SCRIPT`.
+fn code_in_option<'a>(option: &'a [u8], value: &'a [u8]) -> Option<&'a [u8]> {
+    if option.starts_with(b"--command") {
+        return option.strip_prefix(b"--");
+    }
+    has_letter(option, b'C').then_some(value)
 }
 
 /// Checks the `script` of `sh -c`, and the `arguments` that follow it.

@@ -20,6 +20,33 @@ pub struct Invocation<'a> {
     pub allows_body_as_code: bool,
 }
 
+impl Invocation<'_> {
+    fn argument_bytes(&self) -> impl Iterator<Item = &[u8]> {
+        self.arguments.iter().map(|word| word.as_encoded_bytes())
+    }
+
+    /// Whether the braces that this command passes literally are probably meant that way.
+    fn has_intended_braces(&self) -> bool {
+        // An option such as `-I` has set another syntax.
+        if !matches!(self.syntax, Syntax::Standard | Syntax::Columns { .. }) {
+            return true;
+        }
+
+        // The command already gets its task, through a placeholder or a variable such as `$TASK_ID`.
+        let passes_task = |word| self.syntax.has_placeholder(word) || has_task_variable(word);
+        if self.argument_bytes().any(passes_task) {
+            return true;
+        }
+
+        self.argument_bytes().any(is_format_string)
+    }
+}
+
+/// Whether `{0}` or `{{` reveals `word` as a format string of another language.
+fn is_format_string(word: &[u8]) -> bool {
+    memmem::find(word, b"{0}").is_some() || memmem::find(word, b"{{").is_some()
+}
+
 /// A text in braces that was probably meant as a placeholder, but that the worker passed literally.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unfilled {
@@ -40,27 +67,14 @@ pub struct Suspects {
 
 impl Suspects {
     /// Finds the texts in braces in `command` that are passed literally but may be meant as placeholders. The result is
-    /// empty if the braces are probably intended. That is assumed if a placeholder or a variable such as `$TASK_ID`
-    /// already gives the command its task, if an option such as `-I` sets the syntax, or if `{0}` or `{{` reveals a
-    /// format string.
+    /// empty if the braces are probably intended.
     pub fn find(command: &Invocation) -> Self {
-        let syntax = command.syntax;
-        let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());
-        let is_in_arguments =
-            |text: &str| arguments().any(|word| memmem::find(word, text.as_bytes()).is_some());
-
-        let has_other_syntax = !matches!(syntax, Syntax::Standard | Syntax::Columns { .. });
-        let gets_task = || {
-            arguments().any(|word| syntax.has_placeholder(word))
-                || arguments().any(has_task_variable)
-        };
-        let has_format_string = || ["{0}", "{{"].into_iter().any(is_in_arguments);
-        if has_other_syntax || gets_task() || has_format_string() {
+        if command.has_intended_braces() {
             return Self::default();
         }
 
         // Suggest an option only if the worker would accept the command with that option.
-        let fields_option = match syntax {
+        let fields_option = match command.syntax {
             Syntax::Standard => "--fields",
             _ => "--fields instead of --colsep",
         };
@@ -73,7 +87,7 @@ impl Suspects {
             ..Self::default()
         };
 
-        for (before, text) in arguments().flat_map(braced_texts) {
+        for (before, text) in command.argument_bytes().flat_map(braced_texts) {
             if is_other_tools_syntax(before, text) {
                 continue;
             }

@@ -267,8 +267,16 @@ fn claim_name(
         return Ok(None);
     }
 
-    // Treat the name as in use if any of these auxiliary queues is left from a deleted queue of that name. They would
-    // bring the old queue's tasks or its paused state into the new job.
+    if has_leftover_auxiliary(name, connection)? {
+        return Ok(None);
+    }
+
+    broker.store.create(name, record.clone())
+}
+
+/// Whether a deleted queue called `name` has left an auxiliary queue that would bring its tasks or its paused state
+/// into a new job of that name.
+fn has_leftover_auxiliary(name: &QueueName, connection: &Connection) -> Result<bool, Fault> {
     let auxiliaries = [
         Auxiliary::DeadLetters,
         Auxiliary::DelayIndex,
@@ -276,16 +284,17 @@ fn claim_name(
         Auxiliary::History,
     ];
     for auxiliary in auxiliaries {
-        match inspect_briefly(connection, &auxiliary.name(name)) {
-            Ok(Some(_)) => return Ok(None),
-            // Ignore a refusal for lack of permission, because a job also runs without the auxiliary queues that the
-            // broker account may not access.
-            Err(fault) if fault.kind != Kind::Refused => return Err(fault),
-            _ => {}
+        let is_left = match inspect_briefly(connection, &auxiliary.name(name)) {
+            Ok(queue) => queue.is_some(),
+            // A job also runs without the auxiliary queues that the broker account may not access.
+            Err(fault) if fault.kind == Kind::Refused => false,
+            Err(fault) => return Err(fault),
+        };
+        if is_left {
+            return Ok(true);
         }
     }
-
-    broker.store.create(name, record.clone())
+    Ok(false)
 }
 
 /// Returns a random job name that begins with the name of `program`, such as `gzip-3f2a`.

@@ -32,17 +32,15 @@ pub fn run(
     let added = AddedWorkers::of(job);
 
     report.detail("starting the workers");
-    let forwarding = if worker.has_hosts() {
-        Some(forward_verdicts(
-            added.clone(),
-            added.verdict(),
-            sink.clone(),
-        )?)
-    } else {
-        None
+    let end = {
+        // An added worker may be the first to find the job finished, which the launcher of `-S` must then learn.
+        let _forwarding = if worker.has_hosts() {
+            Some(forward_verdicts(added.clone(), sink.clone())?)
+        } else {
+            None
+        };
+        consumer::run_job(worker, sink, report)
     };
-    let end = consumer::run_job(worker, sink, report);
-    drop(forwarding);
 
     // If this run has lost its own workers, those that were added with `--job` may still finish the job.
     let must_stop = sink.is_halted() || is_interrupted(signal);
@@ -72,11 +70,10 @@ fn has_lost_own_workers(end: &anyhow::Result<JobEnd>) -> bool {
 
 /// Starts a thread that tells the launcher of `-S` whenever an added worker finds the job finished. The thread ends
 /// when the returned handle is dropped.
-fn forward_verdicts(
-    added: AddedWorkers,
-    mut seen: Option<String>,
-    sink: LedgerSink,
-) -> Result<InterruptHandle, Fault> {
+fn forward_verdicts(added: AddedWorkers, sink: LedgerSink) -> Result<InterruptHandle, Fault> {
+    // An earlier verdict may be out of date, so only later verdicts count.
+    let mut seen = added.verdict();
+
     let (handle, until) = interrupt_handle();
     spawn("verdicts", move || {
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {

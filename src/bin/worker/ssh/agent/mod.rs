@@ -222,15 +222,7 @@ impl Agent {
     /// fails to renew this host's permission to run commands, and terminates it when `requests` is disconnected.
     fn serve_requests(&self, requests: &Receiver<AgentRequest>) {
         let mut terms_sent = 0;
-        loop {
-            // Wake up in time to notice that the permission to run commands (the lease) has expired.
-            let lease_left = lock(&self.lease).remaining(self.now());
-            let request = match requests.recv_timeout(lease_left.min(STALL_TIME)) {
-                Ok(request) => request,
-                Err(RecvTimeoutError::Timeout) => AgentRequest::Stalled,
-                Err(RecvTimeoutError::Disconnected) => break,
-            };
-
+        while let Some(request) = self.next_request(requests) {
             self.update_timers(&request);
             if self.enforce_lease().is_break() {
                 break;
@@ -250,6 +242,18 @@ impl Agent {
         // `worker -S` is gone, or the lease has been expired for too long. This terminates the worker and exits the
         // process.
         self.abandon(terms_sent);
+    }
+
+    /// Waits for the next of `requests`, and returns `None` once `worker -S` is gone. If no request arrives in time,
+    /// the session counts as stalled, as if `worker -S` had reported that.
+    fn next_request(&self, requests: &Receiver<AgentRequest>) -> Option<AgentRequest> {
+        // Wake up in time to notice that the permission to run commands (the lease) has expired.
+        let lease_left = lock(&self.lease).remaining(self.now());
+        match requests.recv_timeout(lease_left.min(STALL_TIME)) {
+            Ok(request) => Some(request),
+            Err(RecvTimeoutError::Timeout) => Some(AgentRequest::Stalled),
+            Err(RecvTimeoutError::Disconnected) => None,
+        }
     }
 
     /// Applies `request` if it concerns the lease or the worker's `--idle-timeout`.

@@ -38,6 +38,7 @@ impl Launcher<'_> {
             }
             Frame::Started { pid, machine } => {
                 self.on_worker_started(index, pid, machine);
+                // No output precedes this frame, so the worker has no reports to apply yet.
                 return Some(Event::Started);
             }
             Frame::Stdout(chunk) => {

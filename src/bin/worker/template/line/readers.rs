@@ -12,21 +12,7 @@ const SSH_OPTIONS: &[u8] = b"BbcDEeFIiJLlmOoPpQRSWw";
 /// Records in `found` which placeholders of `command` are parsed by another shell or name the program. `has_script`
 /// says whether the command passes a script with a placeholder to another shell.
 pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findings) {
-    let is_lone_placeholder = |word: &Word| word.text == [MARK];
-
-    // Another shell parses the remote command of ssh, and the words of a command that passes a script.
-    let parsed_again: Vec<&Word> = match remote_command(command) {
-        // A placeholder that is the whole remote command of ssh is meant as code, so it needs no warning.
-        Some([word]) if is_lone_placeholder(word) => Vec::new(),
-        Some(words) => words.iter().collect(),
-        None if has_script => command
-            .iter()
-            .filter(|word| !is_lone_placeholder(word))
-            .collect(),
-        None => Vec::new(),
-    };
-
-    for word in parsed_again {
+    for word in words_parsed_again(command, has_script) {
         let reader = if is_placeholder_in_quotes(word) {
             Reader::ShellInQuotes
         } else {
@@ -44,6 +30,30 @@ pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findi
     if let Some(index) = bare_program.and_then(|program| program.leading) {
         found.holes[index].reader = Some(Reader::Program);
     }
+}
+
+/// Returns the words of `command` that another shell parses: the remote command of ssh, or the words of a command that
+/// passes a script.
+fn words_parsed_again(command: &[Word], has_script: bool) -> Vec<&Word> {
+    if let Some(remote_words) = remote_command(command) {
+        // A placeholder that is the whole remote command of ssh is meant as code, so it needs no warning.
+        if matches!(remote_words, [word] if is_lone_placeholder(word)) {
+            return Vec::new();
+        }
+        return remote_words.iter().collect();
+    }
+
+    if !has_script {
+        return Vec::new();
+    }
+    command
+        .iter()
+        .filter(|word| !is_lone_placeholder(word))
+        .collect()
+}
+
+fn is_lone_placeholder(word: &Word) -> bool {
+    word.text == [MARK]
 }
 
 /// Whether a shell that parses `word` again sees its first placeholder within quotes. That is assumed if an odd number

@@ -145,11 +145,9 @@ impl<'a> Scanner<'a> {
                         open.push(Open::Parenthesis);
                     }
                 }
-                Some(b')') => match open.last() {
-                    Some(Open::Parenthesis) => drop(open.pop()),
-                    None if end == End::Parenthesis => return Ok(()),
-                    Some(Open::Case) | None => {}
-                },
+                Some(b')') if open.is_empty() && end == End::Parenthesis => return Ok(()),
+                Some(b')') if open.last() == Some(&Open::Parenthesis) => drop(open.pop()),
+                // `;`, `&`, `|` and the `)` after a pattern of `case` neither open nor close anything.
                 Some(_) => {}
             }
         }
@@ -278,23 +276,29 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans the lines of `document`, up to and including its delimiter.
-    fn here_document(&mut self, document: &HereDocument) -> Scan {
+    /// Consumes the lines of `document` and its delimiter, and returns the lines before the delimiter.
+    fn take_document_text(&mut self, document: &HereDocument) -> &'a [u8] {
         let start = self.rest;
-        // `text` grows line by line, and ends before the line with the delimiter.
-        let mut text = &start[..0];
         while !self.rest.is_empty() {
+            let line_offset = start.len() - self.rest.len();
             if document.strips_tabs {
                 self.take_while(|byte| byte == b'\t');
             }
             let line = self.take_while(|byte| byte != b'\n');
             self.next();
+
             if line == document.delimiter {
-                break;
+                return &start[..line_offset];
             }
-            text = &start[..start.len() - self.rest.len()];
         }
 
+        // Without its delimiter, the document extends to the end of the text.
+        start
+    }
+
+    /// Scans the lines of `document`, up to and including its delimiter.
+    fn here_document(&mut self, document: &HereDocument) -> Scan {
+        let text = self.take_document_text(document);
         if document.is_quoted && text.contains(&MARK) {
             return Err(
                 "a here-document with a quoted delimiter cannot hold a placeholder; if the braces are meant \

@@ -217,19 +217,16 @@ impl<'a> Scanner<'a> {
             }
         }
 
-        let is_closed = self.eat("}");
-        if is_closed && !is_length {
-            self.variable(word, name);
+        // `word` lists only the values that arrive unchanged. The placeholders of changed values go to `scratch`.
+        let mut scratch = Word::default();
+        if self.eat("}") {
+            let receiver = if is_length { &mut scratch } else { word };
+            self.variable(receiver, name);
             return Ok(());
         }
 
-        // The remaining forms, such as `${#name}` and `${name%…}`, change the variable's value. Its placeholders go to
-        // a scratch word, because `word` lists only the values that arrive unchanged.
-        let mut scratch = Word::default();
+        // An operator follows, which may change the variable's value.
         self.variable(&mut scratch, name);
-        if is_closed {
-            return Ok(());
-        }
 
         match self.rest {
             // The text after `:-` and its relatives may become the result unchanged.

@@ -159,27 +159,43 @@ impl<'a> Workspace<'a> {
     ) -> Result<Returned, TransferError> {
         let mut created = after.created_since(&self.before);
         created.retain(|path| path != output);
-        let Some(result) = after.0.get(output) else {
+        let Some(output_metadata) = after.0.get(output) else {
             return Err(TransferError::Failed(describe_missing(output, &created)));
         };
 
         let changed_or_removed = after.changed_since(&self.before);
-
-        // An empty output only marks that the command has run, so the real work is whatever else it has done.
-        let is_marker = result.is_file() && result.len() == 0;
-        if is_marker {
-            match self.settings.extra_files {
-                None => fail_if_work_vanishes(&[&created[..], &changed_or_removed].concat())?,
-                Some(ExtraFiles::Keep) => fail_if_work_vanishes(&changed_or_removed)?,
-                Some(ExtraFiles::Delete) => {}
-            }
+        if output_metadata.is_file() && output_metadata.len() == 0 {
+            self.check_empty_output(&created, &changed_or_removed)?;
         }
 
         // The extra files are all that the command has written, apart from the output.
-        let still_exists = |path: &PathBuf| after.0.contains_key(path);
-        let mut extras = created;
-        extras.extend(changed_or_removed.into_iter().filter(still_exists));
+        let changed = changed_or_removed
+            .into_iter()
+            .filter(|path| after.0.contains_key(path));
+        let extras = created.into_iter().chain(changed).collect();
+        self.send_with_extras(output, extras)
+    }
 
+    /// Fails if the real work of a command with an empty output would stay behind. Such an output only marks that the
+    /// command has run, so the real work is whatever else it has done.
+    fn check_empty_output(
+        &self,
+        created: &[PathBuf],
+        changed_or_removed: &[PathBuf],
+    ) -> Result<(), TransferError> {
+        match self.settings.extra_files {
+            None => fail_if_work_vanishes(&[created, changed_or_removed].concat()),
+            Some(ExtraFiles::Keep) => fail_if_work_vanishes(changed_or_removed),
+            Some(ExtraFiles::Delete) => Ok(()),
+        }
+    }
+
+    /// Sends `output`, and those of the `extras` that `--extra-files` keeps.
+    fn send_with_extras(
+        &mut self,
+        output: &Path,
+        extras: Vec<PathBuf>,
+    ) -> Result<Returned, TransferError> {
         let (mut to_send, to_warn_about) = match self.settings.extra_files {
             None => (Vec::new(), extras),
             Some(ExtraFiles::Keep) => select_kept_extras(extras, output)?,

@@ -40,7 +40,7 @@ pub fn send_files(
     };
     let sent = names
         .iter()
-        .try_for_each(|name| sender.send_entry(name, name.as_os_str(), None));
+        .try_for_each(|name| sender.send_entry(name, name.as_os_str(), Place::Named));
 
     match &sent {
         Ok(()) => stream.send(&Entry::End)?,
@@ -48,6 +48,28 @@ pub fn send_files(
         Err(_) => return sent,
     }
     stream.flush().and(sent)
+}
+
+/// Where an entry that is sent was found.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// The caller of [`send_files`] has named the entry.
+    Named,
+    /// The entry is in a directory that is sent. A link there may climb `depth` levels with `..`, and still stay inside
+    /// the tree that is sent.
+    InTree { depth: usize },
+}
+
+impl Place {
+    /// Returns the place of the entries of `directory`, which is itself in this place.
+    fn within(self, directory: &Path) -> Self {
+        let depth = match self {
+            Self::InTree { depth } if !directory.is_symlink() => depth + 1,
+            // A directory that was named, or reached through a link, is the root of a new tree.
+            Self::Named | Self::InTree { .. } => 0,
+        };
+        Self::InTree { depth }
+    }
 }
 
 struct TreeSender<'a, 'b> {
@@ -61,34 +83,20 @@ struct TreeSender<'a, 'b> {
 
 impl TreeSender<'_, '_> {
     /// Sends the file, directory or symbolic link at the relative `path`, under this `name`.
-    ///
-    /// `depth` is `None` for an entry that the caller of [`send_files`] has named. For an entry inside a directory, it
-    /// is how many levels a link may climb with `..` and still stay inside the tree that is sent.
-    fn send_entry(
-        &mut self,
-        path: &Path,
-        name: &OsStr,
-        depth: Option<usize>,
-    ) -> Result<(), TransferError> {
+    fn send_entry(&mut self, path: &Path, name: &OsStr, place: Place) -> Result<(), TransferError> {
         let source = self.directory.join(path);
-        if let Some(target) = self.link_to_keep(&source, depth) {
+        if let Some(target) = self.link_to_keep(&source, place) {
             let name = name.to_owned();
             return self.stream.send(&Entry::Link { name, target });
         }
 
         // A directory of the user's may have sockets and dead links, which nobody can read there either.
-        let is_inside_directory = depth.is_some();
-        let may_be_left_out = self.destination == Destination::Host && is_inside_directory;
+        let may_be_left_out = self.destination == Destination::Host && place != Place::Named;
 
         match source.metadata() {
             Ok(file) if file.is_file() => self.send_file(path, self.header(name, &file)),
             Ok(directory) if directory.is_dir() => {
-                // A directory that was named, or reached through a link, is the root of a new tree.
-                let inner_depth = match depth {
-                    Some(depth) if !source.is_symlink() => depth + 1,
-                    _ => 0,
-                };
-                self.send_directory(path, name, &directory, inner_depth)
+                self.send_directory(path, name, &directory, place.within(&source))
             }
             Ok(_) if may_be_left_out => Ok(()),
             Ok(_) => Err(TransferError::Failed(format!(
@@ -101,9 +109,9 @@ impl TreeSender<'_, '_> {
     }
 
     /// Returns the target of the link at `source`, if that is a link which travels as a link.
-    fn link_to_keep(&self, source: &Path, depth: Option<usize>) -> Option<OsString> {
+    fn link_to_keep(&self, source: &Path, place: Place) -> Option<OsString> {
         let target = source.read_link().ok()?;
-        let is_inside = depth.is_some_and(|depth| stays_inside(&target, depth));
+        let is_inside = matches!(place, Place::InTree { depth } if stays_inside(&target, depth));
         if is_inside || self.destination != Destination::Host {
             return Some(target.into());
         }
@@ -132,14 +140,14 @@ impl TreeSender<'_, '_> {
         result
     }
 
-    /// Sends the directory at `path`: a header, each of its entries at `inner_depth`, and an end mark. Fails if a link
+    /// Sends the directory at `path`: a header, each of its entries in `inner_place`, and an end mark. Fails if a link
     /// makes the directory contain itself.
     fn send_directory(
         &mut self,
         path: &Path,
         name: &OsStr,
         directory: &Metadata,
-        inner_depth: usize,
+        inner_place: Place,
     ) -> Result<(), TransferError> {
         let identity = (directory.dev(), directory.ino());
         if self.ancestors.contains(&identity) {
@@ -156,7 +164,7 @@ impl TreeSender<'_, '_> {
 
         self.ancestors.push(identity);
         for name in names {
-            self.send_entry(&path.join(&name), &name, Some(inner_depth))?;
+            self.send_entry(&path.join(&name), &name, inner_place)?;
         }
         self.ancestors.pop();
 
