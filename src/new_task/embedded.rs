@@ -154,18 +154,24 @@ impl List {
 
         // The count includes unconfirmed tasks, because a task may run before its confirm arrives.
         let published = parts.recorder.counts().sent;
-        let list_outcome = send_outcome.clone().and_then(|()| check_complete(&parts));
-
-        // Closing the history waits for the broker, so `on_complete` runs at the same time.
-        let call_on_complete = || {
-            list_outcome?;
-            on_complete()
-        };
-        let close_history = || send::close_history(&mut parts, send_outcome.as_ref().err());
-        let (outcome, ()) = concurrently(call_on_complete, close_history);
-
+        let outcome = finish_sending(&mut parts, &send_outcome, on_complete);
         (published, outcome)
     }
+}
+
+/// Closes the history and, if the whole list was sent, calls `on_complete`.
+fn finish_sending(
+    parts: &mut Components<'_>,
+    send_outcome: &Result<(), Fault>,
+    on_complete: impl FnOnce() -> Result<(), Fault> + Send,
+) -> Result<(), Fault> {
+    let completeness = send_outcome.clone().and_then(|()| check_complete(parts));
+
+    // Closing the history waits for the broker, so `on_complete` runs at the same time.
+    let call_if_complete = || completeness.and_then(|()| on_complete());
+    let close_history = || send::close_history(parts, send_outcome.as_ref().err());
+    let (outcome, ()) = concurrently(call_if_complete, close_history);
+    outcome
 }
 
 /// Fails if the list could not be read to its end, or if any of its tasks was refused or too large.

@@ -90,7 +90,7 @@ impl Halt {
     /// Parses the form `MODE,TRIGGER=COUNT`, without checking the range of the count.
     fn parse(text: &str) -> Option<Self> {
         let (mode, rest) = text.split_once(',')?;
-        let (trigger, count) = rest.split_once('=')?;
+        let (trigger, threshold) = rest.split_once('=')?;
 
         let mode = match mode {
             "soon" => HaltMode::Soon,
@@ -104,7 +104,7 @@ impl Halt {
             _ => return None,
         };
 
-        let number = count.strip_suffix('%').unwrap_or(count);
+        let number = threshold.strip_suffix('%').unwrap_or(threshold);
         // Rust's `parse` would accept a leading plus sign.
         if number.starts_with('+') {
             return None;
@@ -114,7 +114,7 @@ impl Halt {
             mode,
             trigger,
             count: number.parse().ok()?,
-            is_percentage: count.ends_with('%'),
+            is_percentage: threshold.ends_with('%'),
         })
     }
 }

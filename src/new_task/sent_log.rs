@@ -73,12 +73,12 @@ impl SentLog {
             ));
         }
 
-        // Wait for the lock in a way that Ctrl+C can interrupt. The closure must own the file, and so hands it back.
-        let load = move || Ok((lock_and_load(&file), file));
-        let (loaded, file) = interruptible(when_interrupted, load)?;
-        let (bodies, unterminated_line) = loaded.map_err(|error| unusable(path, &error))?;
+        // Wait for the lock in a way that Ctrl+C can interrupt.
+        let load = move || Ok(lock_and_load(file));
+        let loaded =
+            interruptible(when_interrupted, load)?.map_err(|error| unusable(path, &error))?;
 
-        if let Some(line) = unterminated_line {
+        if let Some(line) = loaded.unterminated_line {
             report.warn_always(&format!(
                 "the last line of {} has no newline, as after a crash, so `{line}` does not count \
                  as sent (--skip-sent)",
@@ -88,10 +88,10 @@ impl SentLog {
 
         let log = Self {
             path: path.to_owned(),
-            file: BufWriter::new(file),
+            file: BufWriter::new(loaded.file),
             fault: None,
         };
-        Ok((log, bodies))
+        Ok((log, loaded.bodies))
     }
 
     /// Appends the body of a confirmed task to the file. The write is buffered until `flush`.
@@ -129,13 +129,20 @@ fn open_regular(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Locks the `--skip-sent` file and returns the bodies in it. A last line without a newline is
-/// marked as incomplete in the file, and is returned separately, escaped for display.
-fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
-    retry_on_intr(|| flock(file, FlockOperation::LockExclusive))?;
+/// The locked `--skip-sent` file and its content.
+struct LoadedLog {
+    file: File,
+    bodies: SentBodies,
+    /// The last line, escaped for display, if it has no newline. It is not among the `bodies`.
+    unterminated_line: Option<String>,
+}
+
+/// Locks the `--skip-sent` file and reads it. A last line without a newline is marked as incomplete in the file.
+fn lock_and_load(mut file: File) -> io::Result<LoadedLog> {
+    retry_on_intr(|| flock(&file, FlockOperation::LockExclusive))?;
 
     let mut bodies = SentBodies::default();
-    let mut input = BufReader::new(file);
+    let mut input = BufReader::new(&file);
     let mut line = Vec::new();
     for number in 1_u64.. {
         line.clear();
@@ -162,11 +169,18 @@ fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
 
     // `line` now holds whatever follows the file's last newline.
     let unterminated = without_boms(&line);
-    if unterminated.is_empty() {
-        return Ok((bodies, None));
-    }
-    file.write_all(INCOMPLETE)?;
-    Ok((bodies, Some(task::line(unterminated))))
+    let unterminated_line = if unterminated.is_empty() {
+        None
+    } else {
+        file.write_all(INCOMPLETE)?;
+        Some(task::line(unterminated))
+    };
+
+    Ok(LoadedLog {
+        file,
+        bodies,
+        unterminated_line,
+    })
 }
 
 /// Escapes a task's body as one line of the `--skip-sent` file. Different bodies always give different lines.

@@ -15,20 +15,21 @@ pub fn print(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let counts = state.progress();
-    let is_still_sending = counts.open > 0;
+    let active_senders = counts.open;
+    let is_still_sending = active_senders > 0;
 
     // An uncollected result is either ready in the results queue, or still waiting for its task. The queue's length
     // can be too high, because it includes results that a killed collector printed but did not acknowledge.
     let uncollected = counts.waiting;
     let ready = u64::from(queue_length).min(uncollected);
-    let waiting = uncollected - ready;
+    let unfinished = uncollected - ready;
 
     report.event(
         "results",
         || {
             let sending_note = if is_still_sending { " (still sending)" } else { "" };
             Some(format!(
-                "results {name}: sent {}{sending_note}, done {}, failed {}, ready {ready}, waiting {waiting}",
+                "results {name}: sent {}{sending_note}, done {}, failed {}, ready {ready}, waiting {unfinished}",
                 counts.sent, counts.done, counts.failed
             ))
         },
@@ -40,7 +41,7 @@ pub fn print(
                 "done": counts.done,
                 "failed": counts.failed,
                 "ready": ready,
-                "waiting": waiting,
+                "waiting": unfinished,
             })
         },
     );

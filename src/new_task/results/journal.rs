@@ -136,17 +136,16 @@ fn declare_queues(
 ) -> Result<Found, Fault> {
     let declare = work.map_or(Declare::Yes, |work| work.declare);
     let new_work_queue = match work {
-        Some(work) if declare == Declare::Yes => create_work_queue_if_missing(connection, work)?,
-        _ => None,
+        Some(work) => create_work_queue_if_missing(connection, work)?,
+        None => None,
     };
     let is_queue_new = create_if_missing(connection, queue.clone(), declare, index)?;
     let is_journal_new = create_if_missing(connection, queue.state(), declare, index)?;
     let are_results_new = is_queue_new || is_journal_new;
 
     // A new classic queue is already on disk, but a new quorum queue may not be.
-    let work_needs_sync = new_work_queue
-        .as_ref()
-        .is_some_and(|known| known.queue_type != Some(QueueType::Classic));
+    let may_be_quorum = |known: &KnownQueue| known.queue_type != Some(QueueType::Classic);
+    let work_needs_sync = new_work_queue.as_ref().is_some_and(may_be_quorum);
     let results_need_sync = are_results_new && queue.queue_type == QueueType::Quorum;
     if work_needs_sync || results_need_sync {
         thread::sleep(NEW_QUEUE_SYNC_TIME);
@@ -162,12 +161,12 @@ fn declare_queues(
     }
 }
 
-/// Returns the newly created `work` queue, or `None` if it already existed.
+/// Returns the newly created `work` queue, or `None` if it already existed or may not be declared.
 fn create_work_queue_if_missing(
     connection: &mut Connection,
     work: &WorkQueue,
 ) -> Result<Option<KnownQueue>, Fault> {
-    if inspect(connection, work.name.as_str())?.is_some() {
+    if work.declare == Declare::No || inspect(connection, work.name.as_str())?.is_some() {
         return Ok(None);
     }
     let (_, created) = work.open(connection)?;

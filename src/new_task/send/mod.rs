@@ -176,24 +176,26 @@ fn close_results(
     parts: &mut Components<'_>,
 ) -> Result<(), Fault> {
     let connector = journal::for_cleanup(connector);
-    match awaited.queue() {
+    let Some(queue) = awaited.queue() else {
         // Without a results queue, the results that `--keep-order` holds back exist nowhere else, so print them now.
-        None => parts
+        return parts
             .printer
-            .print_until(ResultKey::LAST, &mut parts.reporter),
-        Some(queue) if results.waits() => {
-            let is_unreachable = send_fault.is_some_and(Fault::is_transient);
-            let connector = if is_unreachable {
-                None
-            } else {
-                Some(&connector)
-            };
-            leave_for_collect(config, awaited, queue, connector, parts);
-            Ok(())
-        }
+            .print_until(ResultKey::LAST, &mut parts.reporter);
+    };
+
+    if !results.waits() {
         // The results are stored (`--results`), so record that this sender adds no further tasks.
-        Some(queue) => journal::close_run(&connector, queue, &awaited.closing_update()),
+        return journal::close_run(&connector, queue, &awaited.closing_update());
     }
+
+    let is_unreachable = send_fault.is_some_and(Fault::is_transient);
+    let usable_connector = if is_unreachable {
+        None
+    } else {
+        Some(&connector)
+    };
+    leave_for_collect(config, awaited, queue, usable_connector, parts);
+    Ok(())
 }
 
 /// Lets a later `--collect` fetch the results that `--wait` has not printed: records on the broker which results are
@@ -261,20 +263,24 @@ fn explain_unfinished(
     Fault::new(fault.kind, text)
 }
 
-/// Returns the settings of the publisher's state machine.
-fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connector) -> Config {
-    // How long to keep a channel on which the broker nacks messages, before a new channel replaces it.
+/// Returns how long to keep a channel on which the broker nacks messages, before a new channel replaces it.
+fn keep_channel_despite_nacks(results: &ResultsConfig, connector: &Connector) -> Duration {
+    // Replacing the channel loses the results that come by direct reply-to, which matters only with `--wait`.
+    if !results.waits() {
+        return Duration::ZERO;
+    }
+
+    // A new channel helps only after a queue's leader has died, which can happen only in a cluster.
     let is_cluster = connector.endpoints.len() > 1;
-    let keep_channel = if !results.waits() {
-        Duration::ZERO
-    } else if is_cluster {
-        // With `--wait`, replacing the channel loses the results that come by direct reply-to, so do not hurry.
+    if is_cluster {
         STALL_TIMEOUT
     } else {
-        // A new channel helps only after a queue's leader has died, which can happen only in a cluster.
         Duration::MAX
-    };
+    }
+}
 
+/// Returns the settings of the publisher's state machine.
+fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connector) -> Config {
     // Only tasks with a priority need the thorough declaration, which spends one or two round trips
     // on finding out whether the queue supports priorities.
     let thoroughness = if config.has_priority {
@@ -297,6 +303,6 @@ fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connect
             RetryFor::Forever => None,
             RetryFor::AtMost(limit) => Some(limit),
         },
-        keep_channel,
+        keep_channel: keep_channel_despite_nacks(results, connector),
     }
 }

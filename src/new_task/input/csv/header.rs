@@ -89,30 +89,45 @@ impl Header {
     pub fn check(&self, row: &Row) -> io::Result<()> {
         let width = self.names.len();
         let has_surplus_value = row.fields.iter().skip(width).any(|value| !value.is_empty());
-        let mut columns = self.keys.iter().zip(&row.fields);
-        let unnamed_column = columns.position(|(key, value)| key.is_none() && !value.is_empty());
+        if has_surplus_value {
+            return Err(malformed(row.line, self.describe_surplus(row)));
+        }
 
-        // `self.line` is the line of the header, or `None` if the file has no header.
-        let cause = if has_surplus_value {
-            self.describe_surplus(row)
-        } else if let (Some(index), Some(line)) = (unnamed_column, self.line) {
-            format!(
-                "column {} has a value, but no name in the header on line {line}; name it, or \
-                 confirm the header with --csv-header {line}",
-                index + 1
-            )
-        } else if row.starts_file && self.line.is_some() {
-            // Two files were joined. The second file's header may have other names, and would be sent as a task.
-            "a byte order mark starts another file; send each table separately".to_owned()
-        } else if width > 1 && self.is_repeated_by(row) {
-            match self.line {
-                Some(_) => "the header is repeated; send each table separately".to_owned(),
-                None => "this is a header; leave out --csv-columns".to_owned(),
+        if let Some(header_line) = self.line {
+            self.check_unnamed_columns(row, header_line)?;
+
+            if row.starts_file {
+                // Two files were joined. The second file's header may have other names, and would be sent as a task.
+                let cause = "a byte order mark starts another file; send each table separately";
+                return Err(malformed(row.line, cause));
             }
-        } else {
+        }
+
+        if width > 1 && self.is_repeated_by(row) {
+            let file_has_header = self.line.is_some();
+            let cause = if file_has_header {
+                "the header is repeated; send each table separately"
+            } else {
+                "this is a header; leave out --csv-columns"
+            };
+            return Err(malformed(row.line, cause));
+        }
+        Ok(())
+    }
+
+    /// Fails if `row` has a value in a column that must stay empty, because the header gives it no name.
+    fn check_unnamed_columns(&self, row: &Row, header_line: u64) -> io::Result<()> {
+        let mut columns = self.keys.iter().zip(&row.fields);
+        let Some(index) = columns.position(|(key, value)| key.is_none() && !value.is_empty())
+        else {
             return Ok(());
         };
 
+        let cause = format!(
+            "column {} has a value, but no name in the header on line {header_line}; name it, or \
+             confirm the header with --csv-header {header_line}",
+            index + 1
+        );
         Err(malformed(row.line, cause))
     }
 

@@ -175,27 +175,30 @@ fn best_candidate(
     warnings: &mut Vec<String>,
 ) -> io::Result<Candidate> {
     // A candidate's score is its number of rows that are as wide as its header, or 0 if the header is not split.
-    let mut others: Vec<Candidate> = SEPARATORS.iter().copied().map(&parse).collect();
-    others.sort_by_key(|candidate| Reverse(candidate.score()));
-    let best = others.remove(0);
+    let mut ranking: Vec<Candidate> = SEPARATORS.iter().copied().map(&parse).collect();
+    ranking.sort_by_key(|candidate| Reverse(candidate.score()));
+    let best = ranking.remove(0);
     let Some(header_line) = best.header_line() else {
         return Ok(best);
     };
 
-    if let Some(rival) = others.iter().find(|other| is_rival(other, &best)) {
+    if let Some(rival) = ranking.iter().find(|other| is_rival(other, &best)) {
         return Err(ambiguous_separator(&best, rival, header_line));
     }
 
     // The separator `|` is never chosen automatically, because it is common within values.
     let pipe = parse(b'|');
     let pipe_fits = splits_header_or_above(&pipe, &best) && pipe.score() >= best.score();
-    if pipe_fits {
-        let ambiguity = ambiguous_separator(&best, &pipe, header_line);
-        if is_clearly_better(&pipe, &best) || best.splits_parentheses() {
-            return Err(ambiguity);
-        }
-        warnings.push(ambiguity.to_string());
+    if !pipe_fits {
+        return Ok(best);
     }
+
+    let ambiguity = ambiguous_separator(&best, &pipe, header_line);
+    let is_best_likely_wrong = is_clearly_better(&pipe, &best) || best.splits_parentheses();
+    if is_best_likely_wrong {
+        return Err(ambiguity);
+    }
+    warnings.push(ambiguity.to_string());
     Ok(best)
 }
 
