@@ -80,12 +80,14 @@ fn ensure_dead_letter_queue(
             });
         };
 
-        match mismatch(&refusal).map(|found| found.argument) {
-            // The queue exists with another type, so try the next type.
-            Some(argument) if argument == "x-queue-type" => {}
-            // Another optional argument differs, so no type would match.
-            Some(argument) if argument.starts_with("x-") => break,
-            _ => return Err(Stop::Refused(refusal)),
+        let differing = mismatch(&refusal).map(|found| found.argument);
+        let Some(optional_argument) = differing.filter(|name| name.starts_with("x-")) else {
+            return Err(Stop::Refused(refusal));
+        };
+
+        let may_other_type_match = optional_argument == "x-queue-type";
+        if !may_other_type_match {
+            break;
         }
     }
 

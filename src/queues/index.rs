@@ -137,9 +137,14 @@ impl Index {
             ConsumerEvent::Delivery(first) => vec![first],
             ConsumerEvent::Ended(fault) => return Err(fault),
             ConsumerEvent::Cancelled => return Ok(None),
-            // Nothing has arrived: either another reader is the single active consumer, or the index is empty.
-            _ if channel.inspect(&queue)?.consumers > 1 => return Err(busy()),
-            _ => Vec::new(),
+            ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {
+                // Nothing has arrived: either another reader is the single active consumer, or the index is empty.
+                let has_other_reader = channel.inspect(&queue)?.consumers > 1;
+                if has_other_reader {
+                    return Err(busy());
+                }
+                Vec::new()
+            }
         };
 
         // Wait until the broker has delivered all entries. Cancelling the consumer then returns them.

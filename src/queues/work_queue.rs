@@ -132,13 +132,20 @@ impl WorkQueue {
             return Ok(KnownQueue::of(classic));
         }
 
-        let queue_type = mismatch(&refusal).and_then(|found| match found.current.as_str() {
-            // With a long queue name, the broker's error text is cut off before the type. The queue
-            // is not classic, so assume quorum.
-            "" => Some(QueueType::Quorum),
-            current => QueueType::named(current),
-        });
-        queue_type.map(KnownQueue::of).ok_or(Stop::Refused(refusal))
+        let Some(found) = mismatch(&refusal) else {
+            return Err(Stop::Refused(refusal));
+        };
+
+        // With a long queue name, the broker's error text is cut off before the type. The queue
+        // is not classic, so assume quorum.
+        if found.current.is_empty() {
+            return Ok(KnownQueue::of(QueueType::Quorum));
+        }
+
+        match QueueType::named(&found.current) {
+            Some(actual) => Ok(KnownQueue::of(actual)),
+            None => Err(Stop::Refused(refusal)),
+        }
     }
 
     /// Uses the existing queue, whose type is named `current`. Fails if it is a stream, or if it differs in anything

@@ -265,29 +265,32 @@ impl<P: Content> Core<P> {
     fn on_unroutable(&mut self, entries: Vec<Entry<P>>) {
         let Some(first) = entries.first() else { return };
 
-        let work = &self.config.work;
-        let route = &self.routes[first.route];
-        // A worker keeps trying even if it may not declare the work queue.
-        let is_permanent = first.route == WORK_ROUTE
-            && work.declare == Declare::No
-            && self.config.declared_by != DeclaredBy::Consumer;
-
-        match route.throttle.refusal() {
-            Some(refusal) if is_permanent => {
-                let text = refusals::describe(refusal, &route.queue, work.declare);
-                let fault = Fault::new(Kind::NotAccepted, text);
-                for entry in entries {
-                    self.refuse(entry, fault.clone(), Scope::Destination);
-                }
+        if let Some(fault) = self.permanent_routing_fault(first.route) {
+            for entry in entries {
+                self.refuse(entry, fault.clone(), Scope::Destination);
             }
-            _ => {
-                let republish = entries.into_iter().map(|entry| Entry {
-                    state: EntryState::Pending,
-                    ..entry
-                });
-                self.routes.requeue(republish.collect());
-            }
+            return;
         }
+
+        let republish = entries.into_iter().map(|entry| Entry {
+            state: EntryState::Pending,
+            ..entry
+        });
+        self.routes.requeue(republish.collect());
+    }
+
+    /// Returns the fault for unroutable messages to `self.routes[index]`, or `None` if another attempt can succeed.
+    fn permanent_routing_fault(&self, index: usize) -> Option<Fault> {
+        let declare = self.config.work.declare;
+        // A worker keeps trying even if it may not declare the work queue.
+        let is_worker = self.config.declared_by == DeclaredBy::Consumer;
+        if index != WORK_ROUTE || declare == Declare::Yes || is_worker {
+            return None;
+        }
+
+        let route = &self.routes[index];
+        let text = refusals::describe(route.throttle.refusal()?, &route.queue, declare);
+        Some(Fault::new(Kind::NotAccepted, text))
     }
 
     /// Handles a message to `queue` that the broker has returned as unroutable. `id` is its message ID. Marks the

@@ -12,6 +12,18 @@ use crate::base::{Fault, Kind};
 use crate::queues::Destination;
 use std::time::{Duration, Instant};
 
+/// Returns whether the unconfirmed messages may have reached their queues, although `fault` has closed the channel.
+/// `is_isolated` means that only one message was unconfirmed.
+fn sent_despite_close(fault: &Fault, is_isolated: bool) -> Sent {
+    // The broker has certainly discarded a message that made it close the channel.
+    let has_caused_close = is_isolated && blame(fault) != Blame::Unrelated;
+    if has_caused_close {
+        Sent::No
+    } else {
+        Sent::Perhaps
+    }
+}
+
 impl<P: Content> Core<P> {
     /// Removes all published but unconfirmed messages, and returns those that must be published again. `sent` states
     /// whether they may have reached their queues.
@@ -54,16 +66,8 @@ impl<P: Content> Core<P> {
             return self.reset_found_queues(fault);
         }
 
-        // The broker has certainly discarded a message that made it close the channel. Any other unconfirmed message
-        // may have reached its queue.
         let is_isolated = self.in_flight.len() == 1;
-        let is_cause_known = is_isolated && blame(fault) != Blame::Unrelated;
-        let sent = if is_cause_known {
-            Sent::No
-        } else {
-            Sent::Perhaps
-        };
-        let entries = self.take_in_flight(sent);
+        let entries = self.take_in_flight(sent_despite_close(fault, is_isolated));
 
         let is_too_large = |entry: &Entry<P>| self.limits.violation(&entry.payload).is_some();
         if is_size_error && entries.iter().any(is_too_large) {

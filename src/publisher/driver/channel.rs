@@ -42,11 +42,12 @@ impl<C: Client> Driver<'_, C> {
         let drain_result = self.drain_events(&mut confirms);
 
         let is_channel_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
-        let has_failed = exit.is_err() || drain_result.is_err();
-        if is_channel_usable && has_failed {
-            self.ack_results_before_drop(connection, channel);
-        } else if is_channel_usable {
-            let _ = self.ack_results(channel, None);
+        if is_channel_usable {
+            if exit.is_ok() && drain_result.is_ok() {
+                let _ = self.ack_results(channel, None);
+            } else {
+                self.ack_results_before_drop(connection, channel);
+            }
         }
 
         if exit.is_err() && self.core.is_blocked() {

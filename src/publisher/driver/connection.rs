@@ -25,7 +25,7 @@ impl<C: Client> Driver<'_, C> {
     /// Runs the event loop while there is no connection, and connects when the state machine (`self.core`) asks for it.
     /// Returns the new connection, or `None` if the client finishes first.
     pub(super) fn await_connection(&mut self) -> Result<Option<Connection>, Fault> {
-        let no_attempt = never();
+        let no_reports = never();
         // The progress reports of the thread that is connecting, if there is one.
         let mut connecting = None;
 
@@ -65,8 +65,8 @@ impl<C: Client> Driver<'_, C> {
             }
 
             // Wait for a report from the connecting thread, for input, or until the state machine is due.
-            let attempt = connecting.as_ref().unwrap_or(&no_attempt);
-            match self.wait(attempt, until, now)? {
+            let reports = connecting.as_ref().unwrap_or(&no_reports);
+            match self.wait(reports, until, now)? {
                 Some(Connecting::Retrying(fault)) => report_retry(self.client, &fault),
                 Some(Connecting::Done(connection)) => {
                     return Ok(Some(self.on_connected(connection)));
@@ -94,21 +94,16 @@ impl<C: Client> Driver<'_, C> {
         let needs_thread =
             self.client.inbox().is_some() || !pause.is_zero() || client_deadline.is_some();
         if needs_thread {
-            return Ok(
-                match connector.connect_on_thread(self.last_address.clone(), pause) {
-                    Ok(reports) => Attempt::Running(reports),
-                    Err(fault) => Attempt::Failed(fault),
-                },
-            );
+            let started = connector.connect_on_thread(self.last_address.clone(), pause);
+            return Ok(started.map_or_else(Attempt::Failed, Attempt::Running));
         }
 
         let on_retry = |fault: &Fault| report_retry(self.client, fault);
-        Ok(
-            match connector.connect_with(self.last_address.as_deref(), Ok, on_retry) {
-                Ok(connection) => Attempt::Connected(Box::new(connection)),
-                Err(fault) => Attempt::Failed(fault),
-            },
-        )
+        let attempt = match connector.connect_with(self.last_address.as_deref(), Ok, on_retry) {
+            Ok(connection) => Attempt::Connected(Box::new(connection)),
+            Err(fault) => Attempt::Failed(fault),
+        };
+        Ok(attempt)
     }
 
     fn has_connected_before(&self) -> bool {

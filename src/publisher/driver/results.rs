@@ -125,16 +125,22 @@ impl<C: Client> Driver<'_, C> {
         if refusal::is_missing(reply, &queue.name) {
             self.results_queue_exists = false;
             notify_results(self.client, ResultEvent::QueueDeleted)?;
-        } else if fault.kind == Kind::Refused {
-            notify_results(self.client, ResultEvent::QueueRefused(fault))?;
-        } else {
-            // Any other error about the queue, such as that its node is down, counts as temporary.
-            let text = format!("the results cannot be received: {fault}");
-            let fault = Fault::new(Kind::Lost, text);
-            notify_results(self.client, ResultEvent::QueueUnavailable(fault.clone()))?;
-            return Ok(Exit::Broken(fault));
+            return Ok(Exit::Replaced);
         }
-        Ok(Exit::Replaced)
+
+        if fault.kind == Kind::Refused {
+            notify_results(self.client, ResultEvent::QueueRefused(fault))?;
+            return Ok(Exit::Replaced);
+        }
+
+        // Any other error about the queue, such as that its node is down, counts as temporary.
+        let text = format!("the results cannot be received: {fault}");
+        let temporary = Fault::new(Kind::Lost, text);
+        notify_results(
+            self.client,
+            ResultEvent::QueueUnavailable(temporary.clone()),
+        )?;
+        Ok(Exit::Broken(temporary))
     }
 
     /// Deletes an auxiliary queue that is not essential, so that the broker's limit on queues may allow another attempt.
