@@ -39,15 +39,15 @@ fn ensure_delay_queue(
     care: Thoroughness,
     request: &mut Requester<'_>,
 ) -> Result<KnownQueue, Stop> {
-    let is_newly_declared = is_new(request, name)?;
+    let may_be_unsynced = is_new(request, name)?;
 
-    let is_declared = is_newly_declared || care == Thoroughness::Thorough;
+    let is_declared = may_be_unsynced || care == Thoroughness::Thorough;
     if is_declared {
         request(DeclareRequest::new(name, DeclareMode::Declare(arguments)))?;
     }
 
     Ok(KnownQueue {
-        is_newly_declared,
+        may_be_unsynced,
         is_declared,
         ..KnownQueue::default()
     })
@@ -75,7 +75,7 @@ fn ensure_dead_letter_queue(
         let Some(refusal) = try_declare(request, name, mode)? else {
             // `Create` has waited until a new classic queue is on disk, which a new quorum queue may not be yet.
             return Ok(KnownQueue {
-                is_newly_declared: is_new && tried_type == QueueType::Quorum,
+                may_be_unsynced: is_new && tried_type == QueueType::Quorum,
                 ..KnownQueue::unverified()
             });
         };

@@ -83,7 +83,7 @@ impl WorkQueue {
         let is_on_disk = !is_new || known.queue_type == Some(QueueType::Classic);
         Ok(KnownQueue {
             was_created: is_new,
-            is_newly_declared: !is_on_disk,
+            may_be_unsynced: !is_on_disk,
             ..known
         })
     }
@@ -248,7 +248,7 @@ pub struct KnownQueue {
     /// Whether this declaration created the work queue.
     pub was_created: bool,
     /// Whether the queue is so new that it may not be on disk yet, and could be lost if the broker is killed.
-    pub is_newly_declared: bool,
+    pub may_be_unsynced: bool,
     /// Whether the queue has been checked fully, so that it need not be declared again.
     pub is_declared: bool,
 }

@@ -126,7 +126,7 @@ impl<P: Content> Core<P> {
                 // Clear the failure of the earlier attempt to declare the queue, as a confirm would.
                 route.throttle.on_confirm();
             }
-            if queue.is_newly_declared {
+            if queue.may_be_unsynced {
                 // Pause publishing until the new queue is on disk. If the broker is killed within a second of declaring
                 // a quorum queue, the queue restarts empty and leaderless (RabbitMQ 3.10 writes its member directory
                 // late). A queue that already existed gets no pause, although another client may only just have created

@@ -62,7 +62,7 @@ fn a_work_queue_is_used_with_the_type_that_it_has() {
     let (requested, known) = request(&Destination::Work, replies);
     assert_eq!(requested, "look make declare");
     let known = known.unwrap();
-    assert!(known.is_newly_declared);
+    assert!(known.may_be_unsynced);
 
     let replies = [
         Ok(()),
@@ -74,7 +74,7 @@ fn a_work_queue_is_used_with_the_type_that_it_has() {
     assert_eq!(requested, "look declare declare look");
     let known = known.unwrap();
     assert_eq!(known.queue_type, Some(QueueType::Quorum));
-    assert!(known.has_unknown_arguments && !known.is_newly_declared);
+    assert!(known.has_unknown_arguments && !known.may_be_unsynced);
 
     let (_, known) = request(
         &Destination::Work,
@@ -97,7 +97,7 @@ fn dead_letters_go_to_any_existing_durable_queue() {
     assert!(known.is_ok());
     let (requested, known) = request(&dead, vec![missing("q.dead"), Ok(())]);
     assert_eq!(requested, "look make");
-    assert!(!known.unwrap().is_newly_declared);
+    assert!(!known.unwrap().may_be_unsynced);
     let (_, known) = request(&dead, vec![Ok(()), differs("durable", "false")]);
     assert!(known.is_err());
 }
