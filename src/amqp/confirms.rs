@@ -80,6 +80,13 @@ enum SingleOutcome {
     Closed,
 }
 
+impl SingleOutcome {
+    /// Returns this failure, or [`Self::Blocked`] if the broker is blocking the connection, which explains the failure.
+    fn or_blocked(self, blocked_reason: Option<String>) -> Self {
+        blocked_reason.map_or(self, Self::Blocked)
+    }
+}
+
 /// The receiving end of a channel's publisher confirms.
 pub struct Confirms<'a> {
     channel: &'a Channel,
@@ -186,28 +193,25 @@ impl Confirms<'_> {
         let mut is_routed = true;
         let mut blocked_reason = None;
 
-        let failure = loop {
+        loop {
             let event = match self.wait(&never::<()>(), &never(), deadline) {
                 ConfirmsEvent::Event(event) => event,
-                ConfirmsEvent::Closed => break SingleOutcome::Closed,
+                ConfirmsEvent::Closed => return SingleOutcome::Closed.or_blocked(blocked_reason),
                 // The deadline has passed. There is no inbox, interrupt or consumer that could cause another event.
-                _ => break SingleOutcome::NotAccepted,
+                _ => return SingleOutcome::NotAccepted.or_blocked(blocked_reason),
             };
 
             match event {
-                PublishEvent::Settled { confirm, .. } => match confirm {
-                    Confirm::Ack => return SingleOutcome::Acked { is_routed },
-                    Confirm::Nack => break SingleOutcome::NotAccepted,
-                },
+                PublishEvent::Settled { confirm, .. } => {
+                    return match confirm {
+                        Confirm::Ack => SingleOutcome::Acked { is_routed },
+                        Confirm::Nack => SingleOutcome::NotAccepted.or_blocked(blocked_reason),
+                    };
+                }
                 PublishEvent::Returned { .. } => is_routed = false,
                 PublishEvent::Blocked(reason) => blocked_reason = Some(reason),
                 PublishEvent::Unblocked => blocked_reason = None,
             }
-        };
-
-        match blocked_reason {
-            Some(reason) => SingleOutcome::Blocked(reason),
-            None => failure,
         }
     }
 
@@ -248,7 +252,8 @@ impl Confirms<'_> {
                     if let Some(delivery) = self.convert_reply(message.ok()) {
                         return ConfirmsEvent::Reply(delivery);
                     }
-                    // The consumer has ended. Unless the broker has cancelled it, the channel has closed.
+                    // The consumer has ended, and `convert_reply` has recorded why. The next iteration reports a
+                    // cancellation, after any pending event. Any other end means that the channel has closed.
                     if !self.is_consumer_cancelled {
                         return self.pending_event_or_closed();
                     }

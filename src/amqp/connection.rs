@@ -104,8 +104,12 @@ impl Connection {
             return Ok(channel);
         }
 
-        // The check for the expected queue is sent with a connection's first channel, so no channel after this one
-        // makes that check.
+        self.open_channel()
+    }
+
+    /// Opens a new channel on the broker.
+    fn open_channel(&mut self) -> Result<Channel, Fault> {
+        // Only a connection's first channel checks for the expected queue, so the next channel will not.
         self.checks_queue = false;
 
         let guard = self.kill_switch.guard(RPC_TIMEOUT);
@@ -116,8 +120,8 @@ impl Connection {
         drop(guard);
 
         match opened {
-            Ok(opened) => {
-                let mut channel = Channel::new(opened, Arc::clone(&self.kill_switch));
+            Ok(client_channel) => {
+                let mut channel = Channel::new(client_channel, Arc::clone(&self.kill_switch));
                 channel.is_background = self.is_background;
                 channel.closes_in_background = self.sends_together();
                 Ok(channel)

@@ -36,13 +36,16 @@ pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
     }
     let child = Pid::from_child(&command.spawn()?);
 
-    // A signal from the terminal has reached the child too, so forwarding it would deliver it twice.
     for signal in signals.forever() {
         if signal == SIGCHLD {
             if let Some(status) = reap(child) {
                 return Ok(exit_code(status));
             }
-        } else if !is_sent_by_terminal(signal) {
+            continue;
+        }
+
+        // A signal from the terminal has reached the child too, so forwarding it would deliver it twice.
+        if !is_sent_by_terminal(signal) {
             forward(signal, child);
         }
     }

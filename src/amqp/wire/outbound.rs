@@ -38,6 +38,34 @@ pub(super) enum Outgoing {
     Replace { bytes: Vec<u8>, original_len: usize },
 }
 
+/// How to write a frame that needs special handling.
+enum Edit {
+    InsertBefore(Vec<u8>),
+    InsertAfter(Vec<u8>),
+    ReplaceWith(Vec<u8>),
+    Omit,
+    /// Write the frame unchanged, and then wake amiquip, because a reply is ready for it to read.
+    KeepAndWake,
+}
+
+impl Edit {
+    /// Applies the edit to `original`, amiquip's bytes up to the end of the edited frame.
+    fn apply(self, original: &[u8]) -> Outgoing {
+        let bytes = match self {
+            Self::InsertBefore(inserted) => [&inserted, original].concat(),
+            Self::InsertAfter(inserted) => [original, &inserted].concat(),
+            Self::ReplaceWith(replacement) => replacement,
+            Self::Omit => Vec::new(),
+            // The stream wakes amiquip only after `Outgoing::Replace`, so replace the bytes with themselves.
+            Self::KeepAndWake => original.to_vec(),
+        };
+        Outgoing::Replace {
+            bytes,
+            original_len: original.len(),
+        }
+    }
+}
+
 /// Tracks the frames that amiquip writes, so that some of them can be rewritten.
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
@@ -98,13 +126,8 @@ impl Outbound {
             }
 
             let end = offset + frame.len;
-            let replacement =
-                self.rewrite(frame, &bytes[..end], incomplete, early_reply, frame_max);
-            if let Some(replacement) = replacement {
-                return Outgoing::Replace {
-                    bytes: replacement,
-                    original_len: end,
-                };
+            if let Some(edit) = self.intercept(frame, incomplete, early_reply, frame_max) {
+                return edit.apply(&bytes[..end]);
             }
 
             incomplete = incomplete_after(frame, incomplete);
@@ -114,45 +137,44 @@ impl Outbound {
         Outgoing::Pass(max_len)
     }
 
-    /// Returns the bytes to write instead of `original`, which ends with `frame`, or `None` if the frame needs no
-    /// special handling. `incomplete` is the message that is partly written before `frame`. `early_reply` is the reply
-    /// to `frame` that amiquip can be given without waiting for the broker.
-    fn rewrite(
+    /// Updates `early_replies` for `frame`, and returns how to write the frame. Returns `None` if it is written like
+    /// any other frame.
+    ///
+    /// `incomplete` is the message that is partly written before `frame`. `early_reply` is the reply to `frame` that
+    /// amiquip can be given without waiting for the broker.
+    fn intercept(
         &mut self,
         frame: Frame<'_>,
-        original: &[u8],
         incomplete: Option<IncompleteMessage>,
         early_reply: Option<Vec<u8>>,
         frame_max: u32,
-    ) -> Option<Vec<u8>> {
+    ) -> Option<Edit> {
         if let Some(IncompleteMessage { channel, missing }) = incomplete {
             if frame.is(CHANNEL_CLOSE_OK) && frame.channel == channel {
-                // Complete the partly written message before its channel closes.
-                let filler = padding(channel, missing, frame_max)?;
-                return Some([&filler, original].concat());
+                // Complete the partly written message before its channel closes, unless too much of it is missing.
+                return padding(channel, missing, frame_max).map(Edit::InsertBefore);
             }
         }
 
         if frame.is(CHANNEL_OPEN) && self.early_replies.is_channel_opened_early {
-            // This frame was already sent on amiquip's behalf, so omit it.
+            // This frame was already sent on amiquip's behalf.
             self.early_replies.release();
-            return Some(Vec::new());
+            return Some(Edit::Omit);
         }
 
         if frame.is(CONNECTION_OPEN) {
-            // Append the frames that open the first channel, to save a round trip.
+            // Open the first channel in the same write, to save a round trip.
             let channel_opening = self.early_replies.start();
-            return Some([original, channel_opening].concat());
+            return Some(Edit::InsertAfter(channel_opening.to_vec()));
         }
 
         if frame.is(START_OK) {
-            return start_ok::rewrite(frame, &self.connection_name);
+            return start_ok::rewrite(frame, &self.connection_name).map(Edit::ReplaceWith);
         }
 
         if let Some(reply) = early_reply {
-            // Give amiquip its reply at once. The request itself is sent unchanged.
             self.early_replies.answer(frame.channel, reply);
-            return Some(original.to_vec());
+            return Some(Edit::KeepAndWake);
         }
 
         None
@@ -186,24 +208,28 @@ fn incomplete_after(
     }
 
     // A message consists of a `basic.publish`, a content header with the body's size, and the body frames.
+    if frame.is(BASIC_PUBLISH) {
+        return Some(IncompleteMessage {
+            channel: frame.channel,
+            missing: Missing::Header,
+        });
+    }
+
     let missing_before = incomplete.map(|message| message.missing);
-    let missing = if frame.is(BASIC_PUBLISH) {
-        Missing::Header
-    } else if frame.kind == CONTENT_HEADER {
-        Missing::Body(announced_body_size(frame)?)
-    } else if let (BODY, Some(Missing::Body(size))) = (frame.kind, missing_before) {
-        Missing::Body(size.saturating_sub(payload_len(frame)))
-    } else {
-        return incomplete;
+    let missing_bytes = match (frame.kind, missing_before) {
+        // A malformed header, which has no size, counts as the end of its message.
+        (CONTENT_HEADER, _) => announced_body_size(frame).unwrap_or(0),
+        (BODY, Some(Missing::Body(size))) => size.saturating_sub(payload_len(frame)),
+        // The frame is not part of a message.
+        _ => return incomplete,
     };
 
-    let is_complete = missing == Missing::Body(0);
-    if is_complete {
+    if missing_bytes == 0 {
         return None;
     }
     Some(IncompleteMessage {
         channel: frame.channel,
-        missing,
+        missing: Missing::Body(missing_bytes),
     })
 }
 
