@@ -47,33 +47,47 @@ fn delete_with_lost_history(
     consent: Consent,
     report: &mut Report,
 ) -> Result<(), Fault> {
-    let (queues, connection) = find(config, Some(history), report)?;
-
-    // Without a way to delete the stream by force, delete everything else.
     let Some(delete_stream) = config.delete_stream else {
-        report.warn_always(&format!(
-            "keeping stream `{history}`, which does not respond"
-        ));
-        // Fail if nothing was found because the work queue does not exist.
-        if queues.is_empty() {
-            config.existing_queue(&connection)?;
-        }
-        return delete_all(config, &queues, connection, consent, report);
+        return delete_all_but_history(config, history, consent, report);
     };
 
-    if consent == Consent::Missing {
-        // List the stream first, because `delete_all` fails after it has listed the rest.
-        emit(report, consent, "queue", history, None);
-        return delete_all(config, &queues, connection, consent, report);
+    let (queues, connection) = find(config, Some(history), report)?;
+    match consent {
+        Consent::Given => {
+            delete_all(config, &queues, connection, consent, report)?;
+            delete_stream(history, report).map_err(|error| {
+                let text = format!("cannot delete stream `{history}`: {error:#}");
+                Fault::new(Kind::Other, text)
+            })?;
+            emit(report, consent, "queue", history, None);
+            Ok(())
+        }
+        Consent::Missing => {
+            // List the stream first, because without consent `delete_all` lists the rest and then fails.
+            emit(report, consent, "queue", history, None);
+            delete_all(config, &queues, connection, consent, report)
+        }
     }
+}
 
-    delete_all(config, &queues, connection, consent, report)?;
-    delete_stream(history, report).map_err(|error| {
-        let text = format!("cannot delete stream `{history}`: {error:#}");
-        Fault::new(Kind::Other, text)
-    })?;
-    emit(report, consent, "queue", history, None);
-    Ok(())
+/// Deletes the queues and exchanges, but keeps the stream `history` and warns of it. Without consent, only lists what
+/// would be deleted.
+fn delete_all_but_history(
+    config: &Config,
+    history: &str,
+    consent: Consent,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let (queues, connection) = find(config, Some(history), report)?;
+    report.warn_always(&format!(
+        "keeping stream `{history}`, which does not respond"
+    ));
+
+    // Fail if nothing was found because the work queue does not exist.
+    if queues.is_empty() {
+        config.existing_queue(&connection)?;
+    }
+    delete_all(config, &queues, connection, consent, report)
 }
 
 /// Deletes the work queue with its auxiliary queues and exchanges, unless a queue holds a task, a

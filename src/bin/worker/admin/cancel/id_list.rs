@@ -49,7 +49,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
 
         check_line_end(&line, number)?;
         if total_bytes > MAX_TOTAL_BYTES {
-            break;
+            return Err(describe_limits());
         }
 
         let text = std::str::from_utf8(strip_bom(&line)?)
@@ -57,11 +57,15 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         list.add(text.trim_end_matches(['\r', '\n']));
     }
 
-    // The input has too many lines or too many bytes.
-    Err(format!(
+    // The input has too many lines.
+    Err(describe_limits())
+}
+
+fn describe_limits() -> String {
+    format!(
         "the limit is {MAX_LINES} lines and {} MiB",
         MAX_TOTAL_BYTES >> 20
-    ))
+    )
 }
 
 /// Fails if `line`, which has this `number` in the input, lacks a line feed where one is due: after a carriage return,

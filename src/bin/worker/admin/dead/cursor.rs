@@ -197,11 +197,7 @@ impl<'a> Cursor<'a> {
             return Ok(vec![first]);
         }
 
-        // `close` requeues messages in groups, one for each consumer. The marker has received only `first`.
-        self.groups.push(Group {
-            last: first.token,
-            unsettled: 1,
-        });
+        self.record_marker_group(&first);
 
         let rest = self.fetch_after(&first, on_progress)?;
         self.record_group(&rest);
@@ -280,6 +276,15 @@ impl<'a> Cursor<'a> {
         Ok(deliveries)
     }
 
+    /// Records the marker's `delivery` for `close` to requeue. It is a group by itself, because the marker's consumer
+    /// receives nothing else.
+    fn record_marker_group(&mut self, delivery: &Delivery) {
+        self.groups.push(Group {
+            last: delivery.token,
+            unsettled: 1,
+        });
+    }
+
     /// Counts the `deliveries` of one consumer as fetched, and records them as a group for `close` to requeue.
     fn record_group(&mut self, deliveries: &[Delivery]) {
         let Some(last) = deliveries.last() else {
@@ -327,11 +332,7 @@ impl<'a> Cursor<'a> {
             return Ok(());
         };
 
-        let is_marker_in_group = self
-            .groups
-            .last()
-            .is_some_and(|group| marker.token <= group.last);
-        if is_marker_in_group {
+        if self.is_in_group(marker.token) {
             // Cancel the marker first, or it would receive the requeued messages again.
             self.cancel_marker(&mut marker)?;
             self.requeue_groups()?;
@@ -348,6 +349,12 @@ impl<'a> Cursor<'a> {
         // consumer until its messages are acknowledged or requeued.
         self.wait_for(|counts| counts.consumers <= self.other_consumers)
             .map(drop)
+    }
+
+    /// Whether the message with `token` belongs to a group, and so is requeued by [`Self::requeue_groups`]. The marker's
+    /// message does if it has started a batch after which no message was left for a new marker.
+    fn is_in_group(&self, token: AckToken) -> bool {
+        self.groups.last().is_some_and(|group| token <= group.last)
     }
 
     /// Cancels the consumer of `marker`, then sends the ack for its message if [`Self::acknowledge`] has put it off.

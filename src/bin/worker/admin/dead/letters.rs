@@ -42,6 +42,37 @@ impl Scope<'_> {
     }
 }
 
+/// The numbers of dead letters that have been read so far.
+#[derive(Default)]
+struct Tally {
+    read: u32,
+    selected: u32,
+    /// The number of dead letters that match the selection, but are kept because they failed after the command began.
+    too_new: u32,
+    /// The number of selected dead letters that came from a different work queue, which shares this dead-letter queue.
+    foreign: u32,
+}
+
+impl Tally {
+    /// Counts `letter`, and returns whether `scope` selects it.
+    fn record(&mut self, letter: &Letter, scope: &Scope<'_>) -> bool {
+        self.read += 1;
+        if !scope.selection.matches(&letter.task) {
+            return false;
+        }
+        if scope.is_too_new(letter) {
+            self.too_new += 1;
+            return false;
+        }
+
+        self.selected += 1;
+        if scope.is_foreign(letter) {
+            self.foreign += 1;
+        }
+        true
+    }
+}
+
 /// Reads and filters the dead letters that were in the queue when this command began to read it.
 pub(super) struct Letters<'a> {
     scope: Scope<'a>,
@@ -49,12 +80,7 @@ pub(super) struct Letters<'a> {
     cursor: Option<Cursor<'a>>,
     interrupt: &'a WhenInterrupted,
     bar: SendBar,
-    read: u32,
-    selected: u32,
-    /// The number of dead letters that match the selection, but are kept because they failed after the command began.
-    too_new: u32,
-    /// The number of selected dead letters that came from a different work queue, which shares this dead-letter queue.
-    foreign: u32,
+    tally: Tally,
 }
 
 impl<'a> Letters<'a> {
@@ -69,10 +95,7 @@ impl<'a> Letters<'a> {
             cursor,
             interrupt,
             bar: SendBar::new(report.is_quiet()),
-            read: 0,
-            selected: 0,
-            too_new: 0,
-            foreign: 0,
+            tally: Tally::default(),
         }
     }
 
@@ -83,7 +106,7 @@ impl<'a> Letters<'a> {
 
     /// Returns how many letters [`Self::next_batch`] has returned so far.
     pub(super) fn selected(&self) -> u32 {
-        self.selected
+        self.tally.selected
     }
 
     /// Returns the properties of the next letter, whether or not it is selected.
@@ -110,26 +133,14 @@ impl<'a> Letters<'a> {
         let mut selected = Vec::new();
         let mut to_requeue = Vec::new();
         for letter in batch.into_iter().map(Letter::from) {
-            self.read += 1;
-
-            if !self.scope.selection.matches(&letter.task) {
-                to_requeue.push(letter.token);
-                continue;
-            }
-            if self.scope.is_too_new(&letter) {
-                self.too_new += 1;
-                to_requeue.push(letter.token);
-                continue;
-            }
-
-            self.selected += 1;
-            if self.scope.is_foreign(&letter) {
-                self.foreign += 1;
-            }
-            if self.scope.purpose == Purpose::Read {
+            let is_selected = self.tally.record(&letter, &self.scope);
+            let is_removed = is_selected && self.scope.purpose == Purpose::Remove;
+            if !is_removed {
                 to_requeue.push(letter.token);
             }
-            selected.push(letter);
+            if is_selected {
+                selected.push(letter);
+            }
         }
 
         // These letters are requeued in bulk at the end, so save the memory for tracking each delivery.
@@ -165,32 +176,32 @@ impl<'a> Letters<'a> {
         self.requeue()?;
 
         let queue = self.scope.queue;
-        if self.too_new > 0 {
-            let letters = counted(self.too_new.into(), "dead letter");
+        if self.tally.too_new > 0 {
+            let letters = counted(self.tally.too_new.into(), "dead letter");
             report.warn_always(&format!(
                 "kept {letters} that failed after this command had started, while it waited for another client to \
                  finish reading"
             ));
         }
-        if self.foreign > 0 {
-            let letters = counted(self.foreign.into(), "dead letter");
+        if self.tally.foreign > 0 {
+            let letters = counted(self.tally.foreign.into(), "dead letter");
             report.warn(&format!(
                 "this includes {letters} from work queues other than `{}`",
                 self.scope.work
             ));
         }
 
-        if self.read < self.total() {
+        if self.tally.read < self.total() {
             let text = format!(
                 "only {} of {} dead letters could be read; another client has taken the others \
                  from queue `{queue}`",
-                self.read,
+                self.tally.read,
                 self.total()
             );
             return Err(Fault::new(Kind::NotAccepted, text));
         }
 
-        let matching_letters = self.selected + self.too_new;
+        let matching_letters = self.tally.selected + self.tally.too_new;
         match self.scope.selection.describe() {
             Some(criteria) if matching_letters == 0 => {
                 let text = format!("no dead letter in queue `{queue}` has {criteria}");

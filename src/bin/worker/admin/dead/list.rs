@@ -130,28 +130,43 @@ impl Entry {
             _ => format!("{heading} (×{copies}){details}"),
         }];
 
-        let stderr_lines = visible_lines(&self.stderr).map(|line| escape(line.as_bytes()));
-        let log_line = self.log.as_ref().map(|log| format!("log: {log}"));
         match detail {
             Detail::Pipe => {
                 if !self.stderr.is_empty() {
                     lines.push(format!("stderr: {}", escape(self.stderr.as_bytes())));
                 }
-                lines.extend(log_line);
+                lines.extend(self.log_line());
             }
             Detail::Whole => {
-                lines.extend(stderr_lines.map(|line| format!("| {line}")));
-                lines.extend(log_line);
+                lines.extend(self.stderr_lines().map(|line| format!("| {line}")));
+                lines.extend(self.log_line());
             }
-            Detail::LastLines { width } => {
-                let non_empty: Vec<_> = stderr_lines.filter(|line| !line.is_empty()).collect();
-                let first_shown = non_empty.len().saturating_sub(LAST_LINES);
-                let text_width = width.saturating_sub("    | ".len());
-                for line in &non_empty[first_shown..] {
-                    lines.push(format!("| {}", without_middle(line, text_width)));
-                }
-            }
+            Detail::LastLines { width } => lines.extend(self.last_stderr_lines(width)),
         }
         lines.join("\n    ")
+    }
+
+    fn log_line(&self) -> Option<String> {
+        self.log.as_ref().map(|log| format!("log: {log}"))
+    }
+
+    /// Returns the escaped lines of stderr.
+    fn stderr_lines(&self) -> impl Iterator<Item = String> {
+        visible_lines(&self.stderr).map(|line| escape(line.as_bytes()))
+    }
+
+    /// Formats the last non-empty lines of stderr, shortened to fit `width` columns once they are indented.
+    fn last_stderr_lines(&self, width: usize) -> Vec<String> {
+        let non_empty: Vec<_> = self
+            .stderr_lines()
+            .filter(|line| !line.is_empty())
+            .collect();
+        let first_shown = non_empty.len().saturating_sub(LAST_LINES);
+        let text_width = width.saturating_sub("    | ".len());
+
+        non_empty[first_shown..]
+            .iter()
+            .map(|line| format!("| {}", without_middle(line, text_width)))
+            .collect()
     }
 }

@@ -39,16 +39,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         return letters.finish(report);
     }
 
-    let mut replay = Replay {
-        config,
-        report,
-        letters,
-        unsent: Some(Vec::new().into_iter()),
-        copies: Copies::default(),
-        to_acknowledge: Vec::new(),
-        counts: Counts::default(),
-        fault: None,
-    };
+    let mut replay = Replay::new(config, letters, report);
 
     // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
     let mut core = Core::new(publisher_config(session.work_queue()), Instant::now());
@@ -116,7 +107,22 @@ struct Replay<'a> {
     fault: Option<Fault>,
 }
 
-impl Replay<'_> {
+impl<'a> Replay<'a> {
+    fn new(config: &'a Config, letters: Letters<'a>, report: &'a mut Report) -> Self {
+        // Start with an empty batch, so that the first `tick` fetches dead letters.
+        let empty_batch = Vec::new().into_iter();
+        Self {
+            config,
+            report,
+            letters,
+            unsent: Some(empty_batch),
+            copies: Copies::default(),
+            to_acknowledge: Vec::new(),
+            counts: Counts::default(),
+            fault: None,
+        }
+    }
+
     /// Stops sending dead letters because of `fault`. The broker's confirms for the tasks already sent are still
     /// awaited, so that their dead letters can be removed and no task ends up in both queues.
     fn stop(&mut self, fault: Fault) {

@@ -116,26 +116,25 @@ pub(super) fn find_queues(
     let work = &config.queue.name;
     let dead = work.dead_letters();
 
-    // Count all queues before reading the dead letters, which may take long. A message that arrives meanwhile then
-    // exceeds these counts, and stops the deletion.
+    // Count all queues now, and read the dead letters only in the loop below, because that may take long. A message
+    // that arrives during the reading then exceeds these counts, and stops the deletion.
     let (existing, mut early_owner_check) = connection.overlap(
         |connection| existing_candidates(config, connection, without),
         |connection| open_owner_check_if_distant(config, connection, &dead, report),
     );
     let existing = existing?;
 
-    let evidence = connection.batch(&existing, |connection, (candidate, _)| {
+    let evidence_checks = connection.batch(&existing, |connection, (candidate, _)| {
         candidate.is_own(work, connection)
     });
 
     let mut queues = Vec::new();
-    for ((candidate, counts), has_evidence) in existing.into_iter().zip(evidence) {
-        let is_own = match candidate.contents {
-            Contents::DeadLetters => {
-                has_evidence?
-                    && has_only_own_letters(config, &dead, early_owner_check.take(), report)?
-            }
-            _ => has_evidence?,
+    for ((candidate, counts), evidence_check) in existing.into_iter().zip(evidence_checks) {
+        let has_evidence = evidence_check?;
+        let is_own = if has_evidence && candidate.contents == Contents::DeadLetters {
+            has_only_own_letters(config, &dead, early_owner_check.take(), report)?
+        } else {
+            has_evidence
         };
 
         if is_own {

@@ -194,17 +194,10 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
         has_cut_bodies: false,
     };
 
-    let add_to_search =
-        |_: &mut Report, header: &Header, attempt: &Attempt<'_>| search.add(header, attempt);
-    let reading = match read(config, &Period::default(), report, add_to_search) {
-        Ok(reading) => reading,
-        // The queue has no history. The error says how to record one, but that alone would not give log files.
-        Err(fault) if fault.kind == Kind::Queue && config.instead_of_log.is_none() => {
-            let text = format!("{fault}; workers also need --log-dir DIR");
-            return Err(Fault::new(Kind::Queue, text));
-        }
-        Err(fault) => return Err(fault),
-    };
+    let reading = read(config, &Period::default(), report, |_, header, attempt| {
+        search.add(header, attempt);
+    })
+    .map_err(|fault| with_log_dir_hint(fault, config))?;
 
     let has_cut_bodies = search.has_cut_bodies;
     let found = search.finish(&reading.workers);
@@ -213,19 +206,22 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
         report.json_event("log", || task.fields());
     }
 
-    let text = line(text);
-    let problem = match &found[..] {
-        [only_match] => return print_attempt_log(config, only_match, report),
-        [] => not_found(&text, has_cut_bodies, &reading.balance.gaps),
-        several => {
-            if !report.is_json() {
-                report.event("log", || Some(table(several).join("\n")), || json!({}));
-            }
-            let tasks = counted(several.len() as u64, TASK.as_str());
-            let body = Term("body", "input");
-            format!("{tasks} match `{text}`; give an ID, or more of the {body}")
-        }
-    };
+    if let [only_match] = &found[..] {
+        return print_attempt_log(config, only_match, report);
+    }
+
+    let printable_text = line(text);
+    if found.is_empty() {
+        let problem = not_found(&printable_text, has_cut_bodies, &reading.balance.gaps);
+        return Err(Fault::new(Kind::Other, problem));
+    }
+
+    if !report.is_json() {
+        report.event("log", || Some(table(&found).join("\n")), || json!({}));
+    }
+    let tasks = counted(found.len() as u64, TASK.as_str());
+    let body = Term("body", "input");
+    let problem = format!("{tasks} match `{printable_text}`; give an ID, or more of the {body}");
     Err(Fault::new(Kind::Other, problem))
 }
 
@@ -237,6 +233,18 @@ fn not_found(text: &str, has_cut_bodies: bool, gaps: &[Gap]) -> String {
     let gap = gaps.iter().find(|gap| gap.hides_outcomes());
     parts.extend(gap.map(|gap| format!("the history is incomplete: {gap}")));
     parts.join("; ")
+}
+
+/// Adds a hint at `--log-dir` if `fault` says that the queue has no history. Such a fault explains how to record a
+/// history, but that alone would not give log files.
+fn with_log_dir_hint(fault: Fault, config: &Config) -> Fault {
+    if fault.kind != Kind::Queue || config.instead_of_log.is_some() {
+        return fault;
+    }
+    Fault::new(
+        Kind::Queue,
+        format!("{fault}; workers also need --log-dir DIR"),
+    )
 }
 
 /// Returns the lines of a table of the matching tasks in `found`, which is sorted oldest first. On a terminal, only the

@@ -88,15 +88,7 @@ fn read(
     };
 
     let compare = |mut connection: Connection| {
-        let mut reading = comparison.run(&mut connection)?;
-
-        // A worker that has records but did not reply may just be starting or exiting, so compare once more.
-        let gaps = &reading.balance.gaps;
-        if gaps.iter().any(|gap| matches!(gap, Gap::WorkerGone(_))) {
-            config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
-            reading = comparison.run(&mut connection)?;
-        }
-
+        let reading = comparison.run_with_recheck(&mut connection)?;
         let _ = connection.close();
         Ok(reading)
     };
@@ -114,6 +106,21 @@ struct Comparison<'a, 'r, F> {
 }
 
 impl<F: FnMut(&mut Report, &Header, &Attempt<'_>)> Comparison<'_, '_, F> {
+    /// Runs the comparison, and repeats it once if a worker has records but did not reply, because that worker may just
+    /// be starting or exiting.
+    fn run_with_recheck(&mut self, connection: &mut Connection) -> Result<Reading, Fault> {
+        let reading = self.run(connection)?;
+        let gaps = &reading.balance.gaps;
+        let is_worker_gone = gaps.iter().any(|gap| matches!(gap, Gap::WorkerGone(_)));
+        if !is_worker_gone {
+            return Ok(reading);
+        }
+
+        self.config
+            .sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
+        self.run(connection)
+    }
+
     /// Reads the history before and after a snapshot of the queue, and returns how the history and the snapshot
     /// compare. The first read shows whether tasks were being sent meanwhile.
     fn run(&mut self, connection: &mut Connection) -> Result<Reading, Fault> {

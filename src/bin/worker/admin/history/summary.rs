@@ -108,22 +108,27 @@ fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
         format!("from {} to {end}, wall time {wall}", format_time(start_ms))
     };
 
+    vec![period, attempts_line(statistics, balance)]
+}
+
+/// Returns a line with the numbers of attempts, failures and retried tasks, and with the attempts' durations.
+fn attempts_line(statistics: &Statistics, balance: &Balance) -> String {
     let with_noun = |number, noun| match balance.counted(number) {
-        Count::Exactly(number) => counted(number, noun),
-        count @ Count::AtLeast(_) => format!("{count} {noun}s"),
+        Count::Exactly(exact) => counted(exact, noun),
+        lower_bound @ Count::AtLeast(_) => format!("{lower_bound} {noun}s"),
     };
-    let mut attempts = format!(
+    let numbers = format!(
         "{}, {} failed, {} retried",
         with_noun(statistics.attempts, "attempt"),
         balance.counted(statistics.failed()),
         with_noun(balance.totals.retried, "task"),
     );
-    let percentile = |percent| statistics.percentile_us(percent).map(precise);
-    if let (Some(median), Some(p95)) = (percentile(50), percentile(95)) {
-        attempts = format!("{attempts}; median {median}, 95th percentile {p95}");
-    }
 
-    vec![period, attempts]
+    let percentile = |percent| statistics.percentile_us(percent).map(precise);
+    match (percentile(50), percentile(95)) {
+        (Some(median), Some(p95)) => format!("{numbers}; median {median}, 95th percentile {p95}"),
+        _ => numbers,
+    }
 }
 
 /// Returns a blank line and a table with each host's counts, median duration and throughput chart. Hosts that are slow
