@@ -13,18 +13,11 @@ use work_queue::queues::verify_zeros;
 /// Fails if consent is missing and tasks are waiting. The message gives the number of tasks that would be discarded.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let queue = &config.queue.name;
-    let count = config.connect(report, |mut connection| {
-        let reported = config.existing_queue(&connection)?;
-        // The broker also reports zeros if it does not know the counts.
-        let found = verify_zeros(&connection, queue, reported)?;
-        let count = match consent {
-            Consent::Given => purge(&mut connection, queue.as_str())?,
-            Consent::Missing => found.ready,
-        };
-        let _ = connection.close();
-        Ok(count)
+    let count = config.connect(report, |connection| {
+        purge_or_count(config, connection, consent)
     })?;
 
+    // Without consent, the warning helps the user decide whether to give it.
     if count > 0 {
         report.warn(
             "discarded tasks have no results, so `new_task --wait` and `--collect` will keep \
@@ -43,6 +36,26 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
         "{tasks} discarded from queue `{queue}`; delayed and prefetched tasks will still run"
     ));
     Ok(())
+}
+
+/// Purges the work queue if `consent` is given, and otherwise leaves it unchanged. Either way, returns the number of
+/// tasks that were waiting in it.
+fn purge_or_count(
+    config: &Config,
+    mut connection: Connection,
+    consent: Consent,
+) -> Result<u32, Fault> {
+    let queue = &config.queue.name;
+    let reported = config.existing_queue(&connection)?;
+    // The broker also reports zeros if it does not know the counts.
+    let verified = verify_zeros(&connection, queue, reported)?;
+
+    let count = match consent {
+        Consent::Given => purge(&mut connection, queue.as_str())?,
+        Consent::Missing => verified.ready,
+    };
+    let _ = connection.close();
+    Ok(count)
 }
 
 /// Purges `queue` and returns the number of discarded tasks. A failure is never reported as transient, because a retry

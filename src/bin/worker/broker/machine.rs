@@ -156,7 +156,11 @@ impl Location {
             .into_iter()
             .partition(|path| machine.owns_directory(path));
 
-        let path = take_best(&mut own, &default_path).unwrap_or(default_path);
+        sort_best_last(&mut own, &default_path);
+        let path = own.pop().unwrap_or(default_path);
+        let unused = own;
+
+        // Only the default path can be foreign: it is chosen if this machine has no directory yet.
         if foreign.contains(&path) {
             let text = format!(
                 "the broker in {} belongs to another machine with the same host name; set XDG_STATE_HOME to another \
@@ -167,7 +171,7 @@ impl Location {
             return Err(Fault::new(Kind::Config, text));
         }
 
-        let others = describe_others(&path, &foreign, &own);
+        let others = describe_others(&path, &foreign, &unused);
         Ok(Self {
             path,
             others,
@@ -199,17 +203,16 @@ fn used_directories() -> Vec<PathBuf> {
     paths
 }
 
-/// Removes and returns the directory to use among this machine's `own`. There may be several, because release 0.3.0
-/// created a directory for each host name that the machine had.
-fn take_best(own: &mut Vec<PathBuf>, default_path: &Path) -> Option<PathBuf> {
+/// Sorts this machine's `own` directories so that the directory to use comes last. There may be several, because
+/// release 0.3.0 created a directory for each host name that the machine had.
+fn sort_best_last(own: &mut [PathBuf], default_path: &Path) {
     own.sort_by_cached_key(|path| {
         let started = fs::metadata(path.join(STATE_FILE)).and_then(|state| state.modified());
         let is_claimed = owner(path).is_some();
         let has_current_name = path == default_path;
-        // The most important criterion comes first, and the best directory is sorted last.
+        // The most important criterion comes first.
         (runs_here(path), is_claimed, has_current_name, started.ok())
     });
-    own.pop()
 }
 
 /// Returns a warning for each broker other than the `chosen` one: the `foreign` brokers of other machines, and the

@@ -277,24 +277,20 @@ fn start(
     let path = directory.path();
     let had_data = has_data(path);
 
-    // Refuse a downgrade at once. An upgrade is tried.
-    let old_version = &state.installation.version;
-    let new_version = &installation.version;
-    if new_version.series() < old_version.series() {
-        return Err(version_fault(path, old_version, new_version, "").into());
-    }
+    refuse_downgrade(path, &state.installation.version, &installation.version)?;
 
     directory.save(&state)?;
     Flag::clear_all(path);
     let how_it_stops = apply_lifetime(path, lifetime, &state.address);
 
     report.note(&format!(
-        "starting RabbitMQ {new_version} in {}; {how_it_stops}",
+        "starting RabbitMQ {} in {}; {how_it_stops}",
+        installation.version,
         path.display()
     ));
     node::start(directory, &state, &installation)?;
-    let has_exited = !node::wait_until_ready(directory, &state, report)?;
-    if has_exited {
+    let is_running = node::wait_until_ready(directory, &state, report)?;
+    if !is_running {
         return Err(start_fault(path, &state, &installation, had_data).into());
     }
 
@@ -303,6 +299,19 @@ fn start(
     state.installation = installation;
     directory.save(&state)?;
     Ok(state)
+}
+
+/// Fails if `new_version` is of an older series than `data_version`, which wrote the data in `path`. A newer series may
+/// be able to open the data, so it passes.
+fn refuse_downgrade(
+    path: &Path,
+    data_version: &Version,
+    new_version: &Version,
+) -> Result<(), Fault> {
+    if new_version.series() < data_version.series() {
+        return Err(version_fault(path, data_version, new_version, None));
+    }
+    Ok(())
 }
 
 /// Returns the state with which the broker starts, and fails if its address is in use. A `saved` state changes only its
@@ -334,7 +343,7 @@ fn start_fault(path: &Path, state: &State, installation: &Installation, had_data
     let old_version = &state.installation.version;
     let new_version = &installation.version;
     if new_version.series() != old_version.series() {
-        return version_fault(path, old_version, new_version, &format!(" ({cause})"));
+        return version_fault(path, old_version, new_version, Some(&cause));
     }
 
     if had_data && explanation.may_be_damage {
@@ -371,11 +380,17 @@ fn apply_lifetime(path: &Path, lifetime: Lifetime, address: &Address) -> String 
     "`worker broker stop` stops it".to_owned()
 }
 
-/// Builds the error for data in `path` that `old_version` wrote and `new_version` cannot open. `cause` is empty, or a
-/// remark in parentheses with a leading space.
-fn version_fault(path: &Path, old_version: &Version, new_version: &Version, cause: &str) -> Fault {
+/// Builds the error for data in `path` that `old_version` wrote and `new_version` cannot open. `cause` explains the
+/// failed start, if a start was tried.
+fn version_fault(
+    path: &Path,
+    old_version: &Version,
+    new_version: &Version,
+    cause: Option<&str>,
+) -> Fault {
+    let remark = cause.map(|cause| format!(" ({cause})")).unwrap_or_default();
     let text = format!(
-        "RabbitMQ {new_version} cannot open the data of {old_version}{cause}; to finish the tasks, run `{}` and \
+        "RabbitMQ {new_version} cannot open the data of {old_version}{remark}; to finish the tasks, run `{}` and \
          repeat this command. To start without the tasks",
         old_version.install_line()
     );

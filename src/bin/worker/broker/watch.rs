@@ -184,7 +184,9 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
     };
 
     loop {
-        sleep_until(Instant::now() + POLL_INTERVAL, interrupt).ok()?;
+        if is_interrupted_before(Instant::now() + POLL_INTERVAL, interrupt) {
+            return None;
+        }
         if Flag::Stopped.is_set(path) {
             return Some(Loss::Stopped);
         }
@@ -199,9 +201,16 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
             return Some(Loss::Failed(fault));
         }
         if let Some(retry_at) = restarts.retry_at() {
-            sleep_until(retry_at, interrupt).ok()?;
+            if is_interrupted_before(retry_at, interrupt) {
+                return None;
+            }
         }
     }
+}
+
+/// Sleeps until `deadline`, and returns whether `interrupt` has cut the sleep short.
+fn is_interrupted_before(deadline: Instant, interrupt: &WhenInterrupted) -> bool {
+    sleep_until(deadline, interrupt).is_err()
 }
 
 /// Builds the error with which the restarts are given up. It keeps any commands that `restart_error` suggests as a

@@ -68,29 +68,28 @@ pub fn await_verdict<C: Caller>(
         core.set_worker_busy(is_busy);
 
         let now = Instant::now();
-        // The following step is due at once, unless this step is `Sleep`.
-        wakes_at = now;
-        match core.next_step(now) {
+        let step = core.next_step(now);
+        wakes_at = match step {
+            Step::Sleep { until } => until,
+            _ => now,
+        };
+
+        match step {
             Step::Ask(question) => {
                 let answer = driver.ask(question, caller);
                 let disruption = driver.poller.take_disruption();
                 core.handle(now..Instant::now(), disruption, answer);
             }
-            Step::Sleep { until } => wakes_at = until,
+            // The next round starts with the sleep.
+            Step::Sleep { .. } => {}
             Step::Warn(text) => caller.warn(&text),
             Step::WarnAlways(text) => caller.warn_always(&text),
             Step::WarnOfSilentConsumer(text) => caller.warn_of_silent_consumer(&text),
             // A failure to send is ignored. Workers that are not told that the job is finished elect another worker,
             // which finds that out again.
             Step::Notify(request) => drop(driver.observer.client().notify(&request)),
-            Step::NoteHold(lifetime) => {
-                let properties = Properties::default().with_expiration(lifetime.as_millis());
-                driver.add_to_index(HOLD_NOTICE, properties);
-            }
-            Step::Mark => {
-                let (_, random) = uuid::Uuid::now_v7().as_u64_pair();
-                driver.add_to_index(&format!("{MARKER_PREFIX}{random}"), Properties::default());
-            }
+            Step::NoteHold(lifetime) => driver.add_hold_notice(lifetime),
+            Step::Mark => driver.add_marker(),
             Step::End(verdict) => {
                 // Dropping either value closes a connection, which takes a round trip, so drop both at once.
                 concurrently(|| drop(driver.poller), || drop(driver.observer));
@@ -131,6 +130,18 @@ struct Driver<'a> {
 }
 
 impl Driver<'_> {
+    /// Records in the delay index, for `lifetime`, that a restarted broker may be holding back delayed tasks.
+    fn add_hold_notice(&mut self, lifetime: Duration) {
+        let properties = Properties::default().with_expiration(lifetime.as_millis());
+        self.add_to_index(HOLD_NOTICE, properties);
+    }
+
+    /// Adds a marker with a random name to the delay index.
+    fn add_marker(&mut self) {
+        let (_, random) = uuid::Uuid::now_v7().as_u64_pair();
+        self.add_to_index(&format!("{MARKER_PREFIX}{random}"), Properties::default());
+    }
+
     fn ask(&mut self, question: Question, caller: &impl Caller) -> Result<Answer, Fault> {
         match question {
             Question::Observe(plan) => self.observe(plan, caller),

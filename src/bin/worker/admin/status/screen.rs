@@ -5,7 +5,7 @@ use super::failures::failure_lines;
 use super::layout::Layout;
 use super::task_table::task_table;
 use super::view::View;
-use super::worker_table::{error_lines, worker_rows, worker_table};
+use super::worker_table::{WorkerRow, error_lines, worker_rows, worker_table};
 use crate::admin::not_obeying;
 use anstyle::Style;
 use work_queue::base::{counted, escape};
@@ -44,23 +44,7 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             lines.extend(task_table(view, layout, SCROLLING_TASKS + 1));
         }
         Layout::Live { width, height } => {
-            let worker_errors = error_lines(&workers, width).into_iter();
-            lines.extend(worker_errors.map(|line| format!("{alert}{line}{alert:#}")));
-
-            // The failed attempts may take at most a third of the free lines.
-            let lines_for_failures = height.saturating_sub(lines.len()) / 3;
-            let max_failures = TERMINAL_ERRORS.min(lines_for_failures / LINES_PER_FAILURE);
-            lines.extend(failure_lines(view, max_failures, width));
-
-            // Reserve up to two fifths of the free rows for the tasks, which also get the rows that the workers leave.
-            let free_rows = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
-            let reserved_for_tasks = view.tasks().len().min(free_rows * 2 / 5);
-            let rows_for_workers = free_rows - reserved_for_tasks;
-            lines.extend(worker_table(workers, layout, rows_for_workers, alert));
-
-            let rows_left = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
-            lines.extend(task_table(view, layout, rows_left));
-
+            append_live_details(&mut lines, view, workers, width, height, alert);
             lines.truncate(height);
             for line in &mut lines {
                 *line = columns::without_end(line, width);
@@ -68,6 +52,38 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
         }
     }
     lines
+}
+
+/// Appends the errors and the tables of workers and tasks to `lines`. They share the rows that `lines` leaves free on a
+/// screen of `width` by `height`.
+fn append_live_details(
+    lines: &mut Vec<String>,
+    view: &View,
+    workers: Vec<WorkerRow>,
+    width: usize,
+    height: usize,
+    alert: Style,
+) {
+    let layout = Layout::Live { width, height };
+
+    for line in error_lines(&workers, width) {
+        lines.push(format!("{alert}{line}{alert:#}"));
+    }
+
+    // The failed attempts may take at most a third of the free lines.
+    let lines_for_failures = height.saturating_sub(lines.len()) / 3;
+    let max_failures = TERMINAL_ERRORS.min(lines_for_failures / LINES_PER_FAILURE);
+    lines.extend(failure_lines(view, max_failures, width));
+
+    // The workers must leave up to two fifths of the two tables' rows to the tasks.
+    let rows_for_tables = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
+    let reserved_for_tasks = view.tasks().len().min(rows_for_tables * 2 / 5);
+    let rows_for_workers = rows_for_tables - reserved_for_tasks;
+    lines.extend(worker_table(workers, layout, rows_for_workers, alert));
+
+    // The tasks get all remaining rows.
+    let rows_for_tasks = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
+    lines.extend(task_table(view, layout, rows_for_tasks));
 }
 
 /// Returns the summary as one line, for `--watch` without a terminal.

@@ -158,19 +158,17 @@ pub fn worker_table(
         return Vec::new();
     }
 
-    // Only the live view must fit the width. To save space, it shows the versions only if they differ.
-    let has_mixed_versions = rows
-        .iter()
-        .any(|row| row.worker.version != rows[0].worker.version);
-    let (version_column, width) = match layout {
-        Layout::Live { width, .. } if has_mixed_versions => (Column::Text(7), width),
-        Layout::Live { width, .. } => (Column::Hidden, width),
-        Layout::Unlimited | Layout::Scrolling { .. } => (Column::Text(7), usize::MAX),
+    let version_column = version_column(&rows, layout);
+    // Only the live view must fit the width.
+    let width = match layout {
+        Layout::Live { width, .. } => width,
+        Layout::Unlimited | Layout::Scrolling { .. } => usize::MAX,
     };
 
     let mut hidden = Vec::new();
     if rows.len() > max_rows {
         rows.sort_by_key(|row| (row.health, std::cmp::Reverse(row.worker.failed)));
+        // The last row is needed to count the hidden workers.
         hidden = rows.split_off(max_rows - 1);
     }
 
@@ -204,6 +202,19 @@ pub fn worker_table(
         ));
     }
     lines
+}
+
+/// Returns the format of the column of versions. To save space, the live view shows the versions only if they differ.
+fn version_column(rows: &[WorkerRow], layout: Layout) -> Column {
+    let has_mixed_versions = rows
+        .iter()
+        .any(|row| row.worker.version != rows[0].worker.version);
+
+    if matches!(layout, Layout::Live { .. }) && !has_mixed_versions {
+        Column::Hidden
+    } else {
+        Column::Text(7)
+    }
 }
 
 fn count_states(rows: &[WorkerRow]) -> String {

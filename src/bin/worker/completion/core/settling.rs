@@ -233,26 +233,36 @@ impl Settling {
         }
 
         let counters = Counters::of(seen);
-        let settled_at = match self.take_unbroken_idle(&counters) {
+        let ongoing_idle = self.take_unbroken_idle(&counters);
+        // Only a search can start an idle period.
+        if ongoing_idle.is_none() && depth != Depth::Search {
+            return JobState::NeedsSearch;
+        }
+
+        let settled_at = match ongoing_idle {
             Some(idle) => idle.settled_at_after(seen, &counters, now),
-            // Only a search can start an idle period.
-            None if depth == Depth::Search => now + settle_time(seen),
-            None => return JobState::NeedsSearch,
+            None => now + settle_time(seen),
         };
 
         // The final search must begin after the job has settled, and after any hidden task would have reappeared.
-        let until = settled_at.max(hidden_until.unwrap_or(settled_at));
+        let final_search_at = match hidden_until {
+            Some(hidden_until) => settled_at.max(hidden_until),
+            None => settled_at,
+        };
         self.idle = Some(Idle {
             counters,
             settled_at,
-            until,
+            until: final_search_at,
             had_no_consumers: seen.has_no_consumers,
         });
 
-        if depth == Depth::Search && during.start >= until {
+        let was_final_search = depth == Depth::Search && during.start >= final_search_at;
+        if was_final_search {
             JobState::Finished
         } else {
-            JobState::Settling { until }
+            JobState::Settling {
+                until: final_search_at,
+            }
         }
     }
 

@@ -92,26 +92,34 @@ impl Worker {
             return;
         }
 
-        let may_prefetch = !self.estimator.has_priorities()
+        let must_count_consumers = self.long_tasks.update(self.long_task_load(), self.now);
+        if must_count_consumers {
+            self.count_work_queue();
+        }
+
+        if self.long_tasks.blocks_prefetch() || !self.allows_auto_prefetch() {
+            self.estimator.reset_target();
+        }
+    }
+
+    /// Whether the worker may prefetch as many tasks as its estimate suggests, provided that no long task runs.
+    fn allows_auto_prefetch(&self) -> bool {
+        !self.estimator.has_priorities()
             && !self.tally.cannot_copy
             && !self.health.is_probing()
-            && !self.budget.is_limited();
-        let wants_to_prefetch = may_prefetch && self.estimator.target() > 0;
+            && !self.budget.is_limited()
+    }
+
+    /// Collects the facts that the check for long tasks needs.
+    fn long_task_load(&self) -> Load {
+        let wants_to_prefetch = self.allows_auto_prefetch() && self.estimator.target() > 0;
         let oldest_ready = self.tasks.first(&[Stage::Ready]);
 
-        let load = Load {
+        Load {
             becomes_long: self.oldest_task_becomes_long_at(),
             is_prefetching: wants_to_prefetch || self.tasks.has(STARTABLE),
             oldest_prefetched: oldest_ready.map(|held| held.delivered_at),
             may_count: self.consumer.may_count(),
-        };
-
-        let must_count_consumers = self.long_tasks.update(load, self.now);
-        if must_count_consumers {
-            self.count_queues(Vec::new());
-        }
-        if self.long_tasks.blocks_prefetch() || !may_prefetch {
-            self.estimator.reset_target();
         }
     }
 
@@ -126,6 +134,11 @@ impl Worker {
         let in_slots = self.tasks.iter(IN_SLOT);
         let starts = in_slots.map(|held| held.unstarted_since.unwrap_or(held.since));
         Some(starts.min()? + self.estimator.long_task_threshold())
+    }
+
+    fn count_work_queue(&mut self) {
+        let no_delay_queues = Vec::new();
+        self.count_queues(no_delay_queues);
     }
 
     fn count_queues(&mut self, delay_queues: Vec<String>) {

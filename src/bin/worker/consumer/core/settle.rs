@@ -16,6 +16,8 @@ use work_queue::amqp::AckToken;
 use work_queue::base::{Fault, Kind, escape};
 use work_queue::queues::Destination;
 
+const TASK_STAYS: &str = "a failed task cannot be scheduled for a retry or kept as a dead letter and stays in the work queue";
+
 impl Worker {
     /// Starts to carry out `disposition` for a task. Publishes the task's retry, dead letter or other copy, if it needs
     /// one, and then its result, if the sender wants one. The task is acknowledged afterwards.
@@ -190,33 +192,47 @@ impl Worker {
     /// then to a dead letter without failure headers, then to running the task again later. If the broker would refuse
     /// any message, the worker requeues the task and fails instead.
     fn on_failed_task_refused(&mut self, mut held: Held, fault: &Fault) {
-        const STAYS: &str = "a failed task cannot be scheduled for a retry or kept as a dead letter and stays in the \
-            work queue";
-
-        let is_body_too_large = fault.reply().is_some_and(|reply| reply.code == 406);
         if affects_all_messages(fault) {
             self.requeue(held);
-            self.fail(Fault::new(fault.kind, format!("{STAYS}: {fault}")));
-        } else if held.settlement.disposition != Disposition::DeadLetter {
-            let text =
-                format!("a failed task could not be retried ({fault}); it becomes a dead letter");
-            self.warn_about(&held, &text);
-            let mut report = std::mem::take(&mut held.settlement.report);
-            report.reason = format!("{}; could not be retried: {fault}", report.reason);
-            self.settle(held, Disposition::DeadLetter, report);
-        } else if !held.settlement.is_reduced && !is_body_too_large {
+            return self.fail(Fault::new(fault.kind, format!("{TASK_STAYS}: {fault}")));
+        }
+
+        if held.settlement.disposition != Disposition::DeadLetter {
+            return self.dead_letter_instead_of_retry(held, fault);
+        }
+
+        let has_failure_headers = !held.settlement.is_reduced;
+        if has_failure_headers && !is_body_too_large(fault) {
             // Try the dead letter again without its failure headers.
             held.settlement.is_reduced = true;
-            self.publish(held);
-        } else if held.token.is_none() {
-            // The connection that delivered the task is lost, so the broker requeues the task.
-            self.leave_to_broker(&held);
-        } else {
-            let text = format!("{STAYS}; it runs again in a minute: {fault}");
-            self.warn_about(&held, &text);
-            held.settlement = Settlement::default();
-            self.put(Stage::Stuck, held);
+            return self.publish(held);
         }
+
+        self.run_again_later(held, fault);
+    }
+
+    /// Dead-letters a task whose retry the broker has refused with `fault`.
+    fn dead_letter_instead_of_retry(&mut self, mut held: Held, fault: &Fault) {
+        let text =
+            format!("a failed task could not be retried ({fault}); it becomes a dead letter");
+        self.warn_about(&held, &text);
+
+        let mut report = std::mem::take(&mut held.settlement.report);
+        report.reason = format!("{}; could not be retried: {fault}", report.reason);
+        self.settle(held, Disposition::DeadLetter, report);
+    }
+
+    /// Keeps a task whose dead letter the broker has refused with `fault`, so that the task runs again later.
+    fn run_again_later(&mut self, mut held: Held, fault: &Fault) {
+        if held.token.is_none() {
+            // The connection that delivered the task is lost, so the broker requeues the task.
+            return self.leave_to_broker(&held);
+        }
+
+        let text = format!("{TASK_STAYS}; it runs again in a minute: {fault}");
+        self.warn_about(&held, &text);
+        held.settlement = Settlement::default();
+        self.put(Stage::Stuck, held);
     }
 
     /// Handles the broker's refusal of a copy of a task. The copy was meant to count a redelivery, or to hand the task
@@ -382,6 +398,14 @@ impl Worker {
             self.act(WorkerAction::Requeue(token));
         }
     }
+}
+
+/// Whether the broker has refused a message with `fault` because of the size of its body.
+fn is_body_too_large(fault: &Fault) -> bool {
+    const PRECONDITION_FAILED: u16 = 406;
+    fault
+        .reply()
+        .is_some_and(|reply| reply.code == PRECONDITION_FAILED)
 }
 
 /// Whether `fault`, with which the broker has refused one message, would apply to any other message too.

@@ -52,16 +52,13 @@ impl Worker {
             return ControlFlow::Continue(());
         }
 
-        let is_rate_limited = match self.may_start() {
-            Ok(_) => false,
-            // `--rate` limits only the start of commands, so the task may still be discarded or left to another worker.
-            Err(Blocker::RateLimit) => true,
-            Err(Blocker::Memory) => {
+        // `--rate` limits only the start of commands, so the task may still be discarded or left to another worker.
+        if let Some(blocker) = self.blocker_other_than_rate() {
+            if matches!(blocker, Blocker::Memory) {
                 self.note_memory_ramp_once();
-                return ControlFlow::Break(());
             }
-            Err(_) => return ControlFlow::Break(()),
-        };
+            return ControlFlow::Break(());
+        }
 
         if self.cancelled.has(&first.job.task) {
             self.remove_first(stages, Self::skip_cancelled);
@@ -74,14 +71,27 @@ impl Worker {
             return self.place_first(stages, placement);
         }
 
+        self.start_first_or_wait(stages)
+    }
+
+    /// Returns the reason why no task may start, unless the only reason is a missing permit of `--rate`.
+    fn blocker_other_than_rate(&self) -> Option<Blocker> {
+        match self.may_start() {
+            Ok(_) | Err(Blocker::RateLimit) => None,
+            Err(blocker) => Some(blocker),
+        }
+    }
+
+    /// Starts the first task in `stages`. Returns `Break` instead if the task must wait because of `--rate`.
+    fn start_first_or_wait(&mut self, stages: &'static [Stage]) -> ControlFlow<()> {
         // Under `--rate`, persistent commands start in advance. The task waits until one of them is ready.
         let has_ready_slot = self.prepare_slots();
         if !has_ready_slot {
             return ControlFlow::Break(());
         }
 
-        if is_rate_limited {
-            self.pass_rate_limit(stages)?;
+        if self.lacks_permit() {
+            return self.start_first_if_up_to_date(stages);
         }
         self.start_first(stages);
         ControlFlow::Continue(())
@@ -94,9 +104,9 @@ impl Worker {
         }
     }
 
-    /// Lets the first task in `stages` start without a permit of `--rate` if its `--output` file is up to date, because
-    /// no command starts then. Otherwise requests the check of that file or a permit, and returns `Break`.
-    fn pass_rate_limit(&mut self, stages: &'static [Stage]) -> ControlFlow<()> {
+    /// Starts the first task in `stages` without a permit of `--rate` if its `--output` file is up to date, because no
+    /// command starts then. Otherwise requests the check of that file or a permit, and returns `Break`.
+    fn start_first_if_up_to_date(&mut self, stages: &'static [Stage]) -> ControlFlow<()> {
         if !self.settings.has_outputs {
             self.request_permit();
             return ControlFlow::Break(());
@@ -109,7 +119,10 @@ impl Worker {
             // A slot is still checking the file.
             Some(Need::Unknown) => {}
             Some(Need::Turn) => self.request_permit(),
-            Some(Need::Nothing) => return ControlFlow::Continue(()),
+            Some(Need::Nothing) => {
+                self.start_first(stages);
+                return ControlFlow::Continue(());
+            }
         }
         ControlFlow::Break(())
     }
@@ -280,26 +293,22 @@ impl Worker {
         job
     }
 
-    /// Handles a command that could not be started. The task keeps its slot for another try.
+    /// Handles a command that could not be started. The task keeps its slot for another try, but the worker fails if
+    /// `cause` is permanent.
     pub(super) fn on_not_started(&mut self, slot: usize, cause: CannotRun) {
-        // Warn only about the first failure to start, not about further tries or other slots that fail meanwhile.
-        let is_first_failure = self
-            .tasks
-            .iter(IN_SLOT)
-            .all(|held| held.unstarted_since.is_none());
+        let was_already_retrying = self.is_retrying_a_start();
 
         let Some(mut held) = self.tasks.take_from_slot(slot) else {
             return;
         };
-        let since = *held.unstarted_since.get_or_insert(self.now);
+        let first_failed_at = *held.unstarted_since.get_or_insert(self.now);
         self.put(Stage::Unstarted, held);
 
+        // A program may be missing only briefly, while it is being replaced.
+        let may_be_replacement = self.now < first_failed_at + REPLACEMENT_TIMEOUT;
         let reason = match cause {
             CannotRun::ForNow(reason) => format!("cannot start a command for now: {reason}"),
-            // The program may be missing only briefly, while it is being replaced.
-            CannotRun::Missing(fault) if self.now < since + REPLACEMENT_TIMEOUT => {
-                fault.to_string()
-            }
+            CannotRun::Missing(fault) if may_be_replacement => fault.to_string(),
             CannotRun::Missing(fault) | CannotRun::Ever(fault) => {
                 self.stop.forbid_starts();
                 self.fail(fault);
@@ -307,9 +316,17 @@ impl Worker {
             }
         };
 
-        if is_first_failure && !self.is_stopping() {
+        // Warn only about the first failure to start, not about further tries or other slots that fail meanwhile.
+        if !was_already_retrying && !self.is_stopping() {
             self.warn(format!("{reason}; the task waits while the worker retries"));
         }
+    }
+
+    /// Whether any slot holds a task whose command has failed to start.
+    fn is_retrying_a_start(&self) -> bool {
+        self.tasks
+            .iter(IN_SLOT)
+            .any(|held| held.unstarted_since.is_some())
     }
 
     /// Tries again to start the command for a task that has a slot.

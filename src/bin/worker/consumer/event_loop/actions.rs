@@ -46,20 +46,30 @@ impl EventLoop<'_> {
             }
 
             if let Some(action) = action {
-                if let Some(transition) = self.execute(action, subscription.as_deref_mut())? {
-                    return Ok(Some(transition));
+                let transition = self.execute(action, subscription.as_deref_mut())?;
+                if transition.is_some() {
+                    return Ok(transition);
                 }
-            } else if let Some(slot) = self.executor.take_finished_simulation() {
-                self.reporter.clear_slot(slot);
-                self.input(Input::Finished(slot, ExitStatus::Exit(0).into()));
-            } else {
-                // The loss of stdout leads to new actions, which need another round.
-                let has_just_lost_output = self.flush_and_detect_loss();
-                if !has_just_lost_output {
-                    return Ok(None);
-                }
+                continue;
+            }
+
+            let may_have_new_actions = self.feed_pending_input();
+            if !may_have_new_actions {
+                return Ok(None);
             }
         }
+    }
+
+    /// Passes the state machine an input that has waited until no action is left: the end of a simulated task, or else
+    /// the loss of stdout, which a flush reveals. Returns whether there was such an input.
+    fn feed_pending_input(&mut self) -> bool {
+        if let Some(slot) = self.executor.take_finished_simulation() {
+            self.reporter.clear_slot(slot);
+            self.input(Input::Finished(slot, ExitStatus::Exit(0).into()));
+            return true;
+        }
+
+        self.flush_and_detect_loss()
     }
 
     /// Executes actions while there is no consumer, and skips the actions that need a consumer.

@@ -104,18 +104,7 @@ impl<'a> EventLoop<'a> {
             core.handle(Moment::now(), outcomes.first_input());
         }
 
-        // Start the optional threads for `--rate` and `--history`. A failure to start is returned below.
-        let rate_limiter = config
-            .core
-            .start_interval
-            .map(|interval| RateLimiter::start(interval, queue, connector, outbox.clone()));
-        let recorder = if config.records_history {
-            let batches = sink.map(|sink| sink.settings().batches.clone());
-            Some(Recorder::start(config, batches, outbox.clone()))
-        } else {
-            None
-        };
-
+        let (rate_limiter, recorder) = start_optional_threads(config, sink, &outbox)?;
         let on_notice = notice_handler(config, &executor, outbox.clone());
 
         Ok(Self {
@@ -132,12 +121,12 @@ impl<'a> EventLoop<'a> {
                 connector,
                 outbox.clone(),
             ),
-            rate_limiter: rate_limiter.transpose()?,
+            rate_limiter,
             watcher: Watcher::new(outbox),
             reporter: Reporter::new(reporter_settings(config), report),
             outcomes,
             monitoring,
-            recorder: recorder.transpose()?,
+            recorder,
             statistics: Statistics::new(),
             has_stalled: hosted::stall_flag(config),
             fleet: Fleet::new(fleet_settings(config), Instant::now()),
@@ -305,6 +294,26 @@ fn start_state_machine(config: &Config, outbox: &Outbox) -> Result<Worker, Fault
         core.handle(Moment::now(), input);
     }
     Ok(core)
+}
+
+/// Starts the threads for `--rate` and `--history`, each only if its option applies.
+fn start_optional_threads(
+    config: &Config,
+    sink: Option<&dyn OutcomeSink>,
+    outbox: &Outbox,
+) -> Result<(Option<RateLimiter>, Option<Recorder>), Fault> {
+    let rate_limiter = config.core.start_interval.map(|interval| {
+        RateLimiter::start(interval, &config.queue, &config.connector, outbox.clone())
+    });
+
+    let recorder = if config.records_history {
+        let batches = sink.map(|sink| sink.settings().batches.clone());
+        Some(Recorder::start(config, batches, outbox.clone()))
+    } else {
+        None
+    };
+
+    Ok((rate_limiter.transpose()?, recorder.transpose()?))
 }
 
 /// Returns the callback with which the fleet's threads pass their notices to the event loop. A dismissal is first

@@ -83,28 +83,37 @@ impl Topology {
         let may_be_elsewhere = self.may_be_on_other_node(&name)?;
 
         let mut declare_and_consume = || {
-            let arguments = list.arguments(&self.queue);
-            if matches!(list, Auxiliary::Paused) {
-                // The broker does not delete this queue with its last consumer, so remember it for
-                // `schedule_deletions`.
-                channel.declare(&name, &arguments)?;
-                self.declared.insert(name.clone());
-            } else {
-                channel.declare_auto_delete(&name, &arguments)?;
-            }
+            self.declare_list(list, &name, channel)?;
             consume(connection, channel, &name)
         };
 
         if may_be_elsewhere {
-            // The queue exists, so the broker normally replies at once. If the queue's node has frozen since the check
-            // above, the channel's own long timeout would keep this worker from replying to requests, and `worker wait`
-            // would consider it lost. So use the usual, shorter timeout.
+            // The queue exists, so the broker replies at once unless the queue's node has just frozen. A long wait for
+            // that node would make `worker wait` consider this worker lost, so use the usual, shorter timeout.
             channel.with_usual_timeout(declare_and_consume)
         } else {
             // Keep the channel's long timeout, because creating a queue may have to wait until the cluster has given up
             // on a frozen node.
             declare_and_consume()
         }
+    }
+
+    /// Declares the queue `list`, whose name is `name`.
+    fn declare_list(
+        &mut self,
+        list: Auxiliary,
+        name: &str,
+        channel: &Channel,
+    ) -> Result<(), Fault> {
+        let arguments = list.arguments(&self.queue);
+        if matches!(list, Auxiliary::Paused) {
+            // The broker does not delete this queue with its last consumer, so remember it for `schedule_deletions`.
+            channel.declare(name, &arguments)?;
+            self.declared.insert(name.to_owned());
+        } else {
+            channel.declare_auto_delete(name, &arguments)?;
+        }
+        Ok(())
     }
 
     /// Returns whether `queue` already exists and may be on another node of a cluster. Fails if the queue's node is

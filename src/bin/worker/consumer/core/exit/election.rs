@@ -130,7 +130,7 @@ impl Election {
 
     /// Returns the worker's next step in the election of the watcher (the worker that checks whether the job is
     /// finished). The step is to count the queue's consumers, to start or stop watching, or to tell the watching thread
-    /// that the worker has become busy or idle.
+    /// that the worker has become busy or idle. Returns `None` if there is nothing to do.
     pub fn step(&mut self, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         self.track_activity(situation);
@@ -142,20 +142,27 @@ impl Election {
         }
 
         self.may_count = situation.phase == Phase::Consuming && situation.may_count;
-        if self.consumer_count_due_at().is_some_and(|at| at <= now) {
-            self.consumers = Others::Counting;
-            // Only the work queue is counted.
-            let delay_queues = Vec::new();
-            return Some(Decision::Count(delay_queues));
+        let is_count_due = self.consumer_count_due_at().is_some_and(|at| at <= now);
+        if is_count_due {
+            return Some(self.start_counting_consumers());
         }
 
-        let is_watcher =
-            self.watching.is_some() || self.takes_over_at().is_some_and(|at| at <= now);
-        if !is_watcher {
-            return None;
+        let is_watching = self.watching.is_some();
+        if is_watching || self.is_takeover_due(now) {
+            return self.watch(now);
         }
+        None
+    }
 
-        self.watch(now)
+    /// Returns the decision to count the work queue's consumers, and records that the count is pending.
+    fn start_counting_consumers(&mut self) -> Decision {
+        self.consumers = Others::Counting;
+        let no_delay_queues = Vec::new();
+        Decision::Count(no_delay_queues)
+    }
+
+    fn is_takeover_due(&self, now: Instant) -> bool {
+        self.takes_over_at().is_some_and(|at| at <= now)
     }
 
     /// Starts the watching thread, or tells the running thread that this worker has become busy or idle. Returns `None`

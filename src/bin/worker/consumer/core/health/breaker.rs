@@ -276,7 +276,7 @@ impl Breaker {
     }
 
     /// Opens the breaker if an outage or this host may explain the failures although no other worker is healthy.
-    /// Otherwise closes the breaker.
+    /// Otherwise closes the breaker. Returns an event only if the breaker was not in that state before.
     fn decide_without_healthy_peer(
         &mut self,
         fleet: Fleet,
@@ -288,21 +288,16 @@ impl Breaker {
         // A suspected outage is waited out until the time limit of `--circuit-breaker` is used up.
         let outage_limit = self.limit_of_suspected_outage();
         if let Some(limit) = outage_limit {
-            let remaining = limit.saturating_sub(self.track_outage(now));
-            if !remaining.is_zero() {
-                let text = format!(
-                    ", which may be an outage (--circuit-breaker {})",
-                    format_duration(limit)
-                );
-                return self.open(now + trial_gap.min(remaining), &text);
+            let outage_duration = self.track_outage(now);
+            if outage_duration < limit {
+                let time_left = limit.saturating_sub(outage_duration);
+                return self.open_for_outage(now + trial_gap.min(time_left), limit);
             }
         }
 
         // Tasks did succeed on workers that have left, so this host may still be to blame.
         if fleet == Fleet::SuccessfulPeersLeft {
-            self.checks.is_stranded = true;
-            let text = format!(" here, and the {WORKER}s on which {TASK}s succeeded have left");
-            return self.open(now + trial_gap, &text);
+            return self.open_as_stranded(now + trial_gap);
         }
 
         // Nothing but the tasks themselves explains the failures, so the breaker closes.
@@ -325,6 +320,21 @@ impl Breaker {
     fn track_outage(&mut self, now: Instant) -> Duration {
         let since = *self.checks.outage_since.get_or_insert(now);
         now.saturating_duration_since(since)
+    }
+
+    /// Opens the breaker to wait out a suspected outage. `limit` is the time limit of `--circuit-breaker`.
+    fn open_for_outage(&mut self, until: Instant, limit: Duration) -> Option<Event> {
+        let limit = format_duration(limit);
+        let circumstances = format!(", which may be an outage (--circuit-breaker {limit})");
+        self.open(until, &circumstances)
+    }
+
+    /// Opens the breaker, and records that the workers on which tasks succeeded have left.
+    fn open_as_stranded(&mut self, until: Instant) -> Option<Event> {
+        self.checks.is_stranded = true;
+        let circumstances =
+            format!(" here, and the {WORKER}s on which {TASK}s succeeded have left");
+        self.open(until, &circumstances)
     }
 
     fn open(&mut self, until: Instant, circumstances: &str) -> Option<Event> {

@@ -351,12 +351,7 @@ impl HostHealth {
 
     /// Decides whether `task` runs here, on another worker or later.
     pub fn placement(&self, task: &Task, now: Moment) -> Placement {
-        // A priority task that has failed here returns to the head of the queue, so the open circuit breaker would try
-        // no other task. It is delayed to let another task be the trial, but only for a limited time.
-        let probe_awaited_since = self.breaker.awaits_probe_since();
-        let may_still_defer =
-            probe_awaited_since.is_some_and(|since| now.instant < since + PRIORITY_DEFERRAL);
-        if may_still_defer && self.would_be_every_probe(task) {
+        if self.must_yield_probe(task, now.instant) {
             return Placement::Later(PRIORITY_DEFERRAL);
         }
         if !self.is_last_attempt(task) {
@@ -379,6 +374,17 @@ impl HostHealth {
         };
 
         last_attempt::place(task, &own, &self.peers, wait, now)
+    }
+
+    /// Whether `task` must be delayed, so that another task can be the open circuit breaker's probe (its trial task).
+    /// A priority task that has failed here returns to the head of the queue, so the breaker would try no other task.
+    fn must_yield_probe(&self, task: &Task, now: Instant) -> bool {
+        let Some(awaited_since) = self.breaker.awaits_probe_since() else {
+            return false;
+        };
+
+        let may_still_defer = now < awaited_since + PRIORITY_DEFERRAL;
+        may_still_defer && self.would_be_every_probe(task)
     }
 
     /// Whether this is the task's last retry, so that a failure would make it a dead letter.

@@ -122,14 +122,7 @@ impl Worker {
             self.stop.fault = Some(Fault::new(Kind::NotAccepted, text));
         }
 
-        // Only after a signal may tasks that were already delivered still start, and only for a short time.
-        self.stop.starts_until = match self.settings.ack {
-            _ if reason != StopReason::Signal => None,
-            Ack::After => Some(self.now + START_WINDOW),
-            Ack::Auto => Some(self.now + AUTO_ACK_SLOT_WAIT),
-            // With `--ack never` the prefetched tasks are redelivered anyway, so running them first gains nothing.
-            Ack::Never => None,
-        };
+        self.stop.starts_until = self.start_window(reason).map(|window| self.now + window);
 
         if !self.stop.is_forced() {
             self.stop.escalates_at = self.settings.exit.grace.map(|grace| self.now + grace);
@@ -144,6 +137,21 @@ impl Worker {
         self.send_results();
         // The consumer is cancelled before any task is acknowledged or requeued, or the broker would deliver new tasks.
         self.cancel_consumer();
+    }
+
+    /// Returns for how long a worker that stops for `reason` may still start its prefetched tasks, or `None` if it
+    /// starts no more tasks.
+    fn start_window(&self, reason: StopReason) -> Option<Duration> {
+        if reason != StopReason::Signal {
+            return None;
+        }
+
+        match self.settings.ack {
+            Ack::After => Some(START_WINDOW),
+            Ack::Auto => Some(AUTO_ACK_SLOT_WAIT),
+            // With `--ack never` the prefetched tasks are redelivered anyway, so running them first gains nothing.
+            Ack::Never => None,
+        }
     }
 
     /// Starts the shutdown because of an error.
@@ -378,10 +386,12 @@ impl Worker {
         self.stop.has_exited = true;
         let fault = self.take_exit_fault();
 
-        let reason = match self.stop.reason {
-            _ if fault.is_some() => StopReason::Failed,
-            Some(reason) if !is_forced => reason,
-            _ => StopReason::Interrupted,
+        let reason = if fault.is_some() {
+            StopReason::Failed
+        } else if is_forced {
+            StopReason::Interrupted
+        } else {
+            self.stop.reason.unwrap_or(StopReason::Interrupted)
         };
         self.act(WorkerAction::Exit(Exit {
             reason,
