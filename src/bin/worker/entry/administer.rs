@@ -93,23 +93,18 @@ fn on_job(
         let _ = run::note_next_step(job, common, &args.given, &connector, report);
     };
 
-    match &action {
-        // `--watch` runs until it is interrupted, so its advice comes first.
-        AdminAction::Status(Refresh::Watch) => print_next_step(report),
-        // A change for all workers is also stored, for the workers that join the job later.
-        AdminAction::Steer(Steering::Concurrency { slots, workers }) if workers.is_empty() => {
-            // An error is ignored, because it does not concern the workers that the user can see.
-            let _ = AddedWorkers::of(job).set_slots(*slots);
+    // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
+    if matches!(action, AdminAction::Wait(_)) {
+        let is_done = run::note_if_done(job, &config.connector, report);
+        if is_done {
+            return report_idle(job, report);
         }
-        // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
-        AdminAction::Wait(_) => {
-            let is_done = run::note_if_done(job, &config.connector, report);
-            if is_done {
-                return report_idle(job, report);
-            }
-        }
-        _ => {}
     }
+    // `--watch` runs until it is interrupted, so its advice comes first.
+    if matches!(action, AdminAction::Status(Refresh::Watch)) {
+        print_next_step(report);
+    }
+    store_concurrency_change(&action, job);
 
     let ends_with_advice = matches!(
         action,
@@ -124,13 +119,30 @@ fn on_job(
         }
         Err(fault) if fault.kind == Kind::Queue && lacks_queue() => {
             print_next_step(report);
-            let name = &job.name;
-            let hint = name.hint("worker", "jobs");
-            let text = format!("the broker no longer has job {name}; `{hint}` shows its totals");
-            Err(Fault::new(Kind::Queue, text))
+            Err(missing_job(job))
         }
         result => result,
     }
+}
+
+/// If `action` sets the concurrency of all workers, stores the number for the workers that join `job` later.
+fn store_concurrency_change(action: &AdminAction, job: &Job) {
+    let AdminAction::Steer(Steering::Concurrency { slots, workers }) = action else {
+        return;
+    };
+
+    let is_for_all_workers = workers.is_empty();
+    if is_for_all_workers {
+        // An error is ignored, because it does not concern the workers that the user can see.
+        let _ = AddedWorkers::of(job).set_slots(*slots);
+    }
+}
+
+fn missing_job(job: &Job) -> Fault {
+    let name = &job.name;
+    let hint = name.hint("worker", "jobs");
+    let text = format!("the broker no longer has job {name}; `{hint}` shows its totals");
+    Fault::new(Kind::Queue, text)
 }
 
 /// Ends a `worker wait` for a `job` that is already done.

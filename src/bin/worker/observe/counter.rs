@@ -39,7 +39,8 @@ pub(super) struct Counter {
     /// Tracks which of the queues for counting workers exist. These queues hold no messages: a worker registers by
     /// consuming from one, so its consumer count is a number of workers.
     worker_lists: Presence,
-    dead: Presence,
+    /// Tracks which of the dead-letter queues exist.
+    dead_presence: Presence,
     has_counted: bool,
 }
 
@@ -50,7 +51,7 @@ impl Counter {
             delays: DelayFinder::new(&queues.work, &queues.retry_delays),
             dead_letter_queues: BTreeSet::from([queues.dead_letters.as_str().to_owned()]),
             worker_lists: Presence::default(),
-            dead: Presence::default(),
+            dead_presence: Presence::default(),
             has_counted: false,
         }
     }
@@ -106,23 +107,35 @@ impl Counter {
         self.has_counted = true;
         let counts_tasks_early = knows_delay_queues && connection.hide_latency();
 
-        let mut lists = Lists {
-            work: self.work.clone(),
-            workers: take(&mut self.worker_lists),
-            index: self.delays.index.clone(),
-        };
+        let mut lists = self.detach_lists();
         let (workers, early_tasks) = connection.overlap(
             |connection| lists.read(connection, plan.scope),
             |connection| counts_tasks_early.then(|| self.count_tasks(connection, plan)),
         );
+        let has_new_delay_queue = self.store_lists(lists);
+
+        if has_new_delay_queue {
+            Ok((workers?, None))
+        } else {
+            Ok((workers?, early_tasks.transpose()?))
+        }
+    }
+
+    /// Returns the lists as a separate value, so that they can be read while `self` counts the tasks. They must be put
+    /// back with [`Self::store_lists`].
+    fn detach_lists(&mut self) -> Lists {
+        Lists {
+            work: self.work.clone(),
+            workers: take(&mut self.worker_lists),
+            index: self.delays.index.clone(),
+        }
+    }
+
+    /// Stores the `lists` that were read. Returns whether they name a new delay queue.
+    fn store_lists(&mut self, lists: Lists) -> bool {
         self.worker_lists = lists.workers;
         let old_index = replace(&mut self.delays.index, lists.index);
-
-        if self.delays.index.adds_nothing_to(&old_index.content) {
-            Ok((workers?, early_tasks.transpose()?))
-        } else {
-            Ok((workers?, None))
-        }
+        !self.delays.index.adds_nothing_to(&old_index.content)
     }
 
     /// Returns a snapshot with only the counts of the delay queues, the work queue and the dead-letter queues. If the
@@ -135,7 +148,8 @@ impl Counter {
         };
 
         let work = &self.work;
-        let dead = &self.dead_letter_queues;
+        let dead_queues = &self.dead_letter_queues;
+        let dead_presence = &mut self.dead_presence;
         let (work_counts, dead_result) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
@@ -143,11 +157,11 @@ impl Counter {
                 // without the workers' replies only triggers a full observation, which does check.
                 Workers::Omitted => unverified_work_queue(connection, work),
             },
-            |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
+            |connection| count_dead(connection, dead_queues, dead_presence, scope, &mut snapshot),
         );
 
         match work_counts {
-            Ok(work) => snapshot.work = work,
+            Ok(counts) => snapshot.work = counts,
             Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
             Err(fault) => return Err(fault),
         }
@@ -156,6 +170,8 @@ impl Counter {
         if snapshot.remaining() > 0 {
             self.delays.on_tasks();
         }
+
+        // `count_dead` has stored its total in the snapshot. Only its error, a lost connection, is left to handle.
         dead_result?;
         Ok(snapshot)
     }

@@ -53,18 +53,17 @@ impl ClientSteps<'_> {
         // Read the history stream over the connection for worker requests, so as not to risk the main connection:
         // RabbitMQ 4.3 closes a connection that reads a stream too soon after a restart.
         let history_connection = if self.reads_senders {
-            Some(
-                self.client
-                    .connection()
-                    .map(|connection| connection.share()),
-            )
+            Some(self.share_connection())
         } else {
             None
         };
 
-        let list_senders = || {
-            history_connection
-                .map(|connection| recent_senders(&mut connection?, self.work, self.feeds))
+        let list_senders = || match history_connection {
+            Some(Ok(mut connection)) => {
+                Some(recent_senders(&mut connection, self.work, self.feeds))
+            }
+            Some(Err(fault)) => Some(Err(fault)),
+            None => None,
         };
         let mut survey_workers = || match self.workers {
             Workers::Surveyed(timeout) => {
@@ -79,6 +78,12 @@ impl ClientSteps<'_> {
             (list_senders(), survey_workers())
         };
         ClientResults { senders, survey }
+    }
+
+    /// Returns a second handle to the client's connection.
+    fn share_connection(&mut self) -> Result<Connection, Fault> {
+        let connection = self.client.connection()?;
+        Ok(connection.share())
     }
 }
 
@@ -129,19 +134,25 @@ impl Observer {
     /// the broker is nearby, the steps run in this order and use one channel at a time. Otherwise they run
     /// concurrently.
     pub fn observe(&mut self, connection: &mut Connection, plan: Plan) -> Result<Snapshot, Fault> {
-        let (ClientResults { senders, survey }, mut counted) = self.run_steps(connection, plan);
+        let (ClientResults { senders, survey }, first_count) = self.run_steps(connection, plan);
 
+        let has_new_queue = match &survey {
+            Some(Ok(survey)) => self.remember_queues_of(survey),
+            _ => false,
+        };
         // Count again if a worker's reply has named a queue that the counts should have covered.
-        if let Some(Ok(survey)) = &survey {
-            let has_new_queue = self.remember_queues_of(survey);
-            let covers_named_queues = plan.scope >= Scope::Listed;
-            if has_new_queue && covers_named_queues && counted.is_ok() {
-                counted = self.counter.count(connection, plan);
-            }
-        }
+        let covers_named_queues = plan.scope >= Scope::Listed;
+        let final_count = if has_new_queue && covers_named_queues && first_count.is_ok() {
+            self.counter.count(connection, plan)
+        } else {
+            first_count
+        };
 
         // After a failure, the next count may use another connection, and must reread the list of delay queues.
-        let mut snapshot = counted.inspect_err(|_| self.counter.delays.index.forget())?;
+        if final_count.is_err() {
+            self.counter.delays.index.forget();
+        }
+        let mut snapshot = final_count?;
 
         match survey {
             Some(Err(fault)) if fault.kind == Kind::Interrupted => return Err(fault),

@@ -40,17 +40,9 @@ impl<'a> Poller<'a> {
         warn: &dyn Fn(&str),
         mut observe: impl FnMut(&mut Connection) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let route = &self.connector.options.route;
-        // This returns `None` if any connection of this process hits the broker's channel limit meanwhile, because the
-        // observation may then be incomplete.
-        let mut observe_within_limit = |connection: &mut Connection| {
-            connection.hide_latency();
-            route.within_channel_limit(|| observe(connection))
-        };
-
         // Try the existing connection first.
         if let Some(connection) = self.connection.current() {
-            match observe_within_limit(connection) {
+            match observe_within_limit(self.connector, connection, &mut observe) {
                 Some(Ok(observation)) => return Ok(observation),
                 Some(Err(fault)) => self.prepare_to_reconnect(fault, warn)?,
                 // The channel limit was hit. A new connection will use fewer channels.
@@ -60,7 +52,8 @@ impl<'a> Poller<'a> {
 
         // Observe on a new connection, and keep that connection if the observation succeeds.
         let observe_and_keep = |mut connection| {
-            let Some(result) = observe_within_limit(&mut connection) else {
+            let Some(result) = observe_within_limit(self.connector, &mut connection, &mut observe)
+            else {
                 return Err(Fault::new(Kind::Lost, "the broker has refused a channel"));
             };
             let observation = result?;
@@ -89,4 +82,16 @@ impl<'a> Poller<'a> {
         self.connection.discard();
         Ok(())
     }
+}
+
+/// Calls `observe`, with concurrent requests if the broker is far away. Returns `None` if any connection of this
+/// process hits the broker's channel limit meanwhile, because the observation may then be incomplete.
+fn observe_within_limit<T>(
+    connector: &Connector,
+    connection: &mut Connection,
+    observe: impl FnOnce(&mut Connection) -> T,
+) -> Option<T> {
+    connection.hide_latency();
+    let route = &connector.options.route;
+    route.within_channel_limit(|| observe(connection))
 }

@@ -148,6 +148,12 @@ impl Snapshot {
             Err(fault) => self.survey_fault = Some(fault),
         }
 
+        self.count_other_silent_workers();
+        self.detect_missing_leader(queue);
+    }
+
+    /// Adds the silent workers that show only in the queues' consumer counts.
+    fn count_other_silent_workers(&mut self) {
         // Workers that are registered as paused but did not reply are silent too. A worker of an earlier release that
         // pauses because of its host's load would otherwise be missed: it shows only as a consumer of `QUEUE.paused`.
         let inactive = self.total(|worker| u64::from(worker.state != WorkerState::Active));
@@ -158,7 +164,10 @@ impl Snapshot {
         if self.survey_fault.is_some() {
             self.silent += u64::from(self.work.consumers);
         }
+    }
 
+    /// Marks the counts of `queue` as unavailable if the workers' replies contradict them.
+    fn detect_missing_leader(&mut self, queue: &QueueName) {
         // A quorum queue that has no leader node reports zero tasks and zero consumers instead of an error. A worker
         // that says it is consuming exposes those zeros as false.
         self.may_lack_leader = self.work_fault.is_none()

@@ -27,35 +27,44 @@ pub(super) fn ending(job: &DeliveredTask, event: &TaskEvent) -> Option<Ending> {
 /// Describes the attempt whose end `event` reports. A task that has failed without an exit code or a signal gets the
 /// exit code 1.
 pub(super) fn attempt(job: &DeliveredTask, event: &TaskEvent, host: &str) -> Attempt {
-    let nonzero_byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
     let elapsed = match event {
         TaskEvent::Done { elapsed, .. } | TaskEvent::Failed { elapsed, .. } => *elapsed,
         _ => Duration::ZERO,
     };
-    let (exit_code, signal) = match event {
-        TaskEvent::Done { .. } => (0, 0),
-        TaskEvent::Failed { status, .. } => match status {
-            ExitStatus::Exit(code) => (nonzero_byte(code), 0),
-            ExitStatus::Signal(signal) => (0, nonzero_byte(signal)),
-            _ => (1, 0),
-        },
-        _ => (1, 0),
-    };
+    let (exit_code, signal) = exit_code_and_signal(event);
 
     let body = TaskBody::repeated(&job.task.body);
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     Attempt {
         host: host.to_owned(),
         slot: job.slot.unwrap_or(0),
-        started: UNIX_EPOCH
-            .elapsed()
-            .unwrap_or_default()
-            .saturating_sub(elapsed),
+        started: now.saturating_sub(elapsed),
         elapsed,
         exit_code,
         signal,
         body: body.bytes,
         body_size: body.size,
     }
+}
+
+/// Returns the exit code and the signal with which an attempt has ended. Both are 0 only after a success.
+fn exit_code_and_signal(event: &TaskEvent) -> (u8, u8) {
+    const OTHER_FAILURE: (u8, u8) = (1, 0);
+
+    match event {
+        TaskEvent::Done { .. } => (0, 0),
+        TaskEvent::Failed { status, .. } => match *status {
+            ExitStatus::Exit(code) => (nonzero_byte(code), 0),
+            ExitStatus::Signal(signal) => (0, nonzero_byte(signal)),
+            _ => OTHER_FAILURE,
+        },
+        _ => OTHER_FAILURE,
+    }
+}
+
+/// Returns `number` if it is between 1 and 255, and otherwise 1.
+fn nonzero_byte(number: i32) -> u8 {
+    u8::try_from(number).unwrap_or(1).max(1)
 }
 
 /// Describes why the attempt has failed, or returns `None` if it has not. `stderr` is the end of the command's

@@ -169,13 +169,7 @@ impl Pacer {
                 return;
             }
 
-            // Give up only during the setup. Once the lock has worked, retry after any failure.
-            let may_be_temporary = if fault.is_limit() {
-                limit_refusals < MAX_LIMIT_REFUSALS
-            } else {
-                fault.is_transient()
-            };
-            if !may_be_temporary && !self.has_set_up_lock {
+            if self.should_give_up(&fault, limit_refusals) {
                 let text = format!("cannot set up --rate: {fault}");
                 self.outbox
                     .input(Input::Failed(Fault::new(fault.kind, text)));
@@ -184,6 +178,20 @@ impl Pacer {
 
             self.report_outage(fault);
             let _ = self.stop.recv_timeout(backoff.step());
+        }
+    }
+
+    /// Whether to stop reconnecting after `fault`. The broker's limits have caused `limit_refusals` faults so far.
+    fn should_give_up(&self, fault: &Fault, limit_refusals: usize) -> bool {
+        // Once the lock has worked, retry after any failure.
+        if self.has_set_up_lock {
+            return false;
+        }
+
+        if fault.is_limit() {
+            limit_refusals >= MAX_LIMIT_REFUSALS
+        } else {
+            !fault.is_transient()
         }
     }
 
@@ -215,8 +223,7 @@ impl Pacer {
         // A ticket is a place in the line for the lock. The end of one turn may already take the ticket for the next
         // turn.
         let mut next_ticket = None;
-        while self.has_request || self.requests.recv().is_ok() {
-            self.has_request = true;
+        while self.await_request_or_stop() {
             let mut ticket = match next_ticket.take() {
                 Some(ticket) => ticket,
                 None => lock.join()?,
@@ -241,6 +248,14 @@ impl Pacer {
             ticket.release_at(self.before_next_start(round_trip))?;
         }
         Ok(())
+    }
+
+    /// Waits until a request for a permit is pending. Returns `false` if the worker stops first.
+    fn await_request_or_stop(&mut self) -> bool {
+        if !self.has_request {
+            self.has_request = self.requests.recv().is_ok();
+        }
+        self.has_request
     }
 
     /// Waits for the `--rate` lock, and returns whether other workers compete for it. Returns `None` if the worker

@@ -165,10 +165,7 @@ impl<'a> Reporter<'a> {
                 .event(event.as_ref(), line, || task_events::fields(job, event));
         }
 
-        // Count this event alone, to learn whether it means that the worker has given up on the task.
-        let mut counters = Counters::default();
-        counters.record(event);
-        if counters.has_given_up(self.settings.ack) {
+        if self.gives_up_on_task(event) {
             self.report.tell_launcher(Tag::GaveUp, "");
         }
 
@@ -185,6 +182,13 @@ impl<'a> Reporter<'a> {
             }
             _ => {}
         }
+    }
+
+    /// Whether `event` means that the worker has given up on a task.
+    fn gives_up_on_task(&self, event: &TaskEvent) -> bool {
+        let mut only_this_event = Counters::default();
+        only_this_event.record(event);
+        only_this_event.has_given_up(self.settings.ack)
     }
 
     /// Warns if `event` is a failed attempt at an input of `worker run`. Only `--verbose` shows every retry.

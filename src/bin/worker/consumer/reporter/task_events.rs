@@ -23,18 +23,13 @@ pub fn line(
     event: &TaskEvent,
     highlight: Style,
 ) -> Option<String> {
-    let host = || {
-        settings
-            .host
-            .as_ref()
-            .map(|name| format!("; on {}", escape(name.as_bytes())))
-            .unwrap_or_default()
-    };
+    // With one slot, the line need not name the task, because only one task can be meant.
+    if matches!(event, TaskEvent::Done { .. }) && settings.slots == 1 {
+        return Some(" [x] Done".to_owned());
+    }
 
     let prefix = match event {
         TaskEvent::Received => " [x] Received",
-        // With one slot, the line need not name the task, because only one task can be meant.
-        TaskEvent::Done { .. } if settings.slots == 1 => return Some(" [x] Done".to_owned()),
         TaskEvent::Done { .. } => " [x] Done",
         TaskEvent::Cancelled => " [x] Cancelled",
         TaskEvent::Failed {
@@ -46,19 +41,27 @@ pub fn line(
             headers::attempt(&job.task),
             escape(status.describe().as_bytes()),
             consequence(settings.ack, *disposition),
-            host()
+            host_suffix(settings)
         ),
         // A dead letter gets a line of its own only if the task has not run here. Otherwise the line about its failure
         // has already mentioned the dead letter.
         TaskEvent::DeadLettered { reason } if job.slot.is_none() => &format!(
             "{highlight} [!] Dead letter{highlight:#} ({}{})",
             escape(reason.as_bytes()),
-            host()
+            host_suffix(settings)
         ),
         _ => return None,
     };
 
     Some(format!("{prefix} {}", job.task.line()))
+}
+
+/// Returns `; on HOST`, or an empty string if the lines do not name the host.
+fn host_suffix(settings: &Settings) -> String {
+    match &settings.host {
+        Some(name) => format!("; on {}", escape(name.as_bytes())),
+        None => String::new(),
+    }
 }
 
 /// Builds the warning about a failed attempt. It replaces the ` [!] Failed` line when stdout is reserved for the output
@@ -104,8 +107,10 @@ fn consequence(ack: Ack, disposition: Disposition) -> String {
 
 /// Builds the fields of the JSON line that reports a task's `event`.
 pub fn fields(job: &DeliveredTask, event: &TaskEvent) -> Fields {
-    let slot = job.slot.map(|slot| json!({ "slot": slot + 1 }));
-    let mut fields = slot.unwrap_or_default();
+    let mut fields = json!({});
+    if let Some(slot) = job.slot {
+        fields["slot"] = json!(slot + 1);
+    }
     fields["id"] = json!(job.task.id());
     fields["attempt"] = json!(headers::attempt(&job.task));
     fields["redelivered"] = json!(job.redelivered);

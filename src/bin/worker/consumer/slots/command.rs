@@ -267,24 +267,28 @@ impl TaskCommand {
         let words = words.map_err(io::Error::other)?;
         let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
 
-        let mut slot_variables = self.environment.specific(slot, job);
-        let mut variables: Vec<&CStr> = self
-            .environment
-            .common()
-            .iter()
-            .map(AsRef::as_ref)
-            .collect();
+        let mut own_variables = self.environment.specific(slot, job);
         if let Some(directory) = paths.directory {
-            variables.retain(|variable| !variable.to_bytes().starts_with(b"PWD="));
-            slot_variables.push(variable("PWD", directory));
+            own_variables.push(variable("PWD", directory));
         }
-        variables.extend(slot_variables.iter().map(CString::as_c_str));
+        let mut variables = self.common_variables(paths);
+        variables.extend(own_variables.iter().map(CString::as_c_str));
 
         let start = || spawn(&self.path, &words, &variables, stdio);
         match paths.directory {
             Some(directory) => in_directory(directory, start),
             None => start(),
         }
+    }
+
+    /// Returns the environment variables that all attempts share. Omits `PWD` if `paths` has a working directory.
+    fn common_variables(&self, paths: Paths<'_>) -> Vec<&CStr> {
+        let common = self.environment.common();
+        let mut variables: Vec<&CStr> = common.iter().map(CString::as_c_str).collect();
+        if paths.directory.is_some() {
+            variables.retain(|variable| !variable.to_bytes().starts_with(b"PWD="));
+        }
+        variables
     }
 
     /// Classifies an error of [`Self::spawn`]. Returns `Ok` if only this task fails, and `Err` if the problem affects

@@ -190,15 +190,26 @@ fn run(
     let has_read_stdin = unread < written;
     if has_read_stdin {
         slot.record_stdin_read();
-    }
-
-    let has_missed_task = written > 0 && !has_read_stdin && !command.has_body_in_arguments();
-    if has_missed_task {
-        fail_on_unfilled_placeholder(slot, job.task.item(), &run.outcome)?;
-        // The user gets a note if the command has succeeded without seeing its task.
-        run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
+    } else if written > 0 {
+        check_unread_task(slot, job, &mut run)?;
     }
     Ok(run)
+}
+
+/// Handles a command that has read nothing of the body on its stdin. Fails if a mistake in the command is the cause.
+fn check_unread_task(
+    slot: &Slot,
+    job: &DeliveredTask,
+    run: &mut RunOutput,
+) -> Result<(), CannotRun> {
+    if slot.command().has_body_in_arguments() {
+        return Ok(());
+    }
+
+    fail_on_unfilled_placeholder(slot, job.task.item(), &run.outcome)?;
+    // The user gets a note if the command has succeeded without seeing its task.
+    run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
+    Ok(())
 }
 
 /// Decides when the output of a running command is read.

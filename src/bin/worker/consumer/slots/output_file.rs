@@ -83,16 +83,18 @@ fn finish(
     };
     run.outcome.stderr = attempt.with_final_names(&run.outcome.stderr);
 
-    if refuse_if_interrupted(slot, &mut run) {
+    let was_interrupted = refuse_if_interrupted(slot, &mut run);
+    if was_interrupted {
         attempt.finish(CommandEnd::Failed, warnings);
         return Ok(run);
     }
 
-    let command = match run.outcome.status {
+    let command_end = match run.outcome.status {
         ExitStatus::Exit(0) => CommandEnd::Succeeded,
         _ => CommandEnd::Failed,
     };
-    correct_outcome(slot, attempt.finish(command, warnings), command, &mut run);
+    let attempt_end = attempt.finish(command_end, warnings);
+    correct_outcome(slot, attempt_end, command_end, &mut run);
     Ok(run)
 }
 

@@ -110,7 +110,8 @@ fn listed_input<'a>(slot: &Slot, task: &'a Task) -> ListedInput<'a> {
     }
 }
 
-/// Returns the status of an attempt whose transfer has failed. Fails if the host is to blame, and must leave the job.
+/// Returns the status of an attempt whose transfer has failed. Fails if the task is not to blame: either the
+/// problem is temporary, or the host must leave the job.
 fn status_of(
     error: TransferError,
     client: &Client,
@@ -118,27 +119,34 @@ fn status_of(
 ) -> Result<ExitStatus, CannotRun> {
     let has_been_tried = job.redelivered || headers::attempt(&job.task) > 1;
 
-    let reason_to_leave = match error {
-        TransferError::Impossible(reason) => return Ok(ExitStatus::Impossible(reason)),
-        TransferError::Failed(reason) => return Ok(ExitStatus::Refused(reason)),
-        TransferError::Interrupted => return Ok(ExitStatus::Refused(INTERRUPTED.to_owned())),
-        TransferError::Closed => return Err(CannotRun::ForNow(INTERRUPTED.to_owned())),
-        TransferError::Shortage(reason) => return Err(CannotRun::ForNow(reason)),
+    match error {
+        TransferError::Impossible(reason) => Ok(ExitStatus::Impossible(reason)),
+        TransferError::Failed(reason) => Ok(ExitStatus::Refused(reason)),
+        TransferError::Interrupted => Ok(ExitStatus::Refused(INTERRUPTED.to_owned())),
+        TransferError::Closed => Err(CannotRun::ForNow(INTERRUPTED.to_owned())),
+        TransferError::Shortage(reason) => Err(CannotRun::ForNow(reason)),
         // An input that has failed before may fit on no host. It fails, or it would drive all hosts out of the job.
         TransferError::Disk(reason) if has_been_tried && client.has_room() => {
-            return Ok(ExitStatus::Refused(reason));
+            Ok(ExitStatus::Refused(reason))
         }
-        TransferError::Disk(reason) => {
-            let body = job.task.item();
-            format!(
-                "no room for the input `{}`: {reason}; --workdir puts the scratch directories on another disk, and a \
-                 smaller -j needs less space",
-                escape(&body[..body.len().min(INPUT_PREVIEW)])
-            )
+        TransferError::Disk(reason) => Err(leave_job(&describe_no_room(job, &reason))),
+        TransferError::NoBase(reason) => {
+            Err(leave_job(&format!("cannot fetch the base files: {reason}")))
         }
-        TransferError::NoBase(reason) => format!("cannot fetch the base files: {reason}"),
-    };
+    }
+}
 
-    let text = format!("{reason_to_leave}; this host leaves the job, and its inputs are requeued");
-    Err(CannotRun::Ever(Fault::new(Kind::InputOutput, text)))
+fn describe_no_room(job: &DeliveredTask, reason: &str) -> String {
+    let body = job.task.item();
+    format!(
+        "no room for the input `{}`: {reason}; --workdir puts the scratch directories on another disk, and a \
+         smaller -j needs less space",
+        escape(&body[..body.len().min(INPUT_PREVIEW)])
+    )
+}
+
+/// Returns the error that makes this host leave the job.
+fn leave_job(reason: &str) -> CannotRun {
+    let text = format!("{reason}; this host leaves the job, and its inputs are requeued");
+    CannotRun::Ever(Fault::new(Kind::InputOutput, text))
 }

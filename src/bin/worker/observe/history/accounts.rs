@@ -46,6 +46,11 @@ impl WriterState {
         self.next = self.next.max(header.first);
         usize::try_from(repeated_records).unwrap_or(usize::MAX)
     }
+
+    fn count(&mut self, attempt: &Attempt<'_>) {
+        self.done += u64::from(attempt.outcome == Outcome::Done);
+        self.failed += u64::from(attempt.has_failed());
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -114,6 +119,7 @@ impl Accounts {
     }
 
     /// Adds a history `message`, and calls `on_attempt` for each attempt that no earlier message contained.
+    /// If `on_attempt` returns `Break`, skips the rest of the message and returns `Break` too.
     pub(super) fn add(
         &mut self,
         message: &[u8],
@@ -130,23 +136,26 @@ impl Accounts {
         let mut writer = self.take_writer(&header);
         let repeated_records = writer.begin_message(&header);
 
-        let flow = lines.skip(repeated_records).try_for_each(|line| {
+        let mut flow = ControlFlow::Continue(());
+        for line in lines.skip(repeated_records) {
             writer.next += 1;
             let Some(attempt) = Attempt::decode(line) else {
                 self.unreadable += 1;
-                return ControlFlow::Continue(());
+                continue;
             };
 
-            writer.done += u64::from(attempt.outcome == Outcome::Done);
+            writer.count(&attempt);
             if attempt.has_failed() {
-                writer.failed += 1;
                 self.failures
                     .add(failure(&header, &attempt), attempt.end_ms());
             }
-
             self.add_attempt(&attempt);
-            on_attempt(&header, &attempt)
-        });
+
+            flow = on_attempt(&header, &attempt);
+            if flow.is_break() {
+                break;
+            }
+        }
 
         // Keep the most advanced header, because a duplicate of an earlier message may arrive late.
         if message_order(&header) >= message_order(&writer.header) {

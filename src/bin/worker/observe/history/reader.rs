@@ -109,25 +109,25 @@ impl Reader {
     ) -> Result<bool, Fault> {
         let last_offset = self.position.as_ref().map(|position| position.offset);
         let start_offset = last_offset.or(first);
-        // The first read is in place from the start. A later read is in place once it has found the message that was
-        // read last.
-        let mut is_in_place = self.position.is_none();
+        // A later read starts with the message that was read last, to verify that the stream still has it.
+        let mut expects_last_message = self.position.is_some();
 
         let stream = self.stream.clone();
         let on_message = |offset: u64, message: &[u8]| {
             let position = Position::of(offset, message);
-            if is_in_place {
-                self.advance_to(position);
-                self.accounts.add(message, &mut *on_attempt)
-            } else if self.position == Some(position) {
-                is_in_place = true;
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
+            if expects_last_message {
+                if self.position != Some(position) {
+                    return ControlFlow::Break(());
+                }
+                expects_last_message = false;
+                return ControlFlow::Continue(());
             }
+
+            self.advance_to(position);
+            self.accounts.add(message, &mut *on_attempt)
         };
         read_from(connection, &stream, start_offset, on_message)?;
-        Ok(is_in_place)
+        Ok(!expects_last_message)
     }
 
     /// Records that the message at `position` was read. If older messages were never read, the history is trimmed.

@@ -149,20 +149,29 @@ impl<'a> Capture<'a> {
     pub fn stdout(&mut self, bytes: &[u8]) {
         self.write_log(bytes);
 
-        let RunOutput {
-            outcome, output, ..
-        } = &mut self.run;
+        let output = &mut self.run.output;
         output.size = output.size.saturating_add(bytes.len());
         output.may_have_stdout |= !bytes.is_empty();
         output.is_line_open = bytes.last().is_some_and(|byte| *byte != b'\n');
 
         if self.wants_result {
-            let room = RESULT_MAX - outcome.result.len();
-            outcome
-                .result
-                .extend_from_slice(&bytes[..bytes.len().min(room)]);
-            outcome.is_truncated |= bytes.len() > room;
+            self.append_to_result(bytes);
         }
+        self.pass_on_stdout(bytes);
+    }
+
+    /// Appends `bytes` to the task's result, which is truncated at [`RESULT_MAX`].
+    fn append_to_result(&mut self, bytes: &[u8]) {
+        let outcome = &mut self.run.outcome;
+        let room = RESULT_MAX - outcome.result.len();
+        let fitting = &bytes[..bytes.len().min(room)];
+        outcome.result.extend_from_slice(fitting);
+        outcome.is_truncated |= bytes.len() > room;
+    }
+
+    /// Tags a piece of the command's stdout, and prints or buffers it.
+    fn pass_on_stdout(&mut self, bytes: &[u8]) {
+        let output = &mut self.run.output;
 
         // Live output goes through the event loop.
         let bytes = self.stdout.tagged(bytes);

@@ -2,7 +2,7 @@
 //! can block for as long as a network disk is down.
 
 use crate::consumer::inbox::Outbox;
-use crossbeam_channel::{Sender, unbounded};
+use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -144,52 +144,71 @@ struct Backlog {
     since: Instant,
 }
 
+/// The [`Backlog`] that a slot adds to, and that its writer thread works off.
+struct SharedBacklog {
+    backlog: Mutex<Backlog>,
+    has_shrunk: Condvar,
+}
+
+impl SharedBacklog {
+    fn empty() -> Self {
+        Self {
+            backlog: Mutex::new(Backlog {
+                bytes: 0,
+                since: Instant::now(),
+            }),
+            has_shrunk: Condvar::new(),
+        }
+    }
+
+    /// Removes a finished operation of `size` bytes, and wakes the slot that may be waiting for that.
+    fn shrink(&self, size: usize) {
+        let mut backlog = lock(&self.backlog);
+        backlog.bytes -= size;
+        backlog.since = Instant::now();
+        drop(backlog);
+
+        self.has_shrunk.notify_one();
+    }
+}
+
+/// The main loop of the writer thread. Carries out `operations` in order, until their sender is dropped.
+fn serve(directory: &Directory, operations: &Receiver<Operation>, backlog: &SharedBacklog) {
+    let mut open = None;
+    for operation in operations {
+        let size = operation.size();
+        open = directory.apply(operation, open).unwrap_or_else(|error| {
+            directory.warn(error);
+            None
+        });
+        backlog.shrink(size);
+    }
+}
+
 /// A handle to the thread that writes one slot's log files. The thread ends after the last handle is dropped.
 #[derive(Clone)]
 pub(super) struct LogWriter {
     operations: Sender<Operation>,
-    backlog: Arc<(Mutex<Backlog>, Condvar)>,
+    shared: Arc<SharedBacklog>,
 }
 
 impl LogWriter {
-    /// Starts the thread that carries out log operations in `directory`, in order. After each operation, the thread
-    /// reduces the backlog and wakes the slot that may be waiting for that.
+    /// Starts the thread that carries out log operations in `directory`.
     pub fn start(directory: Arc<Directory>) -> Result<Self, Fault> {
-        let (operations, receiver) = unbounded::<Operation>();
-        let empty = Backlog {
-            bytes: 0,
-            since: Instant::now(),
-        };
-        let backlog = Arc::new((Mutex::new(empty), Condvar::new()));
-
-        let shared = Arc::clone(&backlog);
-        spawn("log", move || {
-            let (backlog, has_shrunk) = &*shared;
-            let mut open = None;
-            for operation in receiver {
-                let size = operation.size();
-                open = directory.apply(operation, open).unwrap_or_else(|error| {
-                    directory.warn(error);
-                    None
-                });
-
-                let mut backlog = lock(backlog);
-                backlog.bytes -= size;
-                backlog.since = Instant::now();
-                drop(backlog);
-                has_shrunk.notify_one();
-            }
-        })?;
-
-        Ok(Self {
+        let (operations, receiver) = unbounded();
+        let shared = Arc::new(SharedBacklog::empty());
+        let writer = Self {
             operations,
-            backlog,
-        })
+            shared: Arc::clone(&shared),
+        };
+
+        spawn("log", move || serve(&directory, &receiver, &shared))?;
+        Ok(writer)
     }
 
     /// Passes `operation` to the writer thread, without waiting for it to be carried out.
     pub fn send(&self, operation: Operation) {
-        let mut backlog = lock(&self.backlog.0);
+        let mut backlog = lock(&self.shared.backlog);
         if backlog.bytes == 0 {
             backlog.since = Instant::now();
         }
@@ -202,10 +221,9 @@ impl LogWriter {
     /// Waits until at most `bytes` are unwritten, the disk has stalled, or `gives_up` returns true. Returns how many
     /// bytes are unwritten.
     pub fn wait_for_backlog(&self, bytes: usize, gives_up: impl Fn() -> bool) -> usize {
-        let (backlog, has_shrunk) = &*self.backlog;
-        let mut backlog = lock(backlog);
+        let mut backlog = lock(&self.shared.backlog);
         while backlog.bytes > bytes && backlog.since.elapsed() < STALL_TIMEOUT && !gives_up() {
-            let woken = has_shrunk.wait_timeout(backlog, POLL_INTERVAL);
+            let woken = self.shared.has_shrunk.wait_timeout(backlog, POLL_INTERVAL);
             backlog = woken.unwrap_or_else(PoisonError::into_inner).0;
         }
         backlog.bytes

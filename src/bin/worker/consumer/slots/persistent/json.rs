@@ -65,30 +65,29 @@ pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
 
 /// Decodes `line` if it is the reply to request `id`.
 pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
-    let response = match parse(line)? {
-        Ok(response) => response,
+    match parse(line) {
+        Some(Ok(response)) if response.id == id => decode(&response),
         // Fail the task if the line looks like a malformed reply. The command considers the task answered, so ignoring
         // the line would leave the slot waiting for ever.
-        Err(error) if error.is_syntax() && resembles_reply(id, line) => {
-            return Some(malformed(error));
+        Some(Err(error)) if error.is_syntax() && resembles_reply(id, line) => {
+            Some(malformed(error))
         }
-        Err(_) => return None,
-    };
-    if response.id != id {
-        return None;
+        _ => None,
     }
+}
 
-    let reply = if let Some(error) = response.error {
+/// Decodes the error or the output in `response`. Returns `None` if it has neither, and so is no reply.
+fn decode(response: &Response<'_>) -> Option<Reply> {
+    let decoded = if let Some(error) = response.error {
         text(error).map(|reason| Reply::refusal(reason.as_bytes()))
     } else if let Some(encoded) = response.output_base64 {
         text(encoded).map(|encoded| decode_base64_output(&encoded))
     } else if let Some(output) = response.output {
         text(output).map(|output| Reply::Output(output.into_bytes()))
     } else {
-        // A line with neither an output nor an error is no reply.
         return None;
     };
-    Some(reply.unwrap_or_else(malformed))
+    Some(decoded.unwrap_or_else(malformed))
 }
 
 fn decode_base64_output(encoded: &str) -> Reply {

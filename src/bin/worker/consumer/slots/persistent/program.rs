@@ -150,8 +150,11 @@ impl Program {
         );
     }
 
-    /// Samples the state of the process until `is_ready` accepts it or the process exits, and then returns `Idle`.
-    /// Otherwise returns the state in which the process stays blocked, or `Running` after [`SETTLE_TIMEOUT`].
+    /// Samples the state of the process, and returns:
+    ///
+    /// - `Idle` once `is_ready` accepts the state, or the process exits;
+    /// - `Blocked` if the process stays in one system call for [`BLOCKED_TIMEOUT`];
+    /// - `Running` if neither happens within [`SETTLE_TIMEOUT`].
     fn wait_until(
         &mut self,
         is_ready: impl Fn(ProcessState) -> bool,
@@ -175,10 +178,11 @@ impl Program {
                 return ProcessState::Idle;
             }
 
+            let is_blocked = matches!(state, ProcessState::Blocked(_));
             if state != previous {
                 previous = state;
                 changed_at = Instant::now();
-            } else if state != ProcessState::Running && changed_at.elapsed() >= BLOCKED_TIMEOUT {
+            } else if is_blocked && changed_at.elapsed() >= BLOCKED_TIMEOUT {
                 return state;
             }
 

@@ -139,27 +139,33 @@ impl Probe {
         let mut start = [0; 32];
         self.file.read_at(&mut start, 0).ok()?;
 
-        // A `stat` file begins with `PID (NAME) STATE`.
+        // The file is either `stat`, which begins with `PID (NAME) STATE`, or `syscall`, which has no parenthesis.
         if let Some(name_end) = memchr::memrchr(b')', &start) {
-            let is_running = matches!(start.get(name_end + 2), Some(b'R' | b'D'));
-            return Some(if is_running {
-                ProcessState::Running
-            } else {
-                ProcessState::Idle
+            return Some(match start.get(name_end + 2) {
+                Some(b'R' | b'D') => ProcessState::Running,
+                _ => ProcessState::Idle,
             });
         }
 
-        // A `syscall` file begins with `running` or with the number of the call and its arguments.
-        let mut words = std::str::from_utf8(&start).ok()?.split(' ');
-        let call = words.next()?;
-        let is_on_stdin = words.next() == Some("0x0");
-        Some(match call.parse() {
-            Ok(call) if is_on_stdin && READ_CALLS.contains(&call) => ProcessState::Idle,
-            Ok(call) if POLL_CALLS.contains(&call) => ProcessState::Idle,
-            Ok(call) if self.is_wrapper && WRAPPER_CALLS.contains(&call) => ProcessState::Idle,
-            Ok(call) => ProcessState::Blocked(call),
-            Err(_) => ProcessState::Running,
-        })
+        let text = std::str::from_utf8(&start).ok()?;
+        Some(self.parse_syscall(text))
+    }
+
+    /// Interprets the `text` of a `syscall` file: either `running`, or the number of a system call and its arguments.
+    fn parse_syscall(&self, text: &str) -> ProcessState {
+        let mut words = text.split(' ');
+        let Ok(call) = words.next().unwrap_or_default().parse() else {
+            return ProcessState::Running;
+        };
+        let first_argument = words.next();
+
+        let reads_stdin = READ_CALLS.contains(&call) && first_argument == Some("0x0");
+        let waits_for_child = self.is_wrapper && WRAPPER_CALLS.contains(&call);
+        if reads_stdin || waits_for_child || POLL_CALLS.contains(&call) {
+            ProcessState::Idle
+        } else {
+            ProcessState::Blocked(call)
+        }
     }
 }
 

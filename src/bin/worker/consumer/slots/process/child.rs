@@ -40,6 +40,24 @@ pub enum Stdin<'a> {
     RetainedPipe,
 }
 
+impl Stdin<'_> {
+    /// Creates the pipe to the command. Returns `None` if the command reads a file.
+    fn create_pipe(self) -> io::Result<Option<Pipe>> {
+        match self {
+            Self::Pipe | Self::RetainedPipe => Pipe::for_input().map(Some),
+            Self::File(_) => Ok(None),
+        }
+    }
+
+    /// Returns the pipe's `read_end` if the worker must keep it, and otherwise closes it.
+    fn retain(self, read_end: OwnedFd) -> Option<File> {
+        match self {
+            Self::RetainedPipe => Some(File::from(read_end)),
+            Self::Pipe | Self::File(_) => None,
+        }
+    }
+}
+
 /// Which of a command's output pipes have data or have reached their end.
 #[derive(Clone, Copy)]
 pub struct Readable {
@@ -100,10 +118,7 @@ impl Child {
         inherited: Option<OutputStream>,
         spawn: impl FnOnce(Stdio<'_>) -> io::Result<Pid>,
     ) -> io::Result<Self> {
-        let stdin_pipe = match source {
-            Stdin::Pipe | Stdin::RetainedPipe => Some(Pipe::for_input()?),
-            Stdin::File(_) => None,
-        };
+        let stdin_pipe = source.create_pipe()?;
         let stdout_pipe = match inherited {
             None => Some(Pipe::for_output()?),
             Some(_) => None,
@@ -128,23 +143,20 @@ impl Child {
         ];
         let pid = spawn_attached(control, &stderr_pipe.worker_end, || spawn(streams))?;
 
-        let mut child = Self {
+        let (stdin, retained_stdin) = match stdin_pipe {
+            Some(pipe) => (Some(pipe.worker_end), source.retain(pipe.command_end)),
+            None => (None, None),
+        };
+        Ok(Self {
             pid,
             pidfd: pidfd(pid),
             has_exited: false,
             term_handler: None,
-            stdin: None,
-            retained_stdin: None,
+            stdin,
+            retained_stdin,
             stdout: stdout_pipe.map(|pipe| pipe.worker_end),
             stderr: Some(stderr_pipe.worker_end),
-        };
-        if let Some(pipe) = stdin_pipe {
-            child.stdin = Some(pipe.worker_end);
-            if matches!(source, Stdin::RetainedPipe) {
-                child.retained_stdin = Some(File::from(pipe.command_end));
-            }
-        }
-        Ok(child)
+        })
     }
 
     pub fn pid(&self) -> Pid {

@@ -58,47 +58,60 @@ impl BlockedProcess {
     /// Takes a snapshot of the process `pid`. Returns `None` unless it is blocked reading a pipe or waiting for a
     /// child, and has no other thread or timer that could still do work.
     fn observe(pid: Pid) -> Option<Self> {
-        let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).ok();
-        let status = read("status")?;
-        let field = |name| {
-            status
-                .lines()
-                .find_map(|line| line.strip_prefix(name))
-                .map(str::trim)
-        };
-
-        let caught_signals = u64::from_str_radix(field("SigCgt:")?, 16).ok()?;
-        let may_have_timer = caught_signals & ALARM_MASK != 0
-            || read("timers").is_some_and(|timers| !timers.is_empty());
-        if field("Threads:")? != "1" || may_have_timer {
+        let status = read_proc(pid, "status")?;
+        let caught_signals = u64::from_str_radix(field(&status, "SigCgt:")?, 16).ok()?;
+        let may_have_timer = caught_signals & ALARM_MASK != 0 || has_posix_timer(pid);
+        let is_single_threaded = field(&status, "Threads:") == Some("1");
+        if may_have_timer || !is_single_threaded {
             return None;
         }
 
         // `wchan` names the kernel function in which the process sleeps.
-        let pipe = match read("wchan")?.as_str() {
+        let pipe = match read_proc(pid, "wchan")?.as_str() {
             "do_wait" => None,
-            "pipe_read" | "anon_pipe_read" => {
-                // The `syscall` file lists the number of the system call and then its arguments, the first of which is
-                // the descriptor.
-                let call = read("syscall")?;
-                let fd = call.split(' ').nth(1)?.strip_prefix("0x")?;
-                Some(session::pipe_inode(pid, u32::from_str_radix(fd, 16).ok()?)?)
-            }
+            "pipe_read" | "anon_pipe_read" => Some(pipe_being_read(pid)?),
             _ => return None,
         };
 
-        let context_switches = field("voluntary_ctxt_switches:")?.parse().ok()?;
-        let children = read(&format!("task/{pid}/children")).unwrap_or_default();
-        let children = children
-            .split_whitespace()
-            .filter_map(|child| Pid::from_raw(child.parse().ok()?))
-            .collect();
-
+        let context_switches = field(&status, "voluntary_ctxt_switches:")?.parse().ok()?;
         Some(Self {
             pid,
-            children,
+            children: children_of(pid),
             pipe,
             context_switches,
         })
     }
+}
+
+/// Reads the file `/proc/PID/NAME`.
+fn read_proc(pid: Pid, name: &str) -> Option<String> {
+    fs::read_to_string(format!("/proc/{pid}/{name}")).ok()
+}
+
+/// Returns the value that follows `label` in the text of a `status` file.
+fn field<'a>(status: &'a str, label: &str) -> Option<&'a str> {
+    let value = status.lines().find_map(|line| line.strip_prefix(label));
+    value.map(str::trim)
+}
+
+fn has_posix_timer(pid: Pid) -> bool {
+    read_proc(pid, "timers").is_some_and(|timers| !timers.is_empty())
+}
+
+/// Returns the inode of the pipe in whose `read` the process is blocked, or `None` if that cannot be determined.
+fn pipe_being_read(pid: Pid) -> Option<u64> {
+    // The `syscall` file lists the number of the system call and then its arguments, the first of which is the
+    // descriptor.
+    let call = read_proc(pid, "syscall")?;
+    let hexadecimal_fd = call.split(' ').nth(1)?.strip_prefix("0x")?;
+    let fd = u32::from_str_radix(hexadecimal_fd, 16).ok()?;
+    session::pipe_inode(pid, fd)
+}
+
+fn children_of(pid: Pid) -> HashSet<Pid> {
+    let children = read_proc(pid, &format!("task/{pid}/children")).unwrap_or_default();
+    children
+        .split_whitespace()
+        .filter_map(|child| Pid::from_raw(child.parse().ok()?))
+        .collect()
 }
