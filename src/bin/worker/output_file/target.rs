@@ -153,12 +153,14 @@ impl<'a> Target<'a> {
         let holds_input =
             is_forced && found == Found::Directory && survey.sources.iter().any(is_inside_output);
 
-        let is_newer_than_output =
-            |input: &Source| is_older(output.version.modified, input.file.version.modified);
+        let origin = self.origin(output, survey);
+        let is_older_than_input = survey
+            .input_files()
+            .any(|input| is_older(output.version.modified, input.file.version.modified));
         Facts {
             found,
-            origin: self.origin(output, survey),
-            is_older_than_input: survey.input_files().any(is_newer_than_output),
+            origin,
+            is_older_than_input,
             is_input,
             holds_input,
             is_forced,

@@ -64,6 +64,16 @@ pub(super) enum BroadcastOutcome {
     Alarm(String),
 }
 
+/// Why the wait after one copy of the request has ended.
+enum WaitEnd {
+    /// No further reply is needed.
+    Complete,
+    /// The broker blocks publishers, for this reason.
+    Alarm(String),
+    /// The confirm or a reply is still missing.
+    TimedOut,
+}
+
 /// One attempt (round) to get a reply from every worker, with the workers that have replied in it. When a worker
 /// leaves, a new round starts from zero, because the number of replies so far can no longer be compared with the
 /// broker's count of workers ([`Headcount`]).
@@ -182,19 +192,18 @@ impl<'a> Broadcast<'a> {
             self.publish(channel)?;
             let confirm_timeout = self.confirm_timeout(connection);
             match self.await_confirm_and_replies(&mut confirms, confirm_timeout)? {
-                Some(BroadcastOutcome::Finished) => return Ok(BroadcastOutcome::Finished),
-                Some(alarm @ BroadcastOutcome::Alarm(_)) => {
+                WaitEnd::Complete => return Ok(BroadcastOutcome::Finished),
+                WaitEnd::Alarm(reason) => {
                     self.headcount.set_routing(Routing::Nowhere);
                     // Drop the connection, because during an alarm it can neither cancel its
                     // consumer nor close its channel.
                     connection.abort();
-                    return Ok(alarm);
+                    return Ok(BroadcastOutcome::Alarm(reason));
                 }
-                None => {}
+                // Workers may have exited, so count them again before repeating.
+                WaitEnd::TimedOut => self.recount_workers(connection)?,
             }
 
-            // A confirm or a reply is missing. Workers may have exited, so count them again before repeating.
-            self.recount_workers(connection)?;
             if self.is_complete() || self.has_timed_out() {
                 if self.headcount.routing() == Routing::Unconfirmed {
                     // The confirm is missing, probably because a cluster node is frozen. Drop the
@@ -246,13 +255,12 @@ impl<'a> Broadcast<'a> {
             .publish_through(&exchange, "", properties, &self.body)
     }
 
-    /// Receives the broker's confirm of the request and the workers' replies. Returns `None` if the wait times out
-    /// while the confirm or a reply is still missing.
+    /// Receives the broker's confirm of the request and the workers' replies.
     fn await_confirm_and_replies(
         &mut self,
         confirms: &mut Confirms<'_>,
         confirm_timeout: Duration,
-    ) -> Result<Option<BroadcastOutcome>, Fault> {
+    ) -> Result<WaitEnd, Fault> {
         // The request has just been published and is not confirmed yet. A nack of an earlier copy stays on record.
         if self.headcount.routing() != Routing::Nacked {
             self.headcount.set_routing(Routing::Unconfirmed);
@@ -277,14 +285,14 @@ impl<'a> Broadcast<'a> {
                     deadline = Instant::now() + self.repeat_interval();
                 }
                 ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
-                    return Ok(Some(BroadcastOutcome::Alarm(reason)));
+                    return Ok(WaitEnd::Alarm(reason));
                 }
                 // The broker has returned the request as unroutable, so no worker is listening.
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
                     self.headcount.set_routing(Routing::Nowhere);
                 }
                 ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
-                ConfirmsEvent::Timeout => return Ok(None),
+                ConfirmsEvent::Timeout => return Ok(WaitEnd::TimedOut),
                 ConfirmsEvent::Interrupted => return Err(Fault::interrupted()),
                 ConfirmsEvent::Closed | ConfirmsEvent::ConsumerCancelled => {
                     let lost = || Fault::new(Kind::Lost, "the connection to the broker was lost");
@@ -292,7 +300,7 @@ impl<'a> Broadcast<'a> {
                 }
             }
         }
-        Ok(Some(BroadcastOutcome::Finished))
+        Ok(WaitEnd::Complete)
     }
 
     /// Stores `reply`, which has arrived with `properties`. Breaks if no further reply is wanted.

@@ -37,6 +37,11 @@ struct Output {
 }
 
 impl Output {
+    /// Counts the successful inputs whose output went to this destination. `totals` covers the whole job.
+    fn inputs_printed(&self, totals: Totals) -> u64 {
+        printed(totals).saturating_sub(self.after)
+    }
+
     /// Whether the output went to a pipe, or to a file that has been emptied since.
     fn may_be_lost(&self) -> bool {
         match &self.to {
@@ -99,11 +104,12 @@ fn warn_about_lost_redirection(job: &Job, report: &Report) {
     }
 }
 
+/// Warns, only once, if earlier runs of `job` have printed to a pipe, or to a file that has been emptied since.
 fn warn_about_lost_output(job: &Job, totals: Totals, report: &Report) {
     let Some(output) = read(job) else {
         return;
     };
-    let printed_there = printed(totals).saturating_sub(output.after);
+    let printed_there = output.inputs_printed(totals);
     if printed_there == 0 || !output.may_be_lost() {
         return;
     }

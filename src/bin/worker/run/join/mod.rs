@@ -218,18 +218,21 @@ fn local_options(
     // Drop the job's hosts, and the options that are meant for those hosts.
     work.options
         .retain(|option| !Scope::Hosts.has(&option.name) && !Name::Workdir.matches(option));
-    if within(given, &[Scope::Hosts]).is_empty() {
+    let has_own_hosts = !within(given, &[Scope::Hosts]).is_empty();
+    if !has_own_hosts {
         Name::Env.remove_from(&mut work.options);
     }
     work.override_with(given);
 
-    let has_given_workdir = work.has(Name::Workdir);
-    // Under `--transfer`, the job's `--workdir` is only a place for scratch directories on its hosts.
-    let is_for_scratch = work.transfers();
+    // The job's `--workdir` does not apply if this worker was given its own. Nor does it under `--transfer`, where it
+    // is only a place for scratch directories on the job's hosts.
+    let ignores_job_workdir = work.has(Name::Workdir) || work.transfers();
+    if ignores_job_workdir {
+        return CallOptions::new(&work, &broker.options, name);
+    }
+
     match job_workdir {
-        Some(directory) if !has_given_workdir && !is_for_scratch => {
-            CallOptions::in_directory(&work, &broker.options, name, directory)
-        }
-        _ => CallOptions::new(&work, &broker.options, name),
+        Some(directory) => CallOptions::in_directory(&work, &broker.options, name, directory),
+        None => CallOptions::new(&work, &broker.options, name),
     }
 }

@@ -43,7 +43,7 @@ pub fn start(
     let report = report.for_thread(Verbosity::Normal);
 
     spawn("record", move || {
-        let mut resume_line = Some(resume_line);
+        let mut has_warned = false;
         let mut lists = ListComparer::default();
         let mut batches = job.record.batches();
         let mut seen_verdict = AddedWorkers::of(&job).verdict();
@@ -61,7 +61,8 @@ pub fn start(
 
             if let Some((halt, reason)) = reason_to_leave(&job, &current, may_halt, &mut lists) {
                 announce_departure(&job, &reason, &report);
-                return notify(Notice::Halt(halt));
+                notify(Notice::Halt(halt));
+                return;
             }
             if current.record.batches() != batches {
                 batches = current.record.batches();
@@ -71,11 +72,11 @@ pub fn start(
                 notify(Notice::FinishedElsewhere);
             }
 
-            // Taking the line ensures that this warning is printed only once.
-            if let Some(line) = resume_line.take_if(|_| is_cut_short(&current)) {
+            if !has_warned && is_cut_short(&current) {
+                has_warned = true;
                 report.warn_always(&format!(
                     "the run of job {} has stopped before its whole list was sent, so this worker cannot \
-                     finish the job; to resume it: {line}",
+                     finish the job; to resume it: {resume_line}",
                     job.name
                 ));
             }

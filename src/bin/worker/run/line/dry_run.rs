@@ -28,25 +28,16 @@ pub fn print_commands(
         return Ok(ExitCode::DONE);
     };
 
-    let is_in_workdir = enter_workdir(plan);
+    let can_see_outputs = enter_workdir(plan);
     let mut owners = Owners::new(settings.clone(), Path::new("."));
     let mut records = records.fuse();
     while let Some(record) = records.next() {
-        let record = record?;
-        let needs_rest_of_list = owners.may_replace_later_input(&record);
-
-        // An output that may be a later input is claimed together with the outputs of all remaining inputs.
-        let mut group = VecDeque::from([record]);
-        if needs_rest_of_list {
-            for later in records.by_ref() {
-                group.push_back(later?);
-            }
-        }
+        let mut group = group_to_claim(record?, &mut records, &owners)?;
         owners.claim_all(&mut group);
 
         for record in &group {
             let target = target_of(record, &settings)?;
-            let is_up_to_date = is_in_workdir && target.is_skipped();
+            let is_up_to_date = can_see_outputs && target.is_skipped();
             if !is_up_to_date {
                 print_command(&display, record)?;
             }
@@ -54,6 +45,24 @@ pub fn print_commands(
     }
 
     Ok(ExitCode::DONE)
+}
+
+/// Returns the inputs whose outputs must be claimed together. That is `first` alone, unless its output may be a later
+/// input. In that case the `rest` of the list is read and included.
+fn group_to_claim(
+    first: ListRecord,
+    rest: impl Iterator<Item = Result<ListRecord, Fault>>,
+    owners: &Owners,
+) -> Result<VecDeque<ListRecord>, Fault> {
+    let needs_rest = owners.may_replace_later_input(&first);
+
+    let mut group = VecDeque::from([first]);
+    if needs_rest {
+        for record in rest {
+            group.push_back(record?);
+        }
+    }
+    Ok(group)
 }
 
 /// Returns the `--output` file of `record`. Fails if the file cannot be named, or is also the output of another input.

@@ -3,17 +3,21 @@
 use super::args::RunArgs;
 use super::request::{Form, RunRequest, is_separator};
 use super::spellings::is_program;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use work_queue::base::{escape, quoted};
 use work_queue::queues::QueueName;
 
+/// The result of parsing a command line as `worker run`. The error is `true` for a usage error, and `false` if the line
+/// asks for something else, such as help.
+type Parsed = Result<RunArgs, bool>;
+
 /// Decides whether the word after `--resume` is a job's name or the start of the command. Returns `arguments`, with
 /// `--` inserted before the word if it starts the command. Fails with a usage error if the word is ambiguous or names
-/// no job. `parse` parses the arguments of `worker run`, and returns `Err(true)` if they have a usage error.
+/// no job. `parse` parses the arguments of `worker run`.
 pub fn disambiguate(
     arguments: &[OsString],
     is_job: impl Fn(&QueueName) -> bool,
-    mut parse: impl FnMut(&[OsString]) -> Result<RunArgs, bool>,
+    mut parse: impl FnMut(&[OsString]) -> Parsed,
 ) -> Result<Vec<OsString>, String> {
     let Some((before, after)) = split_after_resume(arguments) else {
         return Ok(arguments.to_vec());
@@ -25,10 +29,10 @@ pub fn disambiguate(
 
     let word = after[0].to_string_lossy();
     let names_job = word.parse().is_ok_and(|name| is_job(&name));
-    let is_named_by_option = RunRequest::new(&options).name.is_some();
-    let has_separator = after.iter().any(|word| is_separator(word));
+    let has_name_option = RunRequest::new(&options).name.is_some();
+    let has_separator = after.iter().any(|argument| is_separator(argument));
     let starts_command =
-        is_named_by_option || has_separator || (!names_job && looks_like_command(&word, after));
+        has_name_option || has_separator || (!names_job && looks_like_command(&word, after));
     if starts_command {
         return Ok([before, &["--".into()], after].concat());
     }
@@ -36,9 +40,7 @@ pub fn disambiguate(
     // The word is taken as a job's name. Check that the rest of the line fits that reading.
     match AfterName::of(parse(arguments)) {
         AfterName::Command | AfterName::List if !names_job => Err(no_such_job(&word)),
-        AfterName::Command if is_program(word.as_ref().as_ref()) => {
-            Err(both_job_and_program(&word))
-        }
+        AfterName::Command if is_program(OsStr::new(&*word)) => Err(both_job_and_program(&word)),
         _ => Ok(arguments.to_vec()),
     }
 }
@@ -61,7 +63,7 @@ enum AfterName {
 }
 
 impl AfterName {
-    fn of(parsed: Result<RunArgs, bool>) -> Self {
+    fn of(parsed: Parsed) -> Self {
         match parsed.map(|args| RunRequest::new(&args)) {
             Ok(request) if request.has_command() => Self::Command,
             Ok(request) if request.form == Form::Long => Self::List,

@@ -63,17 +63,9 @@ impl RunRequest {
     pub fn new(args: &RunArgs) -> Self {
         let text = |name: Name| name.value(&args.given)?.to_str();
 
-        let resumed_name = args.resume.clone().flatten();
-        let name = resumed_name.clone().or(args.selected_job.clone());
-        let name = name.or_else(|| text(Name::Queue)?.parse().ok());
+        let name = job_name(args);
 
-        let has_list = args.words.iter().any(|word| is_separator(word))
-            || [Name::File, Name::Csv, Name::ArgFile]
-                .iter()
-                .any(|name| name.is_in(&args.given));
-        // After `--resume NAME`, a device on stdin, such as the /dev/null of `nohup`, does not count as a list.
-        let lacks_stdin =
-            io::stdin().is_terminal() || (resumed_name.is_some() && is_stdin_device());
+        let has_list = names_list(args);
 
         // A list without a command counts only for a named job, because that job supplies the command.
         let has_command_line = !args.words.is_empty() || (has_list && name.is_some());
@@ -92,7 +84,7 @@ impl RunRequest {
                 files: args.arg_file.clone(),
                 is_linked: args.link,
                 expects_no_empty_input: args.no_run_if_empty > 0,
-                is_missing: !has_list && lacks_stdin,
+                is_missing: !has_list && !may_have_list_on_stdin(args),
             },
             output: OutputRequest {
                 keeps_order: args.keep_order,
@@ -118,6 +110,34 @@ impl RunRequest {
             declare: Declare::Yes,
         }
     }
+}
+
+/// Returns the job's name from `--resume NAME`, or else from `--job`, or else from `-q`.
+fn job_name(args: &RunArgs) -> Option<QueueName> {
+    if let Some(Some(name)) = &args.resume {
+        return Some(name.clone());
+    }
+    if let Some(name) = &args.selected_job {
+        return Some(name.clone());
+    }
+    Name::Queue.value(&args.given)?.to_str()?.parse().ok()
+}
+
+/// Whether `args` give an input list, after a separator such as `:::` or with an option that names a file.
+fn names_list(args: &RunArgs) -> bool {
+    let has_separator = args.words.iter().any(|word| is_separator(word));
+    let file_options = [Name::File, Name::Csv, Name::ArgFile];
+    has_separator || file_options.iter().any(|option| option.is_in(&args.given))
+}
+
+/// Whether stdin counts as an input list. A terminal never does. After `--resume NAME`, neither does any other device,
+/// such as the /dev/null of `nohup`.
+fn may_have_list_on_stdin(args: &RunArgs) -> bool {
+    if io::stdin().is_terminal() {
+        return false;
+    }
+    let resumes_by_name = matches!(args.resume, Some(Some(_)));
+    !(resumes_by_name && is_stdin_device())
 }
 
 pub fn is_separator(word: &OsStr) -> bool {

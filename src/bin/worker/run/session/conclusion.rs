@@ -119,17 +119,18 @@ impl Conclusion<'_> {
 
         let has_stopped_early = stop.verdict.is_none();
         let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
-        let counted = with_connection(&config.connector, report, count);
-        if counted.is_err() && has_stopped_early {
-            // The queues cannot be counted, so use the ledger's count of dead letters.
-            let leftovers = Leftovers {
-                dead: dead_in_ledger,
-                ..Leftovers::default()
-            };
-            return Ok(self.figures_with(leftovers, Progress::Stopped));
-        }
-        let Some(leftovers) = counted? else {
-            return Err(Fault::new(Kind::Queue, "its queue is gone"));
+        let leftovers = match with_connection(&config.connector, report, count) {
+            Ok(Some(leftovers)) => leftovers,
+            Ok(None) => return Err(Fault::new(Kind::Queue, "its queue is gone")),
+            Err(_) if has_stopped_early => {
+                // The queues cannot be counted, so use the ledger's count of dead letters.
+                let estimate = Leftovers {
+                    dead: dead_in_ledger,
+                    ..Leftovers::default()
+                };
+                return Ok(self.figures_with(estimate, Progress::Stopped));
+            }
+            Err(fault) => return Err(fault),
         };
 
         let is_finished = !has_stopped_early && leftovers.tasks == 0;

@@ -313,8 +313,8 @@ fn clear_dead_letters(
     Ok(())
 }
 
-/// Fails if `job` cannot move to `broker` because an unrelated job or queue there has its name. An existing queue is
-/// accepted as the job's own if the job has been on this broker before, perhaps through another URL.
+/// Fails if `job` cannot move to `broker` because an unrelated job or queue there has its name.
+/// `has_queue` says whether `broker` has a queue of that name.
 fn check_name_is_free(
     job: &Job,
     has_queue: bool,
@@ -323,20 +323,14 @@ fn check_name_is_free(
     report: &Report,
 ) -> Result<(), Fault> {
     let Job { name, record, .. } = job;
-    let was_here = record
-        .queues
-        .earlier_stores
-        .contains(&broker.store.0.as_path().into());
 
     let has_other_job = broker.store.find(name)?.is_some();
     let delete_command = if has_other_job {
         broker.job_hint("delete --yes", name)
-    } else {
-        let has_other_queue = has_queue && !was_here && !is_in_history(record, config, report)?;
-        if !has_other_queue {
-            return Ok(());
-        }
+    } else if has_queue && !owns_queue(job, broker, config, report)? {
         broker.hint(&format!("delete --yes {}", name.as_option("-q")))
+    } else {
+        return Ok(());
     };
 
     let text = format!(
@@ -345,6 +339,21 @@ fn check_name_is_free(
         record.host
     );
     Err(Fault::new(Kind::Queue, text).with_commands(vec![delete_command]))
+}
+
+/// Whether the queue on `broker` that has the name of `job` is the job's own. It is if the job has been on this broker
+/// before, perhaps through another URL.
+fn owns_queue(
+    job: &Job,
+    broker: &Broker,
+    config: &admin::Config,
+    report: &Report,
+) -> Result<bool, Fault> {
+    let store = broker.store.0.as_path().into();
+    if job.record.queues.earlier_stores.contains(&store) {
+        return Ok(true);
+    }
+    is_in_history(&job.record, config, report)
 }
 
 /// Applies `entries`, the corrections from newer jobs with the same command line, to the stored outcomes of `job`. Call

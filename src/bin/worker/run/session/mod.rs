@@ -245,6 +245,7 @@ impl<'a> Session<'a> {
             .broker
             .connector(RetryFor::Forever, &self.signals.first, None)?;
         let mut verdict = Verdict::default();
+        // Whether the workers of the previous round have exited because they found the job finished.
         let mut have_workers_found_end = false;
 
         while !sink.is_halted() {

@@ -132,11 +132,12 @@ struct ListSender {
 }
 
 impl ListSender {
+    /// Sends `list` through `filter`, and records its end. If that succeeds, cancels the running tasks of the previous
+    /// list that `list` omits.
     fn send(&mut self, list: List, filter: Filter) -> Sent {
-        let target = (
-            work_queue(&self.job.name),
-            self.job.record.batches().latest_number(),
-        );
+        let queue = work_queue(&self.job.name);
+        let batch_number = self.job.record.batches().latest_number();
+
         let is_pipe = list.may_stall();
         let at_end_of_list = || {
             self.review.warn_about_changes();
@@ -149,7 +150,7 @@ impl ListSender {
         };
 
         let (published, result) = list.send(
-            target,
+            (queue, batch_number),
             filter,
             &self.connector,
             &mut self.report,

@@ -28,11 +28,13 @@ pub fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
     let mut superseded = Vec::new();
     for (index, &job) in lasting.iter().enumerate() {
         let Ok(has_own_inputs) = add_inputs(&mut inputs_of_newer, job) else {
+            // The job's inputs cannot be read, so keep this job and all older jobs.
             break;
         };
 
         let newer = &lasting[..index];
-        let is_needed = newer.is_empty()
+        let is_latest = index == 0;
+        let is_needed = is_latest
             || has_own_inputs
             || hides_jobs(job, &jobs_of_line)
             || has_own_joblog(job, newer);

@@ -15,6 +15,7 @@
 use super::{Entry, MAX_DIGESTS, MAX_RANGE};
 use crate::sink::Ending;
 use std::io::{self, BufRead, Read as _, Seek, SeekFrom};
+use std::ops::Range;
 
 /// An upper bound on the length of an entry's first line, in bytes.
 const MAX_LINE: u64 = 100;
@@ -70,36 +71,44 @@ pub(super) fn read_text(from: &mut impl BufRead) -> io::Result<Option<String>> {
 /// `ENDING FIRST END`.
 fn parse(line: &str) -> Option<(Entry, Size)> {
     match line.split(' ').collect::<Vec<_>>()[..] {
-        ["held", position, total, ending, ref stderr @ ..] if stderr.len() < 2 => {
-            let ending = match ending {
-                UNKNOWN => None,
-                known => Some(known.parse().ok()?),
-            };
-            let entry = Entry::Held(position.parse().ok()?, ending);
-
-            let total = total.parse().ok()?;
-            let stderr = stderr.first().unwrap_or(&"0").parse().ok()?;
-            (stderr <= total).then_some((entry, Size { total, stderr }))
-        }
+        ["held", position, total, ending] => parse_held(position, total, ending, "0"),
+        ["held", position, total, ending, stderr] => parse_held(position, total, ending, stderr),
         ["list", inputs] => {
             let inputs = inputs.parse().ok().filter(|count| *count <= MAX_DIGESTS)?;
             Some((Entry::NewList(inputs), Size::default()))
         }
-        [word, first, end] => {
-            let first: u64 = first.parse().ok()?;
-            let end: u64 = end.parse().ok()?;
-            if end.checked_sub(first)? > MAX_RANGE {
-                return None;
-            }
-
-            let entry = match word {
-                "listed" => Entry::Listed(first..end),
-                ending => Entry::Settled(first..end, ending.parse().ok()?),
-            };
+        ["listed", first, end] => {
+            let entry = Entry::Listed(parse_range(first, end)?);
+            Some((entry, Size::default()))
+        }
+        [ending, first, end] => {
+            let entry = Entry::Settled(parse_range(first, end)?, ending.parse().ok()?);
             Some((entry, Size::default()))
         }
         _ => None,
     }
+}
+
+/// Parses the fields of a `held` line. `total` and `stderr` are sizes in bytes.
+fn parse_held(position: &str, total: &str, ending: &str, stderr: &str) -> Option<(Entry, Size)> {
+    let ending = match ending {
+        UNKNOWN => None,
+        known => Some(known.parse().ok()?),
+    };
+    let entry = Entry::Held(position.parse().ok()?, ending);
+
+    let size = Size {
+        total: total.parse().ok()?,
+        stderr: stderr.parse().ok()?,
+    };
+    (size.stderr <= size.total).then_some((entry, size))
+}
+
+/// Parses a range of positions. Returns `None` if the range is malformed, reversed or longer than [`MAX_RANGE`].
+fn parse_range(first: &str, end: &str) -> Option<Range<u64>> {
+    let first: u64 = first.parse().ok()?;
+    let end: u64 = end.parse().ok()?;
+    (first <= end && end - first <= MAX_RANGE).then_some(first..end)
 }
 
 /// Passes each entry in `from` to `restore`, with its offset. Stops at an entry that a crash or a full disk has left
@@ -137,8 +146,9 @@ fn read_entry(
         return Ok(Some((entry, line_length)));
     }
 
-    let is_truncated = size.total >= bytes_left.saturating_sub(line_length);
-    if is_truncated {
+    let bytes_after_line = bytes_left.saturating_sub(line_length);
+    let has_room_for_terminator = size.total < bytes_after_line;
+    if !has_room_for_terminator {
         return Ok(None);
     }
     from.seek_relative(size.total.try_into().map_err(io::Error::other)?)?;

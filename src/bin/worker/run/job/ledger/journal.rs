@@ -100,14 +100,19 @@ impl Journal {
             offsets,
             held_bytes: 0,
         };
-        // Add up the output that is still to be printed.
+        journal.count_held_bytes(ledger)?;
+        Ok(journal)
+    }
+
+    /// Adds the size of each output in `ledger` that is still to be printed to `held_bytes`.
+    fn count_held_bytes(&mut self, ledger: &Ledger) -> io::Result<()> {
         for entry in ledger.entries() {
             if let Entry::Held(position, _) = entry {
-                let (_, size) = journal.held(position)?;
-                journal.held_bytes += size.total;
+                let (_, size) = self.held(position)?;
+                self.held_bytes += size.total;
             }
         }
-        Ok(journal)
+        Ok(())
     }
 
     /// Deletes the outcomes and the input hashes that an earlier job has stored in `directory`.

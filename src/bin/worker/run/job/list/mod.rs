@@ -75,12 +75,16 @@ pub fn list_jobs(
     }
 
     let api = Address::given(args.management.clone())?;
-    let broker = Broker::open(common, &args.given, report);
-    // Without a broker, show what the ledgers know before failing.
-    if broker.is_err() && args.delete_older_than.is_none() {
-        offline::print_from_ledgers(only, common, report);
-    }
-    let broker = broker?;
+    let broker = match Broker::open(common, &args.given, report) {
+        Ok(broker) => broker,
+        Err(error) => {
+            // Without a broker, show what the ledgers know before failing.
+            if args.delete_older_than.is_none() {
+                offline::print_from_ledgers(only, common, report);
+            }
+            return Err(error);
+        }
+    };
 
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
     let api_scheme = api.as_ref().map(Address::scheme);
@@ -139,7 +143,7 @@ fn read_listing(
     with_connection(connector, report, |connection| {
         // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
         // private local broker might stop itself as idle in that time.
-        let names = if lists_other_queues {
+        let listed_names = if lists_other_queues {
             queue_names(broker, api, connector, report)
         } else {
             Ok(Vec::new())
@@ -147,11 +151,15 @@ fn read_listing(
 
         let selected = selected_jobs(args, only, broker);
         let jobs = with_figures(selected, connector, connection, report)?;
-        let known_names = names.as_deref().unwrap_or_default();
+
+        let (names, queues_fault) = match listed_names {
+            Ok(names) => (names, None),
+            Err(fault) => (Vec::new(), Some(fault)),
+        };
         Ok(Listing {
-            other_queues: other_queues(known_names.iter(), &jobs, connection)?,
+            other_queues: other_queues(names.iter(), &jobs, connection)?,
             jobs,
-            queues_fault: names.err(),
+            queues_fault,
         })
     })
 }
@@ -336,7 +344,8 @@ fn row_of(
 }
 
 /// Returns the row of a job whose queue is gone. If the job has ended and its outcomes are not kept for `--resume`,
-/// removes the job and returns `None`.
+/// returns `None`, and removes the job provided that it is unlocked and was started on this machine. Also returns
+/// `None` if another process has deleted the job.
 fn row_without_queue(job: &Job, is_running: bool, report: &Report) -> Result<Option<Row>, Fault> {
     if !job.record.outlives_queues() {
         remove_if_started_here(job, report)?;

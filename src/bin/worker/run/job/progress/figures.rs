@@ -83,18 +83,25 @@ impl Figures {
             Progress::Exhausted => (0, without_outcome),
             Progress::Running | Progress::Stopped => (without_outcome, 0),
         };
+
+        // `queued` includes the tasks of the inputs that are left, so the two counts must not be added.
         let left = inputs_left.max(queued);
         let discarded = inputs_gone + inputs.discarded + added.discarded;
 
         let has_work_left = left > 0 || totals.held > 0;
         let has_failed = dead > 0 || discarded > 0 || record.end == Some(End::Failed);
-        let state = match progress {
-            Progress::Running => JobStatus::Running,
-            _ if record.sent.is_none() => JobStatus::Incomplete,
-            _ if has_work_left => JobStatus::Unfinished,
-            _ if has_failed => JobStatus::Failed,
-            _ if has_ended(record, progress) => JobStatus::Done,
-            _ => JobStatus::Unfinished,
+        let state = if progress == Progress::Running {
+            JobStatus::Running
+        } else if record.sent.is_none() {
+            JobStatus::Incomplete
+        } else if has_work_left {
+            JobStatus::Unfinished
+        } else if has_failed {
+            JobStatus::Failed
+        } else if has_ended(record, progress) {
+            JobStatus::Done
+        } else {
+            JobStatus::Unfinished
         };
 
         Self {

@@ -71,10 +71,7 @@ fn describe_lists(words: &[OsString]) -> (Vec<String>, Vec<PathBuf>) {
 impl Source {
     /// Describes the list of `request`. Relative paths are resolved against `directory`, the working directory.
     pub fn new(request: &RunRequest, directory: &Path) -> Self {
-        let mut options = within(&request.given, &[Scope::List]);
-        let combines_lists =
-            |option: &&GivenOption| is_one_of(option, &[Name::ArgFile, Name::Link]);
-        options.extend(request.given.iter().filter(combines_lists).cloned());
+        let options = list_options(&request.given);
 
         // `paths` collects every file from which inputs are read, so that a later change to one can be detected.
         let file_options = options
@@ -85,14 +82,12 @@ impl Source {
         let (mut lists, list_files) = describe_lists(&request.words);
         paths.extend(list_files);
 
-        let reads_stdin = (lists.is_empty() && paths.is_empty()) || paths.contains(&"-".into());
+        let names_no_source = lists.is_empty() && paths.is_empty();
+        let reads_stdin = names_no_source || paths.contains(&"-".into());
         if reads_stdin {
-            let path = stdin_file(directory);
-            lists.push(match &path {
-                Some(path) => format!("< {}", quoted(path.as_os_str().as_encoded_bytes())),
-                None => "< <LIST>".to_owned(),
-            });
-            paths.extend(path);
+            let stdin_path = stdin_file(directory);
+            lists.push(describe_stdin(stdin_path.as_deref()));
+            paths.extend(stdin_path);
         }
 
         Self {
@@ -148,6 +143,23 @@ impl Source {
             Stamp::new(directory, &old.path.to_path()).is_some_and(|new| new != **old)
         };
         Some(self.files.iter().find(has_changed)?.path.to_path())
+    }
+}
+
+/// Returns the `given` options that say how a list is read, followed by the options that combine several lists.
+fn list_options(given: &[GivenOption]) -> Vec<GivenOption> {
+    let combines_lists = |option: &&GivenOption| is_one_of(option, &[Name::ArgFile, Name::Link]);
+
+    let mut options = within(given, &[Scope::List]);
+    options.extend(given.iter().filter(combines_lists).cloned());
+    options
+}
+
+/// Returns the shell redirection that reads a list from `path`, or from a placeholder if the file is not known.
+fn describe_stdin(path: Option<&Path>) -> String {
+    match path {
+        Some(path) => format!("< {}", quoted(path.as_os_str().as_encoded_bytes())),
+        None => "< <LIST>".to_owned(),
     }
 }
 

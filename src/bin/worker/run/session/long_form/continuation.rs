@@ -24,30 +24,36 @@ use work_queue::base::{ExitCode, Fault, interrupt_handle, private_broker};
 use work_queue::output::{Report, Verbosity};
 
 impl Call<'_> {
-    /// Continues `gathered.jobs[index]` with this invocation's input list. `consulted` has the indexes of the jobs
+    /// Continues `gathered.jobs[job_index]` with this invocation's input list. `consulted_indexes` selects the jobs
     /// whose outcomes decide which inputs are already done.
     pub(super) fn continue_job(
         mut self,
         mut gathered: Gathered,
-        index: usize,
-        consulted: &[usize],
+        job_index: usize,
+        consulted_indexes: &[usize],
         mut repeats: Repeats,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        let lock = self.lock_unless_dry_run(&mut gathered, index, report)?;
-        self.line.consults_others = consulted.len() > 1;
+        let lock = self.lock_unless_dry_run(&mut gathered, job_index, report)?;
+        self.line.consults_others = consulted_indexes.len() > 1;
         self.release_needless_line_lock();
 
-        let job = gathered.jobs[index].clone();
+        let job = gathered.jobs[job_index].clone();
         let mut ledger = job.read_ledger()?;
         let own_totals = ledger.totals();
         self.warn_about_losses(&job, &ledger, &mut repeats, report);
 
         // Match the new list against the outcomes of all consulted jobs.
         let list = gathered.take_or_open_list(&self, report)?;
-        let consulted_jobs: Vec<&Job> = consulted.iter().map(|job| &gathered.jobs[*job]).collect();
-        let own_index = consulted.iter().position(|job| *job == index).unwrap_or(0);
-        let verdicts = merge_into(&mut ledger, &consulted_jobs, own_index)?;
+        let consulted_jobs: Vec<&Job> = consulted_indexes
+            .iter()
+            .map(|&index| &gathered.jobs[index])
+            .collect();
+        let place_among_consulted = consulted_indexes
+            .iter()
+            .position(|&index| index == job_index)
+            .unwrap_or(0);
+        let verdicts = merge_into(&mut ledger, &consulted_jobs, place_among_consulted)?;
 
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);

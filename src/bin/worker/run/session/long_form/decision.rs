@@ -203,22 +203,22 @@ fn job_to_correct(facts: &Facts) -> Option<usize> {
     facts.latest_index(|job| job.is_here && is_stopped(job) && job.memory == Memory::Digests)
 }
 
-/// Decides which job of this command line to continue, and which other jobs' finished inputs may run again. `latest` is
-/// the index of the line's latest job. Fails if the line cannot be continued now.
-fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
-    check_can_continue(facts, latest)?;
+/// Decides which job of this command line to continue, and which other jobs' finished inputs may run again.
+/// `latest_index` selects the line's latest job. Fails if the line cannot be continued now.
+fn continue_line(facts: &Facts, latest_index: usize) -> Result<Action, Refusal> {
+    check_can_continue(facts, latest_index)?;
     let (consulted, hidden) = jobs_of_line(facts);
     check_running_jobs(facts, &consulted)?;
     check_joblog(facts, &[&consulted[..], &hidden].concat())?;
 
-    let chosen = best_to_continue(facts, &consulted).unwrap_or(latest);
+    let chosen_index = best_to_continue(facts, &consulted).unwrap_or(latest_index);
 
     // For each related job, give the reason why an input that it has done may run again.
     let mut similar = Vec::new();
     for &index in consulted.iter().chain(hidden.iter().take(MAX_SIMILAR)) {
-        let similarity = if index != chosen && facts.jobs[index].holds_output {
+        let similarity = if index != chosen_index && facts.jobs[index].holds_output {
             Similarity::HeldOutput
-        } else if index == latest {
+        } else if index == latest_index {
             Similarity::Spelling
         } else {
             Similarity::StartedOver
@@ -228,7 +228,7 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     similar.extend(of_other_lines(facts));
 
     Ok(Action::Continue {
-        job: chosen,
+        job: chosen_index,
         consulted,
         similar,
     })

@@ -49,33 +49,48 @@ impl Gathered {
         };
         gathered.find_jobs(call, used_joblog)?;
 
-        let jobs_of_line = gathered.jobs_of_line();
-        let Some(&latest) = jobs_of_line.first() else {
+        let same_line_indexes = gathered.same_line_indexes();
+        let Some(&latest_index) = same_line_indexes.first() else {
             return Ok(gathered);
         };
 
         if !call.request.is_dry_run {
-            let Some(lock) = gathered.lock_and_reload(latest, report)? else {
-                gathered.facts.jobs[latest].is_running = true;
+            let has_lock = gathered.try_keep_locked(latest_index, call, used_joblog, report)?;
+            if !has_lock {
                 return Ok(gathered);
-            };
-            gathered.lock = Some((latest, lock));
-
-            // The job's record may have changed before the job was locked.
-            let reloaded = &gathered.jobs[latest];
-            gathered.facts.jobs[latest] =
-                describe(reloaded, Some(Kinship::SameLine), call, used_joblog);
+            }
         }
 
         // With several jobs of this command line, the input list decides which job is continued.
-        if jobs_of_line.len() > 1 {
-            gathered.compare_with_list(&jobs_of_line, call, report)?;
+        if same_line_indexes.len() > 1 {
+            gathered.compare_with_list(&same_line_indexes, call, report)?;
         }
         Ok(gathered)
     }
 
+    /// Takes and keeps the lock of the job at `index`, which has the command line of `call`, and updates the facts
+    /// about that job. Returns whether the lock was taken. If it was not, the job is noted as running.
+    fn try_keep_locked(
+        &mut self,
+        index: usize,
+        call: &Call,
+        joblog: Option<&Path>,
+        report: &Report,
+    ) -> Result<bool, Fault> {
+        let Some(lock) = self.lock_and_reload(index, report)? else {
+            self.facts.jobs[index].is_running = true;
+            return Ok(false);
+        };
+        self.lock = Some((index, lock));
+
+        // The job's record may have changed before the job was locked.
+        let reloaded = &self.jobs[index];
+        self.facts.jobs[index] = describe(reloaded, Some(Kinship::SameLine), call, joblog);
+        Ok(true)
+    }
+
     /// Returns the indexes of the jobs with the same command line, the latest first.
-    fn jobs_of_line(&self) -> Vec<usize> {
+    fn same_line_indexes(&self) -> Vec<usize> {
         let jobs = &self.facts.jobs;
         (0..jobs.len())
             .filter(|index| jobs[*index].is_of_line())
@@ -142,10 +157,10 @@ impl Gathered {
     }
 
     /// Compares the start of the input list with each job that has the same command line, and adds the results to
-    /// `facts`. `jobs_of_line` has the indexes of those jobs.
+    /// `facts`. `same_line_indexes` selects those jobs.
     fn compare_with_list(
         &mut self,
-        jobs_of_line: &[usize],
+        same_line_indexes: &[usize],
         call: &Call,
         report: &Report,
     ) -> Result<(), Fault> {
@@ -157,32 +172,32 @@ impl Gathered {
             .map(|record| digest_of(&record.body))
             .collect();
 
-        for &index in jobs_of_line {
+        for &index in same_line_indexes {
             let job = &self.jobs[index];
-            let facts = &mut self.facts.jobs[index];
-            if facts.memory != Memory::Digests {
+            let job_facts = &mut self.facts.jobs[index];
+            if job_facts.memory != Memory::Digests {
                 continue;
             }
 
             // Count the inputs that the job shares with the sample.
-            facts.listed = if facts.group.is_some() {
+            job_facts.listed = if job_facts.group.is_some() {
                 count_groups(job, sample.clone())?
             } else {
                 count_inputs(job, digests.clone())?
             };
 
             // Held output and a running job matter only if the job is unfinished and may share inputs with the list.
-            let may_share_inputs = facts.listed > 0 || !is_whole;
-            if facts.has_ended || !may_share_inputs {
+            let may_share_inputs = job_facts.listed > 0 || !is_whole;
+            if job_facts.has_ended || !may_share_inputs {
                 continue;
             }
-            facts.holds_output = job.read_ledger()?.totals().held_successes > 0;
+            job_facts.holds_output = job.read_ledger()?.totals().held_successes > 0;
 
             // A job is running if its lock cannot be taken. Skip that test for the job that this process has locked,
             // and in a dry run, which takes no locks.
             let has_locked_other_job = matches!(self.lock, Some((locked, _)) if locked != index);
             if has_locked_other_job {
-                facts.is_running = job.lock_with_note(report)?.is_none();
+                job_facts.is_running = job.lock_with_note(report)?.is_none();
             }
         }
 
