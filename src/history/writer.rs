@@ -312,10 +312,7 @@ impl Sink {
         check_name(&name)?;
 
         while let Some(message) = self.messages.front() {
-            let is_new_connection = !self
-                .connection
-                .current()
-                .is_some_and(|current| current.is_alive());
+            let is_new_connection = !is_connected(&mut self.connection);
             let connection = self.connection.get(&self.connector)?;
 
             // `hide_latency` turns on pipelining if the broker is distant.
@@ -331,10 +328,10 @@ impl Sink {
             let is_routed =
                 connection.publish(&name, Properties::persistent(), message, CONFIRM_TIMEOUT)?;
             if !is_routed {
+                // On an older connection, the fault is transient: the next connection may declare the stream again.
                 let kind = if is_new_connection {
                     Kind::Queue
                 } else {
-                    // This kind is transient, because the next connection may declare the stream again.
                     Kind::Lost
                 };
                 return Err(Fault::new(kind, format!("there is no stream `{name}`")));
@@ -344,4 +341,10 @@ impl Sink {
         }
         Ok(())
     }
+}
+
+fn is_connected(connection: &mut OptionalConnection) -> bool {
+    connection
+        .current()
+        .is_some_and(|current| current.is_alive())
 }

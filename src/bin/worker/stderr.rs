@@ -27,9 +27,10 @@ pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
     }
 
     let lines = last_lines_with_text(stderr);
+    let last_line = *lines.last()?;
 
     // Walk backwards from the last line, skipping indented lines and closing remarks.
-    let mut fallback = *lines.last()?;
+    let mut first_remark = None;
     let mut remaining = &lines[..];
     while let [earlier_lines @ .., line] = remaining {
         // An error of the R language has its own format.
@@ -40,13 +41,14 @@ pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
         if is_indented(line) {
             remaining = earlier_lines;
         } else if let Some(remark_start) = remarks::start_of_last(remaining) {
-            fallback = remaining[remark_start];
+            first_remark = Some(remaining[remark_start]);
             remaining = &remaining[..remark_start];
         } else {
             return Some(line.trim_ascii().into());
         }
     }
-    Some(fallback.trim_ascii().into())
+
+    Some(first_remark.unwrap_or(last_line).trim_ascii().into())
 }
 
 /// Returns the last `MAX_LINES` lines of `stderr` that have a letter or a digit, in their original order.

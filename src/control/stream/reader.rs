@@ -171,12 +171,11 @@ pub fn read_recent(
     let start = format!("{}s", period.as_secs());
     let mut consumer = channel.consume_stream(connection, name, &start)?;
 
-    // `end_offset` starts a second, temporary consumer. The channel serves its consumers in turn, so by the time it
-    // returns, `consumer` has received its first message, if there is one.
     let end = end_offset(connection, &channel, name)?;
 
-    // So do not wait for the first message: if it has not arrived, the stream has no recent messages.
-    let mut next = receive_and_ack(&mut consumer, &never::<()>(), Duration::ZERO)?;
+    // The first message needs no wait. The channel serves its consumers in turn, and has just served the temporary
+    // consumer of `end_offset`. If `consumer` has received nothing by now, the stream has no recent messages.
+    let mut next = receive_if_arrived(&mut consumer)?;
     while let Some(delivery) = next {
         on_message(&delivery.body);
         if offset(&delivery) >= end {
@@ -231,6 +230,11 @@ fn await_first_offset(
         }
     }
     Ok(None)
+}
+
+/// Receives and acknowledges a message without waiting. Returns `None` if no message has arrived.
+fn receive_if_arrived(consumer: &mut Consuming<'_>) -> Result<Option<Delivery>, Fault> {
+    receive_and_ack(consumer, &never::<()>(), Duration::ZERO)
 }
 
 /// Receives and acknowledges a message that is known to exist. Fails if it does not arrive within `STREAM_TIMEOUT`.

@@ -70,32 +70,45 @@ impl Change {
     }
 }
 
+/// Returns the properties and the empty body of a message that cancels the batch `id`.
+fn batch_message(properties: &Properties, id: &str) -> (Properties, Vec<u8>) {
+    let properties = properties.clone().with_header(BATCH_HEADER, id.to_owned());
+    (properties, Vec::new())
+}
+
+/// Returns the properties and the body of a message that carries `json`.
+fn json_message(properties: &Properties, json: Json) -> (Properties, Vec<u8>) {
+    let properties = properties
+        .clone()
+        .with_header(BATCH_HEADER, JSON_MARKER.to_owned());
+    (properties, envelope::encode(json))
+}
+
 impl StreamRecord {
     /// Encodes the record as one or more messages. Only the last message carries the record's ID.
     pub(super) fn encode(&self) -> Vec<(Properties, Vec<u8>)> {
         let properties = Properties::persistent().with_timestamp(self.at);
-        let with_batch_header =
-            |id: &str| properties.clone().with_header(BATCH_HEADER, id.to_owned());
-        let json_message =
-            |json: Json| vec![(with_batch_header(JSON_MARKER), envelope::encode(json))];
+        let ids_message = |ids: &[String]| (properties.clone(), ids.join("\0").into_bytes());
 
         let mut messages = match &self.change {
-            Change::Cancel(Cancelled::Ids(ids)) => ids
-                .chunks(IDS_PER_MESSAGE)
-                .map(|ids| (properties.clone(), ids.join("\0").into_bytes()))
-                .collect(),
-            Change::Cancel(Cancelled::Batch(id)) => vec![(with_batch_header(id), Vec::new())],
+            Change::Cancel(Cancelled::Ids(ids)) => {
+                ids.chunks(IDS_PER_MESSAGE).map(ids_message).collect()
+            }
+            Change::Cancel(Cancelled::Batch(id)) => vec![batch_message(&properties, id)],
             Change::Cancel(Cancelled::Bodies(bodies)) => bodies
                 .iter()
                 .map(|body| BASE64_STANDARD.encode(body))
-                .flat_map(|body_base64| json_message(Json::CancelBody { body_base64 }))
+                .map(|body_base64| json_message(&properties, Json::CancelBody { body_base64 }))
                 .collect(),
-            Change::Pause { host } => json_message(Json::Pause { host: host.clone() }),
-            Change::Resume => json_message(Json::Resume),
+            Change::Pause { host } => vec![json_message(
+                &properties,
+                Json::Pause { host: host.clone() },
+            )],
+            Change::Resume => vec![json_message(&properties, Json::Resume)],
         };
 
-        if let Some((last, _)) = messages.last_mut() {
-            *last = last.clone().with_id(self.id.clone());
+        if let Some((last_properties, _body)) = messages.last_mut() {
+            *last_properties = last_properties.clone().with_id(self.id.clone());
         }
 
         messages

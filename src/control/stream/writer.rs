@@ -11,6 +11,7 @@ use crate::queues::{
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_EXCHANGE: &str = "";
 
 /// A cancellation, pause or resume that was appended to the stream, and that the broker has confirmed.
 pub struct Appended {
@@ -53,13 +54,7 @@ fn try_append(
     // Set the flag from which workers learn that the stream exists.
     flag::announce(connection, work)?;
 
-    // Workers accept a privileged change only through the stream's own exchange, which has the stream's name.
-    let exchange = if change.is_privileged() {
-        connection.channel()?.bind(&name, &name)?;
-        name.as_str()
-    } else {
-        ""
-    };
+    let exchange = prepare_exchange(connection, &name, &change)?;
 
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -95,6 +90,21 @@ fn try_append(
         id: record.id,
         final_at,
     })
+}
+
+/// Returns the exchange through which `change` must reach `stream`. Workers accept a privileged change only through the
+/// stream's own exchange, which has the stream's name, and which this function binds to the stream.
+fn prepare_exchange<'a>(
+    connection: &mut Connection,
+    stream: &'a str,
+    change: &Change,
+) -> Result<&'a str, Fault> {
+    if !change.is_privileged() {
+        return Ok(DEFAULT_EXCHANGE);
+    }
+
+    connection.channel()?.bind(stream, stream)?;
+    Ok(stream)
 }
 
 /// Returns how long it takes from `now`, a time since the Unix epoch, until `record` counts as final.

@@ -93,6 +93,19 @@ impl Consumer<'_> {
     }
 }
 
+/// Rewords `fault` for the user if it says that `queue` does not exist. Returns any other fault unchanged.
+fn explain_missing_queue(fault: Fault, queue: &ResultsQueue) -> Fault {
+    let is_deleted = fault
+        .reply()
+        .is_some_and(|reply| is_missing(reply, &queue.name));
+    if !is_deleted {
+        return fault;
+    }
+
+    let text = format!("the results `{}` were deleted", queue.results);
+    Fault::new(Kind::Queue, text)
+}
+
 impl<'a, 'r> Collector<'a, 'r> {
     pub fn new(
         config: CollectorConfig,
@@ -185,22 +198,19 @@ impl<'a, 'r> Collector<'a, 'r> {
 
         let mut consumer = self.consume(connection, &channel, PREFETCH)?;
         let mut journal_due_at = Instant::now() + JOURNAL_POLL_INTERVAL;
-        // Set once the journal shows that all results are collected. The loop then makes one more pass, in case a
-        // delivery was still in transit.
-        let mut is_last_pass = false;
+        let mut seemed_finished = false;
 
         loop {
             let received = self.work_until_idle(&mut consumer, connection, &channel, connector)?;
-            if received > 0 {
-                is_last_pass = false;
-            }
 
             // No work is pending, so check whether to stop.
             let now = Instant::now();
             if is_interrupted(&connector.options.when_interrupted) {
                 return Err(Fault::new(Kind::Interrupted, "interrupted"));
             }
-            if is_last_pass {
+            // A delivery may have been in transit when the journal was read, so stop only after a further pass that has
+            // received nothing.
+            if seemed_finished && received == 0 {
                 break;
             }
             // Fail if `--wait-timeout` has expired.
@@ -212,14 +222,18 @@ impl<'a, 'r> Collector<'a, 'r> {
 
             // Other processes may have sent tasks or collected results, so reread the journal regularly, and before
             // concluding that the work is complete.
-            if now >= journal_due_at || self.state.is_complete() {
-                let (ready, journal) = journal::read(connection, &self.config.queue)?;
+            let must_read_journal = now >= journal_due_at || self.state.is_complete();
+            seemed_finished = if must_read_journal {
+                let (ready_results, journal) = journal::read(connection, &self.config.queue)?;
                 journal_due_at = Instant::now() + JOURNAL_POLL_INTERVAL;
-
                 self.catch_up_with(&journal)?;
-                is_last_pass = ready == 0 && self.is_finished();
+
+                let is_nothing_left = ready_results == 0 && self.is_finished();
                 self.check_for_stall(connection, connector, now);
-            }
+                is_nothing_left
+            } else {
+                false
+            };
 
             if consumer.is_prefetch_full(self.printer.held()) {
                 consumer = self.replace_consumer(consumer, connection, &channel)?;
@@ -319,22 +333,14 @@ impl<'a, 'r> Collector<'a, 'r> {
             timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
 
-        match channel.consume(connection, &queue.name, options) {
-            Ok(consuming) => Ok(Consumer {
-                consuming,
-                prefetch,
-                received: 0,
-            }),
-            Err(fault)
-                if fault
-                    .reply()
-                    .is_some_and(|reply| is_missing(reply, &queue.name)) =>
-            {
-                let text = format!("the results `{}` were deleted", queue.results);
-                Err(Fault::new(Kind::Queue, text))
-            }
-            Err(fault) => Err(fault),
-        }
+        let consuming = channel
+            .consume(connection, &queue.name, options)
+            .map_err(|fault| explain_missing_queue(fault, queue))?;
+        Ok(Consumer {
+            consuming,
+            prefetch,
+            received: 0,
+        })
     }
 
     /// If no result has arrived for a while, polls the work queue and prints a likely cause, such as a lack of workers.
@@ -376,6 +382,12 @@ impl<'a, 'r> Collector<'a, 'r> {
         channel.ack_all(self.printer.take_acks())
     }
 
+    /// Stops counting the result `key` as a failure, and drops that failure if it is not printed yet.
+    fn forget_failure(&mut self, key: ResultKey) {
+        self.failed.remove(&key);
+        self.printer.discard_held(key);
+    }
+
     /// Counts the result in `delivery` and passes it to the printer, unless it is a duplicate or no result at all.
     fn accept_result(&mut self, delivery: Delivery) -> Result<(), Fault> {
         self.last_delivery = Instant::now();
@@ -396,16 +408,12 @@ impl<'a, 'r> Collector<'a, 'r> {
             return Ok(());
         }
 
-        if is_success && self.failed.contains(&key) {
-            // This task failed earlier and has now succeeded, so its failure is dropped if not yet printed.
-            self.failed.remove(&key);
-            self.printer.discard_held(key);
-        } else {
-            // If `--keep-order` already holds back the same result, that result only takes over the new token.
-            let was_merged = self.printer.merge_duplicate(key, token);
-            if was_merged {
-                return Ok(());
-            }
+        let replaces_failure = is_success && self.failed.contains(&key);
+        if replaces_failure {
+            self.forget_failure(key);
+        } else if self.printer.merge_duplicate(key, token) {
+            // `--keep-order` already holds back the same result, which has been counted.
+            return Ok(());
         }
 
         if is_success {

@@ -151,7 +151,7 @@ impl HostSetup {
     /// Builds the settings for the workers on `hosts` from the command line of `worker -S`.
     pub fn new(config: &LaunchConfig, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;
-        let [_password_file, (_, cacert), (_, cert), _key] = common.files();
+        let [_password_file, cacert, cert, _key] = common.files().map(|(_option, path)| path);
         if cert.is_some() {
             let text = "--cert and `certfile` cannot be used with -S, which copies no private key; \
                         start a worker on each host";

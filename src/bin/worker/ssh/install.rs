@@ -91,18 +91,16 @@ impl Installer {
             let (keyword, details) = split_first_word(message);
             match keyword {
                 "hello" => on_login(),
-                "missing" if upload_turn.is_none() => {
-                    // Wait for the turn to upload, and then let the script check again: another host that shares this
-                    // home directory may have received the executable meanwhile.
-                    let (home, _compression) = split_first_word(details);
-                    upload_turn = Some(self.gate(home).enter(|| listener(Notice::Waiting)));
-                    stdin.write_all(b"check\n")?;
-                }
                 "missing" => {
-                    // It is this host's turn, and the executable is still missing.
-                    let (_home, compression) = split_first_word(details);
-                    let has_gzip = compression == "gzip";
-                    self.upload(has_gzip, stdin, listener)?;
+                    let (home, compression) = split_first_word(details);
+                    if upload_turn.is_some() {
+                        let has_gzip = compression == "gzip";
+                        self.upload(has_gzip, stdin, listener)?;
+                    } else {
+                        upload_turn = Some(self.gate(home).enter(|| listener(Notice::Waiting)));
+                        // Another host may have uploaded during the wait. If not, the script repeats `missing`.
+                        stdin.write_all(b"check\n")?;
+                    }
                 }
                 "unwritable" => {
                     let text =

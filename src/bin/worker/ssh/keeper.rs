@@ -153,32 +153,47 @@ fn is_alive(process: Pid) -> bool {
 /// Receives the parent process's next message from stdin. Returns `None` once the parent is gone.
 fn receive() -> Option<Message> {
     let mut space = [MaybeUninit::uninit(); SPACE];
-    let mut id = [0; 4];
-    let mut milliseconds = [0; 4];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    let mut parts = [IoSliceMut::new(&mut id), IoSliceMut::new(&mut milliseconds)];
-    recvmsg(io::stdin(), &mut parts, &mut control, RecvFlags::empty()).ok()?;
+    let (session, time) = receive_session_and_time(&mut control)?;
 
-    let socket = control.drain().find_map(|message| match message {
+    let message = match attached_socket(&mut control) {
+        Some(socket) => Message::Share {
+            connection: Held {
+                socket,
+                session,
+                until: None,
+            },
+            limit: time,
+        },
+        None => Message::Hold { session, time },
+    };
+    Some(message)
+}
+
+/// Receives the two values that [`Keeper::send`] writes, and stores any attachment in `control`. Returns `None` on an
+/// error, or at the end of the stream.
+fn receive_session_and_time(control: &mut RecvAncillaryBuffer<'_>) -> Option<(Pid, Duration)> {
+    let mut pid = [0; 4];
+    let mut milliseconds = [0; 4];
+    let mut parts = [
+        IoSliceMut::new(&mut pid),
+        IoSliceMut::new(&mut milliseconds),
+    ];
+    let received = recvmsg(io::stdin(), &mut parts, control, RecvFlags::empty()).ok()?;
+    if received.bytes == 0 {
+        return None;
+    }
+
+    let session = Pid::from_raw(i32::from_ne_bytes(pid))?;
+    let time = Duration::from_millis(u32::from_ne_bytes(milliseconds).into());
+    Some((session, time))
+}
+
+/// Takes the socket that [`Keeper::share`] has attached to a message, if any.
+fn attached_socket(control: &mut RecvAncillaryBuffer<'_>) -> Option<OwnedFd> {
+    control.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut sockets) => sockets.next(),
         _ => None,
-    });
-
-    // At the end of the stream, nothing was read and `id` is still 0, so this returns `None`.
-    let session = Pid::from_raw(i32::from_ne_bytes(id))?;
-    let time = Duration::from_millis(u32::from_ne_bytes(milliseconds).into());
-
-    let Some(socket) = socket else {
-        return Some(Message::Hold { session, time });
-    };
-    let connection = Held {
-        socket,
-        session,
-        until: None,
-    };
-    Some(Message::Share {
-        connection,
-        limit: time,
     })
 }
 

@@ -171,7 +171,7 @@ fn write_requests(
     renewals: &Mutex<Renewals>,
 ) -> Result<()> {
     let ticks = tick(PING_INTERVAL);
-    let mut was_blocked = false;
+    let mut was_message_waiting = false;
 
     loop {
         select! {
@@ -179,19 +179,25 @@ fn write_requests(
             recv(outgoing.packets) -> packet => AgentRequest::Tunnel(packet?).write(stdin)?,
             recv(outgoing.files) -> packet => AgentRequest::Files(packet?).write(stdin)?,
             recv(ticks) -> _ => {
-                let renewal = lock(renewals).renew();
-                renewal.unwrap_or(AgentRequest::Ping).write(stdin)?;
+                write_renewal(stdin, renewals)?;
 
-                // Tell the host if the main loop is not accepting its messages. Accepting a message always takes a
-                // moment, so do this only if a message was waiting at two ticks in a row.
-                let is_blocked = lock(renewals).is_delivering();
-                if was_blocked && is_blocked {
+                // A message from the host always waits a moment for the main loop. The main loop counts as stalled
+                // only if a message is waiting at two ticks in a row.
+                let is_message_waiting = lock(renewals).is_delivering();
+                if was_message_waiting && is_message_waiting {
                     AgentRequest::Stalled.write(stdin)?;
                 }
-                was_blocked = is_blocked;
+                was_message_waiting = is_message_waiting;
             }
         }
     }
+}
+
+/// Writes the next renewal of the host's lease to `stdin`, or a `Ping` if there is no lease to renew.
+fn write_renewal(stdin: &mut ChildStdin, renewals: &Mutex<Renewals>) -> Result<()> {
+    let renewal = lock(renewals).renew();
+    renewal.unwrap_or(AgentRequest::Ping).write(stdin)?;
+    Ok(())
 }
 
 /// Starts a thread that reads `stderr`, and returns a receiver for its lines.

@@ -23,6 +23,13 @@ pub struct Surprises {
     syntax: Syntax,
 }
 
+/// Whether the `separator` of `--colsep` looks like a regular expression, and does not occur literally in `body`.
+fn is_meant_as_pattern(separator: &str, body: &[u8]) -> bool {
+    let looks_like_pattern =
+        separator.len() > 1 && separator.contains(['[', '+', '*', '?', '|', '(', '{']);
+    looks_like_pattern && memchr::memmem::find(body, separator.as_bytes()).is_none()
+}
+
 impl Surprises {
     /// Prepares to warn about inputs that the command `words` would misread. `is_line` says whether the words are a
     /// shell command line. Returns `None` if no input could cause a warning.
@@ -51,35 +58,30 @@ impl Surprises {
         is_program: impl Fn(&[u8]) -> bool,
     ) -> Option<&'static str> {
         let values = Values::new(input, &self.syntax).ok()?;
-        let values_of = |segment| values.of(segment).unwrap_or_default();
 
         // Check the values that another shell parses again, or that name the program.
         for (segment, reader) in self.line.readers() {
-            for value in values_of(segment) {
+            for value in values.of(segment).unwrap_or_default() {
                 if let Some(warning) = warning_for_reader(reader, &value, &is_program) {
                     return Some(warning);
                 }
             }
         }
 
-        // With `--colsep`, check for a separator that is meant as a regular expression, and for padded values.
-        let separator = self.syntax.column_separator()?;
-        let is_pattern =
-            separator.len() > 1 && separator.contains(['[', '+', '*', '?', '|', '(', '{']);
-        if is_pattern && memchr::memmem::find(input.body, separator.as_bytes()).is_none() {
-            return Some(NO_PATTERN);
+        match self.syntax.column_separator() {
+            Some(separator) if is_meant_as_pattern(separator, input.body) => Some(NO_PATTERN),
+            Some(_) if self.has_padded_value(&values) => Some(PADDED),
+            _ => None,
         }
+    }
 
-        let body_placeholders = self
-            .line
-            .segments()
-            .iter()
-            .filter(|segment| segment.is_body());
-        let is_padded = |value: Vec<u8>| value.trim_ascii().len() < value.len();
-        body_placeholders
-            .flat_map(values_of)
-            .any(is_padded)
-            .then_some(PADDED)
+    /// Whether the line uses a part of the body that begins or ends with whitespace.
+    fn has_padded_value(&self, values: &Values<'_>) -> bool {
+        let segments = self.line.segments().iter();
+        segments
+            .filter(|segment| segment.is_body())
+            .flat_map(|segment| values.of(segment).unwrap_or_default())
+            .any(|value| value.trim_ascii().len() < value.len())
     }
 }
 

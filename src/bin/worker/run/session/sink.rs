@@ -393,17 +393,16 @@ impl OutcomeSink for LedgerSink {
         }
 
         let mut state = self.state();
-        // Reject the outcome if its output file is misplaced: the file is not visible here, although the files of other
-        // hosts are.
-        let arrival = state.check_file(outcome);
-        if arrival == Some(Arrival::Misplaced) {
-            return Receipt::Rejected;
-        }
+        let is_directory_shared = match state.check_file(outcome) {
+            // The output file is not visible here, although the files of other hosts are.
+            Some(Arrival::Misplaced) => return Receipt::Rejected,
+            Some(Arrival::Here) => true,
+            Some(Arrival::Missing) | None => false,
+        };
 
         state.update(|state| state.record(outcome, output));
-        // An output file that is visible here shows that the directory is shared. The files that other hosts have
-        // failed to deliver are then misplaced, so their successes are revoked.
-        if arrival == Some(Arrival::Here) {
+        if is_directory_shared {
+            // The files that other hosts have failed to deliver are now known to be misplaced.
             state.update(State::revoke_misplaced);
         }
 

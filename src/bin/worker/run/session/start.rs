@@ -170,20 +170,18 @@ impl NewJob<'_> {
         earlier: &[Job],
         report: &Report,
     ) -> Result<(Job, Lock), Fault> {
-        // `with_connection` may call the closure again after a lost connection. The job is recorded only once.
-        let mut recorded = None;
+        // `with_connection` makes another attempt after a lost connection, but the job must be recorded only once.
+        let mut from_earlier_attempt = None;
         with_connection(connector, report, |connection| {
-            let (job, lock) = match recorded.take() {
+            let (job, lock) = match from_earlier_attempt.take() {
                 Some(job_and_lock) => job_and_lock,
                 None => self.record_job(broker, connection)?,
             };
 
             if let Err(fault) = request.work_queue(&job.name).open(connection) {
-                // Without a reply from the broker, it is unknown whether the queue was created.
-                let may_have_queue = fault.is_transient() || fault.kind == Kind::Interrupted;
-                if may_have_queue {
-                    // Keep the record, for the next call of this closure or for `--resume`.
-                    recorded = Some((job, lock));
+                if may_have_created_queue(&fault) {
+                    // Keep the record, for the next attempt or for `--resume`.
+                    from_earlier_attempt = Some((job, lock));
                 } else {
                     job.remove(lock);
                 }
@@ -217,6 +215,11 @@ impl NewJob<'_> {
         }
         Err(Fault::new(Kind::Queue, "no unused name was found"))
     }
+}
+
+/// Whether a declaration that has ended in `fault` may still have created its queue, because the broker has not replied.
+fn may_have_created_queue(fault: &Fault) -> bool {
+    fault.is_transient() || fault.kind == Kind::Interrupted
 }
 
 /// Prints a note about the latest job with the same command and working directory, if that job has not finished.

@@ -57,6 +57,14 @@ struct Agent {
     is_abandoned: AtomicBool,
 }
 
+/// The channels that lead to the worker's pipes.
+struct WorkerInputs {
+    /// Set under `worker run`.
+    notices: Option<Sender<Notice>>,
+    /// Set under `--transfer`.
+    file_packets: Option<Sender<FilePacket>>,
+}
+
 /// Runs this process as the helper that `worker -S` starts on each host: reads from stdin how to start the worker,
 /// starts the worker, and relays its output and broker connections until it exits.
 pub fn serve_launcher() -> Result<()> {
@@ -84,15 +92,7 @@ pub fn serve_launcher() -> Result<()> {
         }
     };
 
-    // `worker -S` starts its own clock when it receives `Started`. Start this host's clock before sending that message,
-    // so that the clock of `worker -S` is never ahead.
-    let machine = predecessor::machine();
-    let clock = SessionClock::start();
-    Frame::Started {
-        pid: worker.id(),
-        machine,
-    }
-    .write(&mut launcher)?;
+    let clock = announce_start(&worker, &mut launcher)?;
 
     let upstream = Arc::new(Upstream::new(launcher, &mut worker)?);
     let (scratch, file_packets) = match files {
@@ -114,14 +114,12 @@ pub fn serve_launcher() -> Result<()> {
         is_abandoned: AtomicBool::new(false),
     });
 
-    // Other threads accept the worker's broker connections, and serve the launcher's requests.
-    for (node, listener) in listeners {
-        let agent = Arc::clone(&agent);
-        spawn("listener", move || agent.accept(node, &listener))?;
-    }
-    let requests = agent.read_requests(notices, file_packets)?;
-    let shared = Arc::clone(&agent);
-    spawn("requests", move || shared.serve_requests(&requests))?;
+    agent.accept_in_background(listeners)?;
+    let requests = agent.read_requests(WorkerInputs {
+        notices,
+        file_packets,
+    })?;
+    agent.serve_in_background(requests)?;
 
     let status = agent.relay_output(&mut worker)?;
 
@@ -129,6 +127,20 @@ pub fn serve_launcher() -> Result<()> {
     agent.remove_scratch();
     agent.upstream.send(Some(&agent.last_frame(status)))?;
     Ok(())
+}
+
+/// Tells the `launcher` that `worker` has started, and returns this host's clock for the session.
+fn announce_start(worker: &Child, launcher: &mut File) -> Result<SessionClock> {
+    let started = Frame::Started {
+        pid: worker.id(),
+        machine: predecessor::machine(),
+    };
+
+    // The launcher starts its own clock when it receives the frame. Start this clock first, so that the launcher's
+    // clock is never ahead.
+    let clock = SessionClock::start();
+    started.write(launcher)?;
+    Ok(clock)
 }
 
 /// Creates this host's end of the tunnel to the broker, which sends its packets to the launcher through `upstream`.
@@ -179,43 +191,58 @@ impl Agent {
         }
     }
 
-    /// Starts a thread that reads the requests of `worker -S` from stdin, and returns a receiver for them. The thread
-    /// itself forwards tunnelled broker data, `files`, and the `notices` of `worker run` to the worker. For each of
-    /// these, the receiver gets only a `Ping`, which shows that `worker -S` is alive.
-    fn read_requests(
-        self: &Arc<Self>,
-        notices: Option<Sender<Notice>>,
-        files: Option<Sender<FilePacket>>,
-    ) -> Result<Receiver<AgentRequest>> {
+    /// Starts a thread for each broker node, which accepts the worker's connections to that node.
+    fn accept_in_background(self: &Arc<Self>, listeners: Vec<(usize, TcpListener)>) -> Result<()> {
+        for (node, listener) in listeners {
+            let agent = Arc::clone(self);
+            spawn("listener", move || agent.accept(node, &listener))?;
+        }
+        Ok(())
+    }
+
+    /// Starts a thread that serves the `requests` of `worker -S`.
+    fn serve_in_background(self: &Arc<Self>, requests: Receiver<AgentRequest>) -> Result<()> {
+        let agent = Arc::clone(self);
+        spawn("requests", move || agent.serve_requests(&requests))?;
+        Ok(())
+    }
+
+    /// Starts a thread that reads the requests of `worker -S` from stdin, and forwards those that are meant for the
+    /// `worker`. Returns a receiver for the other requests.
+    fn read_requests(self: &Arc<Self>, worker: WorkerInputs) -> Result<Receiver<AgentRequest>> {
         let agent = Arc::clone(self);
         let (sender, requests) = unbounded();
 
         spawn("stdin", move || {
             let mut stdin = io::stdin().lock();
             while let Ok(request) = AgentRequest::read(&mut stdin) {
-                let for_receiver = match request {
-                    AgentRequest::Tunnel(packet) => {
-                        lock(&agent.tunnel).receive(packet);
-                        AgentRequest::Ping
-                    }
-                    AgentRequest::Notice(notice) => {
-                        if let Some(worker) = &notices {
-                            let _ = worker.send(notice);
-                        }
-                        AgentRequest::Ping
-                    }
-                    AgentRequest::Files(packet) => {
-                        if let Some(worker) = &files {
-                            let _ = worker.send(packet);
-                        }
-                        AgentRequest::Ping
-                    }
-                    other => other,
-                };
-                let _ = sender.send(for_receiver);
+                let for_agent = agent.forward_to_worker(request, &worker);
+                let _ = sender.send(for_agent);
             }
         })?;
         Ok(requests)
+    }
+
+    /// Forwards `request` if it is meant for the `worker`, and then returns a `Ping` in its place, which shows that
+    /// `worker -S` is alive. Returns any other request unchanged.
+    fn forward_to_worker(&self, request: AgentRequest, worker: &WorkerInputs) -> AgentRequest {
+        match request {
+            AgentRequest::Tunnel(packet) => {
+                lock(&self.tunnel).receive(packet);
+            }
+            AgentRequest::Notice(notice) => {
+                if let Some(notices) = &worker.notices {
+                    let _ = notices.send(notice);
+                }
+            }
+            AgentRequest::Files(packet) => {
+                if let Some(file_packets) = &worker.file_packets {
+                    let _ = file_packets.send(packet);
+                }
+            }
+            other => return other,
+        }
+        AgentRequest::Ping
     }
 
     /// Sends the worker the signals that the `requests` of `worker -S` ask for. Suspends the worker while `worker -S`

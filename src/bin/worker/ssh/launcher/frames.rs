@@ -15,6 +15,24 @@ impl Launcher<'_> {
     /// Handles a message from host `index`, and returns the event for the supervisor. Returns `None` if the host has no
     /// session.
     pub(super) fn on_frame(&mut self, index: usize, frame: Frame) -> Option<Event> {
+        let event = self.dispatch_frame(index, frame)?;
+
+        if let Event::Exited(exit, reason) = &event {
+            if !exit.is_normal(*reason) {
+                self.fates[index] = HostFate::Lost;
+            }
+        }
+
+        // No output precedes the start, so a worker that has just started has no reports yet.
+        if !matches!(event, Event::Started) {
+            self.apply_worker_reports(index);
+        }
+        Some(event)
+    }
+
+    /// Passes the content of `frame` to the tunnel, the output or the host's records, and returns the event that the
+    /// frame stands for. Returns `None` if host `index` has no session.
+    fn dispatch_frame(&mut self, index: usize, frame: Frame) -> Option<Event> {
         let connection = self.connections[index].as_mut()?;
         let host = self.hosts[index].label();
         let transcript = &mut connection.transcript;
@@ -38,8 +56,7 @@ impl Launcher<'_> {
             }
             Frame::Started { pid, machine } => {
                 self.on_worker_started(index, pid, machine);
-                // No output precedes this frame, so the worker has no reports to apply yet.
-                return Some(Event::Started);
+                Event::Started
             }
             Frame::Stdout(chunk) => {
                 self.output
@@ -63,14 +80,6 @@ impl Launcher<'_> {
             Frame::Killed(signal) => killed_event(signal, transcript.error.take()),
             Frame::Refused(reason) => Event::Failed(Failure::permanent(reason)),
         };
-
-        let has_exited_abnormally =
-            matches!(&event, Event::Exited(exit, reason) if !exit.is_normal(*reason));
-        if has_exited_abnormally {
-            self.fates[index] = HostFate::Lost;
-        }
-
-        self.apply_worker_reports(index);
         Some(event)
     }
 

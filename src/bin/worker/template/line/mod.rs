@@ -14,7 +14,7 @@ mod words;
 
 pub(super) use hole::{Reader, quoted_value};
 
-use findings::{Exposure, is_name};
+use findings::{Exposure, Findings, is_name};
 use hole::Number;
 
 use super::parse::{Segment, Syntax};
@@ -52,6 +52,31 @@ pub struct Line {
     program: Option<Vec<u8>>,
 }
 
+/// Scans the command line that `segments` make up, with `MARK` in place of each placeholder.
+fn scan_segments(segments: &[Segment]) -> Result<Findings, String> {
+    let mut marked = Vec::new();
+    let mut are_inputs = Vec::new();
+    for segment in segments {
+        if let Segment::Text(text) = segment {
+            marked.extend(text);
+        } else {
+            marked.push(MARK);
+            are_inputs.push(segment.is_input());
+        }
+    }
+
+    scanner::scan(&marked, are_inputs)
+        .map_err(|why| format!("cannot parse the quoting of COMMAND: {why}"))
+}
+
+/// Drops the checks that keep a value from running as code in the shell's arithmetic.
+fn drop_arithmetic_checks(found: &mut Findings) {
+    found.exposure = None;
+    for hole in &mut found.holes {
+        hole.number = None;
+    }
+}
+
 impl Line {
     /// Compiles the shell command line `text`. Fails with a usage error if its quoting cannot be understood, or if a
     /// placeholder's value would be run as code and `evaluation` refuses that.
@@ -68,30 +93,12 @@ impl Line {
         }
 
         let segments = syntax.parse(text);
-        // For the scanner, replace each placeholder with `MARK`, and note whether it stands for the task's input.
-        let mut marked = Vec::new();
-        let mut are_inputs = Vec::new();
-        for segment in &segments {
-            if let Segment::Text(text) = segment {
-                marked.extend(text);
-            } else {
-                marked.push(MARK);
-                are_inputs.push(segment.is_input());
-            }
-        }
+        let mut found = scan_segments(&segments)?;
 
-        let mut found = scanner::scan(&marked, are_inputs)
-            .map_err(|why| format!("cannot parse the quoting of COMMAND: {why}"))?;
-        match (evaluation, found.evaluator) {
-            (Evaluation::Allowed, _) => {
-                // Drop the checks that keep a value from running as code in the shell's arithmetic.
-                found.exposure = None;
-                for hole in &mut found.holes {
-                    hole.number = None;
-                }
-            }
-            (Evaluation::Refused, Some(evaluator)) => return Err(evaluator.refusal().to_owned()),
-            (Evaluation::Refused, None) => {}
+        if evaluation == Evaluation::Allowed {
+            drop_arithmetic_checks(&mut found);
+        } else if let Some(evaluator) = found.evaluator {
+            return Err(evaluator.refusal().to_owned());
         }
 
         Ok(Self {
@@ -99,7 +106,7 @@ impl Line {
             holes: Some(found.holes),
             exposure: found.exposure,
             has_functions: !found.functions.is_empty(),
-            program: found.program.map(|(_, name)| name),
+            program: found.program.map(|(_depth, name)| name),
         })
     }
 

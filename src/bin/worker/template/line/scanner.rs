@@ -136,21 +136,29 @@ impl<'a> Scanner<'a> {
                         self.here_document(&document)?;
                     }
                 }
-                Some(b'(') => {
-                    // `((` starts arithmetic, except between `[[` and `]]`.
-                    let is_arithmetic = !self.found.is_in_test && self.eat("(");
-                    if is_arithmetic {
-                        self.double_parentheses()?;
-                    } else {
-                        open.push(Open::Parenthesis);
-                    }
-                }
-                Some(b')') if open.is_empty() && end == End::Parenthesis => return Ok(()),
-                Some(b')') if open.last() == Some(&Open::Parenthesis) => drop(open.pop()),
-                // `;`, `&`, `|` and the `)` after a pattern of `case` neither open nor close anything.
+                Some(b'(') => self.opening_parenthesis(&mut open)?,
+                Some(b')') => match open.last() {
+                    None if end == End::Parenthesis => return Ok(()),
+                    Some(Open::Parenthesis) => drop(open.pop()),
+                    // A stray `)`, or the `)` after a pattern of `case`, closes nothing.
+                    None | Some(Open::Case) => {}
+                },
+                // `;`, `&` and `|` only separate commands.
                 Some(_) => {}
             }
         }
+    }
+
+    /// Handles a `(` between commands: scans the arithmetic that it starts, or else adds it to `open`.
+    fn opening_parenthesis(&mut self, open: &mut Vec<Open>) -> Scan {
+        // `((` starts arithmetic, except between `[[` and `]]`.
+        let is_arithmetic = !self.found.is_in_test && self.eat("(");
+        if is_arithmetic {
+            self.double_parentheses()?;
+        } else {
+            open.push(Open::Parenthesis);
+        }
+        Ok(())
     }
 
     /// Records what the command `words`, which was just scanned, does with the task's input, and whether it defines a

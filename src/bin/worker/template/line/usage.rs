@@ -39,15 +39,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
         return;
     };
 
-    // The line's main program is the first at the lowest depth of `$(…)`, not counting setup commands such as `cd`.
-    // A name that contains a placeholder (`MARK`) does not count either, because it depends on the task.
-    let is_outer = found
-        .program
-        .as_ref()
-        .is_none_or(|(depth, _)| found.depth < *depth);
-    if is_outer && !is_one_of(program, PREPARATIONS) && !program.text.contains(&MARK) {
-        found.program = Some((found.depth, program.text.clone()));
-    }
+    consider_as_main_program(program, found);
 
     // Examine the arguments as this program treats them. `evaluator` is set if it would run a value as code.
     let evaluator = match &program.text[..] {
@@ -58,12 +50,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             None
         }
         b"set" => {
-            // Any argument may become any positional parameter.
-            for value in arguments {
-                for name in POSITIONAL {
-                    record_variable_value(&[*name], value, found);
-                }
-            }
+            examine_set(arguments, found);
             None
         }
         b"let" => {
@@ -86,6 +73,32 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
 
     track_input_in_positional_parameters(program, arguments, found);
     mark_placeholders_as_program_or_option(program, arguments, found);
+}
+
+/// Records `program` as the line's main program, which is the first program at the lowest depth of `$(…)`. Setup
+/// commands such as `cd` do not count, nor does a name that depends on the task.
+fn consider_as_main_program(program: &Word, found: &mut Findings) {
+    let has_placeholder = program.text.contains(&MARK);
+    if has_placeholder || is_one_of(program, PREPARATIONS) {
+        return;
+    }
+
+    let is_outermost_so_far = match &found.program {
+        Some((main_depth, _name)) => found.depth < *main_depth,
+        None => true,
+    };
+    if is_outermost_so_far {
+        found.program = Some((found.depth, program.text.clone()));
+    }
+}
+
+/// Records that any of the `arguments` of `set` may become any positional parameter.
+fn examine_set(arguments: &[Word], found: &mut Findings) {
+    for value in arguments {
+        for name in POSITIONAL {
+            record_variable_value(&[*name], value, found);
+        }
+    }
 }
 
 /// Records what the variable of a `for` or `select` loop may hold.

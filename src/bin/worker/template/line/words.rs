@@ -217,16 +217,24 @@ impl<'a> Scanner<'a> {
             }
         }
 
-        // `word` lists only the values that arrive unchanged. The placeholders of changed values go to `scratch`.
-        let mut scratch = Word::default();
-        if self.eat("}") {
-            let receiver = if is_length { &mut scratch } else { word };
-            self.variable(receiver, name);
-            return Ok(());
+        if !self.eat("}") {
+            return self.parameter_operation(word, name, quoting);
         }
 
-        // An operator follows, which may change the variable's value.
-        self.variable(&mut scratch, name);
+        if is_length {
+            // The value is used, but does not become a part of `word`.
+            self.variable(&mut Word::default(), name);
+        } else {
+            self.variable(word, name);
+        }
+        Ok(())
+    }
+
+    /// Scans the operator and operand that follow the `name` in a parameter expansion, as in `${name:-default}`.
+    fn parameter_operation(&mut self, word: &mut Word, name: &[u8], quoting: Quoting) -> Scan {
+        // `word` lists only the values that arrive unchanged, and the operator may change the variable's value.
+        let mut discarded = Word::default();
+        self.variable(&mut discarded, name);
 
         match self.rest {
             // The text after `:-` and its relatives may become the result unchanged.
@@ -234,7 +242,7 @@ impl<'a> Scanner<'a> {
             // `${name:offset:length}` takes numbers.
             [b':', ..] => self.arithmetic(b'}'),
             // The other forms, such as `${name%pattern}`.
-            _ => self.operand(&mut scratch, quoting),
+            _ => self.operand(&mut discarded, quoting),
         }
     }
 
@@ -282,31 +290,39 @@ impl<'a> Scanner<'a> {
         let mut depth = 0_usize;
 
         loop {
-            let next = self
-                .rest
-                .first()
-                .ok_or("an arithmetic expression is not closed")?;
-            match *next {
-                byte if byte == end && depth == 0 => break,
-                b'[' if self.found.maps.contains(expression.last_name()) => {
-                    self.next();
-                    let key = self.nested(|inner| inner.expression(b']'))?;
-                    // Within arithmetic, bash expands the key of an associative array a second time, so input in the
-                    // key could run a command.
-                    if key.has_input() {
-                        self.found.raise_exposure(Exposure::Subscript);
-                    }
-                    continue;
-                }
+            let Some(&next) = self.rest.first() else {
+                return Err("an arithmetic expression is not closed");
+            };
+            if next == end && depth == 0 {
+                self.next();
+                return Ok(expression);
+            }
+
+            let starts_map_key = next == b'[' && self.found.maps.contains(expression.last_name());
+            if starts_map_key {
+                self.map_key()?;
+                continue;
+            }
+
+            match next {
                 b'(' | b'[' => depth += 1,
                 b')' | b']' => depth = depth.saturating_sub(1),
                 _ => {}
             }
             self.unquoted_part(&mut expression, Quoting::Text)?;
         }
+    }
 
+    /// Scans the `[key]` of an associative array within an arithmetic expression.
+    fn map_key(&mut self) -> Scan {
         self.next();
-        Ok(expression)
+        let key = self.nested(|inner| inner.expression(b']'))?;
+
+        // Within arithmetic, bash expands the key a second time, so input in the key could run a command.
+        if key.has_input() {
+            self.found.raise_exposure(Exposure::Subscript);
+        }
+        Ok(())
     }
 
     /// Scans a command substitution after its opening backquote. Like the shell, this removes one level of backslashes
