@@ -133,9 +133,13 @@ impl List {
 
         let chunks = input.read_in_background(Selection::default());
         let printer = Printer::open(&config.printer, report);
-        let (chunks, printer) = match (chunks, printer) {
-            (Ok(chunks), Ok(printer)) => (chunks, printer),
-            (Err(fault), _) | (_, Err(fault)) => return (0, Err(fault)),
+        let chunks = match chunks {
+            Ok(chunks) => chunks,
+            Err(fault) => return (0, Err(fault)),
+        };
+        let printer = match printer {
+            Ok(printer) => printer,
+            Err(fault) => return (0, Err(fault)),
         };
 
         let mut parts = Components {

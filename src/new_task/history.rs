@@ -58,15 +58,20 @@ impl BatchHistory {
         };
         writer.set_batch(batch.clone());
 
-        // Ctrl+C also ends the program that writes to a pipe, which must not be mistaken for the end of the list.
-        let reads_pipe = input.pipe().is_some();
+        // After Ctrl+C, a closed pipe does not mean that the list is complete, so watch for signals.
+        let was_signalled = if input.pipe().is_some() {
+            Some(signal_flag())
+        } else {
+            None
+        };
+
         Ok(Self {
             writer,
             batch,
             index: IndexWriter::new(connector, queue),
             name: format!("{host}:{}", process::id()),
             is_finished: false,
-            was_signalled: reads_pipe.then(signal_flag),
+            was_signalled,
         })
     }
 
@@ -115,12 +120,7 @@ impl BatchHistory {
         fault: Option<&Fault>,
     ) -> Result<(), Fault> {
         if counts.confirmed == 0 {
-            // No task was queued, so a final record is needed only if this sender has already announced itself.
-            let has_started_writing = !self.writer.is_suspended();
-            if has_started_writing {
-                // The error is ignored, because without the final history record `worker wait` only takes longer.
-                let _ = self.writer.close(CLOSE_TIMEOUT);
-            }
+            self.close_without_tasks();
             return Ok(());
         }
 
@@ -136,5 +136,16 @@ impl BatchHistory {
 
         self.update(counts, input);
         self.writer.close(CLOSE_TIMEOUT)
+    }
+
+    /// Closes the history of a sender that has queued no task.
+    fn close_without_tasks(self) {
+        // A writer that is still suspended has not announced this sender, so nobody waits for a final record.
+        if self.writer.is_suspended() {
+            return;
+        }
+
+        // The error is ignored, because without the final history record `worker wait` only takes longer.
+        let _ = self.writer.close(CLOSE_TIMEOUT);
     }
 }

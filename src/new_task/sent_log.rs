@@ -155,16 +155,7 @@ fn lock_and_load(mut file: File) -> io::Result<LoadedLog> {
             }
         };
 
-        // An editor may have added carriage returns and a byte order mark.
-        let entry = line.strip_suffix(b"\r").unwrap_or(&line);
-        if number == 1 {
-            // Fail if the file is UTF-16, which only a byte order mark on its first line can show.
-            strip_bom(entry).map_err(io::Error::other)?;
-        }
-
-        // Reserve first, so that running out of memory is an error instead of an abort.
-        bodies.fingerprints.try_reserve(1)?;
-        bodies.insert(without_boms(entry));
+        add_line(&mut bodies, &line, number)?;
     }
 
     // `line` now holds whatever follows the file's last newline.
@@ -181,6 +172,27 @@ fn lock_and_load(mut file: File) -> io::Result<LoadedLog> {
         bodies,
         unterminated_line,
     })
+}
+
+/// Adds `line`, which is line `number` of the `--skip-sent` file without its newline, to `bodies`.
+fn add_line(bodies: &mut SentBodies, line: &[u8], number: u64) -> io::Result<()> {
+    if number == 1 {
+        fail_if_utf16(line)?;
+    }
+
+    // An editor may have added a carriage return and a byte order mark.
+    let body = without_boms(line.strip_suffix(b"\r").unwrap_or(line));
+
+    // Reserve first, so that running out of memory is an error instead of an abort.
+    bodies.fingerprints.try_reserve(1)?;
+    bodies.insert(body);
+    Ok(())
+}
+
+/// Fails if a file's `first_line` starts with a UTF-16 byte order mark.
+fn fail_if_utf16(first_line: &[u8]) -> io::Result<()> {
+    strip_bom(first_line).map_err(io::Error::other)?;
+    Ok(())
 }
 
 /// Escapes a task's body as one line of the `--skip-sent` file. Different bodies always give different lines.

@@ -67,26 +67,28 @@ fn ensure_dead_letter_queue(
     };
 
     for tried_type in [queue_type, other_type] {
-        let mode = match tried_type {
-            QueueType::Classic if is_new => DeclareMode::Create(tried_type.arguments()),
-            _ => DeclareMode::Declare(tried_type.arguments()),
+        let mode = if is_new && tried_type == QueueType::Classic {
+            // `Create` waits until the queue is on disk.
+            DeclareMode::Create(tried_type.arguments())
+        } else {
+            DeclareMode::Declare(tried_type.arguments())
         };
 
         let Some(refusal) = try_declare(request, name, mode)? else {
-            // `Create` has waited until a new classic queue is on disk, which a new quorum queue may not be yet.
             return Ok(KnownQueue {
                 may_be_unsynced: is_new && tried_type == QueueType::Quorum,
                 ..KnownQueue::unverified()
             });
         };
 
-        let differing = mismatch(&refusal).map(|found| found.argument);
-        let Some(optional_argument) = differing.filter(|name| name.starts_with("x-")) else {
+        let Some(difference) = mismatch(&refusal) else {
             return Err(Stop::Refused(refusal));
         };
-
-        let may_other_type_match = optional_argument == "x-queue-type";
-        if !may_other_type_match {
+        if !difference.argument.starts_with("x-") {
+            return Err(Stop::Refused(refusal));
+        }
+        if difference.argument != "x-queue-type" {
+            // Trying the other type would not help.
             break;
         }
     }

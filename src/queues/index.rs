@@ -147,7 +147,7 @@ impl Index {
             }
         };
 
-        // Wait until the broker has delivered all entries. Cancelling the consumer then returns them.
+        // Wait until the broker has delivered all entries. Cancelling the consumer then yields those after the first.
         let deadline = Instant::now() + timeout;
         while channel.inspect(&queue)?.ready > 0 {
             if Instant::now() > deadline {

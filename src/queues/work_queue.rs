@@ -120,9 +120,8 @@ impl WorkQueue {
 
         let classic = QueueType::Classic;
         let arguments = self.arguments().with_text("x-queue-type", classic.name());
-        let Some(refusal) =
-            try_declare(request, self.name.as_str(), DeclareMode::Declare(arguments))?
-        else {
+        let as_classic = DeclareMode::Declare(arguments);
+        let Some(refusal) = try_declare(request, self.name.as_str(), as_classic)? else {
             return Ok(KnownQueue::of(classic));
         };
 
@@ -148,11 +147,11 @@ impl WorkQueue {
         }
     }
 
-    /// Uses the existing queue, whose type is named `current`. Fails if it is a stream, or if it differs in anything
+    /// Uses the existing queue, whose type is `type_name`. Fails if it is a stream, or if it differs in anything
     /// but optional `x-` arguments.
-    fn adopt(&self, current: &str, request: &mut Requester<'_>) -> Result<KnownQueue, Stop> {
+    fn adopt(&self, type_name: &str, request: &mut Requester<'_>) -> Result<KnownQueue, Stop> {
         let name = self.name.as_str();
-        if current == "stream" {
+        if type_name == "stream" {
             let text = format!(
                 "queue `{}` is a stream, which keeps its messages and cannot serve as a work \
                  queue; use another name with --queue",
@@ -162,13 +161,13 @@ impl WorkQueue {
         }
 
         let adopted = KnownQueue {
-            queue_type: QueueType::named(current),
+            queue_type: QueueType::named(type_name),
             is_declared: true,
             ..KnownQueue::default()
         };
 
         // Redeclaring with the actual type reveals whether the queue is durable.
-        let arguments = self.arguments().with_text("x-queue-type", current);
+        let arguments = self.arguments().with_text("x-queue-type", type_name);
         let Some(refusal) = try_declare(request, name, DeclareMode::Declare(arguments))? else {
             return Ok(adopted);
         };

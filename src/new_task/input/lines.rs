@@ -130,11 +130,7 @@ impl<R: Read> LineReader<R> {
             return Ok((body, b"\0"));
         }
 
-        if self.at_start {
-            self.at_start = false;
-            // Fail if the input is UTF-16, which only a byte order mark on its first line can show.
-            strip_bom(&body).map_err(io::Error::other)?;
-        }
+        self.fail_if_utf16(&body)?;
 
         let text = without_boms(&body);
         let has_bom = text.len() < body.len();
@@ -157,6 +153,15 @@ impl<R: Read> LineReader<R> {
             chunk.warnings.push(warning);
         }
         Ok((body, terminator))
+    }
+
+    /// Fails if `line` is the input's first line and starts with a UTF-16 byte order mark.
+    fn fail_if_utf16(&mut self, line: &[u8]) -> io::Result<()> {
+        if self.at_start {
+            self.at_start = false;
+            strip_bom(line).map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     fn push(&mut self, chunk: &mut Chunk, body: Vec<u8>, end: &'static [u8]) -> io::Result<()> {

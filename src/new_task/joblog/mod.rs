@@ -195,6 +195,7 @@ impl JobLog {
         };
 
         let must_truncate = kept_len < metadata.len();
+        let has_incomplete_line = resend.is_some() && must_truncate;
         if must_truncate {
             file.set_len(kept_len).map_err(cannot_write)?;
         }
@@ -202,7 +203,7 @@ impl JobLog {
         let mut log = Self {
             path: path.to_owned(),
             file,
-            was_truncated: resend.is_some() && must_truncate,
+            was_truncated: has_incomplete_line,
             logged,
         };
         if kept_len == 0 {

@@ -134,14 +134,15 @@ fn declare_queues(
     work: Option<&WorkQueue>,
     index: Option<&IndexWriter>,
 ) -> Result<Found, Fault> {
-    let declare = work.map_or(Declare::Yes, |work| work.declare);
     let new_work_queue = match work {
         Some(work) => create_work_queue_if_missing(connection, work)?,
         None => None,
     };
-    let is_queue_new = create_if_missing(connection, queue.clone(), declare, index)?;
+
+    let declare = work.map_or(Declare::Yes, |work| work.declare);
+    let is_results_queue_new = create_if_missing(connection, queue.clone(), declare, index)?;
     let is_journal_new = create_if_missing(connection, queue.state(), declare, index)?;
-    let are_results_new = is_queue_new || is_journal_new;
+    let are_results_new = is_results_queue_new || is_journal_new;
 
     // A new classic queue is already on disk, but a new quorum queue may not be.
     let may_be_quorum = |known: &KnownQueue| known.queue_type != Some(QueueType::Classic);

@@ -122,10 +122,8 @@ impl StallWatch {
             // A deleted queue has lost its tasks, like a purged one.
             Err(fault) if fault.kind == Kind::Queue => Declared::default(),
             Err(fault) => {
-                // Stop polling the queue's counts if the broker refused this poll, since they only serve a hint for the
-                // user. If the refusal is due to a limit on channels, each further poll would close the connection.
-                let is_refused = fault.reply().is_some_and(|reply| reply.code != NOT_FOUND);
-                self.is_disabled = is_refused;
+                // Never repeat a refused poll: under a limit on channels, each poll would close the connection.
+                self.is_disabled = is_refusal(&fault);
                 return None;
             }
         };
@@ -145,6 +143,11 @@ impl StallWatch {
         self.reported.push(stall);
         Some(stall)
     }
+}
+
+/// Whether `fault` is an error reply from the broker, other than that the queue was not found.
+fn is_refusal(fault: &Fault) -> bool {
+    fault.reply().is_some_and(|reply| reply.code != NOT_FOUND)
 }
 
 #[cfg(test)]

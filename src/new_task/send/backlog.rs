@@ -47,7 +47,8 @@ impl Backlog {
         self.next_poll
     }
 
-    /// Handles the reply to a poll of the queue's length. Returns the length if the queue has just reached the limit.
+    /// Handles the reply to a poll of the queue's length. Returns the length if the queue has just reached the limit,
+    /// and `None` if the queue has room, was full before, or is temporarily unreachable.
     ///
     /// Fails if the backlog timeout expires or the queue cannot be inspected.
     pub fn on_poll(
@@ -73,6 +74,17 @@ impl Backlog {
             return Ok(None);
         }
 
+        self.on_full(ready, queue, now)
+    }
+
+    /// Handles a poll that found the queue at its limit, with `ready` waiting tasks. Returns `ready` if the queue has
+    /// just filled, and `None` if it was full before. Fails if the backlog timeout has expired.
+    fn on_full(
+        &mut self,
+        ready: u32,
+        queue: &WorkQueue,
+        now: Instant,
+    ) -> Result<Option<u32>, Fault> {
         let has_just_filled = self.full_since.is_none();
         if has_just_filled {
             self.full_since = Some(now);

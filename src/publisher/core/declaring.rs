@@ -119,20 +119,9 @@ impl<P: Content> Core<P> {
             QueueState::Found
         };
 
-        // Update the throttle of every route that needs this queue.
-        for dependent in self.dependents(index) {
-            let route = &mut self.routes[dependent];
-            if route.is_undeclared() {
-                // Clear the failure of the earlier attempt to declare the queue, as a confirm would.
-                route.throttle.on_confirm();
-            }
-            if queue.may_be_unsynced {
-                // Pause publishing until the new queue is on disk. If the broker is killed within a second of declaring
-                // a quorum queue, the queue restarts empty and leaderless (RabbitMQ 3.10 writes its member directory
-                // late). A queue that already existed gets no pause, although another client may only just have created
-                // it.
-                route.throttle.pause_until(now + NEW_QUEUE_SYNC_TIME);
-            }
+        self.clear_declare_failures(index);
+        if queue.may_be_unsynced {
+            self.pause_until_on_disk(index, now);
         }
 
         if let Some(queue_type) = queue.queue_type {
@@ -143,6 +132,29 @@ impl<P: Content> Core<P> {
         // A queue that was only found to exist must still be declared, which is done on the publishing channel.
         if self.connection.channel == ConnectionPhase::Open {
             self.declare_found(index);
+        }
+    }
+
+    /// Ends the backoff of the routes that have waited for the queue of `self.routes[index]` since declaring it failed.
+    fn clear_declare_failures(&mut self, index: usize) {
+        for dependent in self.dependents(index) {
+            let route = &mut self.routes[dependent];
+            if route.is_undeclared() {
+                // A successful declaration resets the throttle just as a confirm does.
+                route.throttle.on_confirm();
+            }
+        }
+    }
+
+    /// Pauses the routes that need the new queue of `self.routes[index]`, until that queue is on disk.
+    ///
+    /// If the broker is killed within a second of declaring a quorum queue, the queue restarts empty and leaderless
+    /// (RabbitMQ 3.10 writes its member directory late). A queue that already existed gets no pause, although another
+    /// client may only just have created it.
+    fn pause_until_on_disk(&mut self, index: usize, now: Instant) {
+        for dependent in self.dependents(index) {
+            let throttle = &mut self.routes[dependent].throttle;
+            throttle.pause_until(now + NEW_QUEUE_SYNC_TIME);
         }
     }
 

@@ -57,25 +57,12 @@ impl<T> InFlight<T> {
     /// Removes the item with `tag` and, if `multiple`, all earlier items. Passes them to `on_settled` in publishing
     /// order.
     pub(super) fn settle(&mut self, tag: u64, multiple: bool, mut on_settled: impl FnMut(T)) {
-        let next_tag = self.first_tag + self.items.len() as u64;
-        let tag = match tag {
-            // With `multiple`, tag 0 means all so far (AMQP 0-9-1, basic.ack).
-            0 if multiple => next_tag - 1,
-            // Ignore a tag that was never assigned.
-            tag if tag >= next_tag => return,
-            tag => tag,
-        };
-
-        // Convert the tag to an index into `items`. A tag below `first_tag` is already settled.
-        let Some(distance) = tag.checked_sub(self.first_tag) else {
+        let Some(last_index) = self.last_settled_index(tag, multiple) else {
             return;
         };
-        let Ok(end) = usize::try_from(distance) else {
-            return;
-        };
-        let start = if multiple { 0 } else { end };
+        let first_index = if multiple { 0 } else { last_index };
 
-        for item in self.items.range_mut(start..=end) {
+        for item in self.items.range_mut(first_index..=last_index) {
             if let Some(item) = item.take() {
                 self.unsettled -= 1;
                 on_settled(item);
@@ -87,6 +74,19 @@ impl<T> InFlight<T> {
             self.items.pop_front();
             self.first_tag += 1;
         }
+    }
+
+    /// Returns the index in `items` of the last item that a confirm of `tag` covers. Returns `None` if the tag is older
+    /// than all items, or was never assigned.
+    fn last_settled_index(&self, tag: u64, multiple: bool) -> Option<usize> {
+        // With `multiple`, tag 0 means all so far (AMQP 0-9-1, basic.ack).
+        if multiple && tag == 0 {
+            return self.items.len().checked_sub(1);
+        }
+
+        let distance = tag.checked_sub(self.first_tag)?;
+        let index = usize::try_from(distance).ok()?;
+        (index < self.items.len()).then_some(index)
     }
 
     /// Returns the oldest item that the broker has not confirmed yet.

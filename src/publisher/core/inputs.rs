@@ -309,37 +309,49 @@ impl<P: Content> Core<P> {
             return;
         }
 
-        // Several routes can match, because two different delays may use the same delay queue.
-        let all_routes = 0..self.routes.list.len();
-        let mut routes: Vec<_> = all_routes
-            .filter(|&index| &*self.routes[index].queue == queue)
-            .collect();
-        if routes.is_empty() {
-            routes.push(WORK_ROUTE);
-        }
-
+        let routes = self.routes_to(queue);
         for (number, sent) in self.in_flight.mark_returned(&routes, id) {
             self.outbox.push_back(withdrawn(number, sent));
         }
 
         for index in routes {
-            let route = &mut self.routes[index];
-            let is_results_queue = matches!(route.actual, Destination::Results(_));
-            // The queue may have been deleted, so mark it to be declared again. If a request to declare it is already
-            // under way, that request will detect the deletion.
-            if !route.is_requested() {
-                route.state = if is_results_queue {
-                    QueueState::Unknown
-                } else {
-                    initial_state(&route.actual, &self.config)
-                };
-            }
+            self.prepare_redeclaration(index, reason, now);
+        }
+    }
 
-            // A results queue gets no backoff: its next declaration shows whether the results are still wanted.
-            if !is_results_queue {
-                let reason = reason.to_owned();
-                route.throttle.on_refusal(Refusal::Unroutable(reason), now);
-            }
+    /// Returns the indexes of the routes that publish to `queue`, or that of the work queue's route if there are none.
+    /// Several routes can match, because two different delays may use the same delay queue.
+    fn routes_to(&self, queue: &str) -> Vec<usize> {
+        let all_routes = 0..self.routes.list.len();
+        let matching: Vec<_> = all_routes
+            .filter(|&index| &*self.routes[index].queue == queue)
+            .collect();
+        if matching.is_empty() {
+            vec![WORK_ROUTE]
+        } else {
+            matching
+        }
+    }
+
+    /// Marks the queue of `self.routes[index]` to be declared again, because a message that was returned with `reason`
+    /// shows that the queue may have been deleted.
+    fn prepare_redeclaration(&mut self, index: usize, reason: &str, now: Instant) {
+        let route = &mut self.routes[index];
+        let is_results_queue = matches!(route.actual, Destination::Results(_));
+
+        // A request that is already under way will detect the deletion by itself.
+        if !route.is_requested() {
+            route.state = if is_results_queue {
+                QueueState::Unknown
+            } else {
+                initial_state(&route.actual, &self.config)
+            };
+        }
+
+        // A results queue gets no backoff: its next declaration shows whether the results are still wanted.
+        if !is_results_queue {
+            let refusal = Refusal::Unroutable(reason.to_owned());
+            route.throttle.on_refusal(refusal, now);
         }
     }
 }

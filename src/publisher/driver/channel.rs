@@ -41,13 +41,13 @@ impl<C: Client> Driver<'_, C> {
         // Process the confirms and results that arrived before the loop ended, because they are still valid.
         let drain_result = self.drain_events(&mut confirms);
 
-        let is_channel_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
-        if is_channel_usable {
-            if exit.is_ok() && drain_result.is_ok() {
+        match (&exit, &drain_result) {
+            // The channel is unusable, so no result can be acknowledged.
+            (Ok(Exit::Broken(_) | Exit::Abandoned), _) => {}
+            (Ok(_), Ok(())) => {
                 let _ = self.ack_results(channel, None);
-            } else {
-                self.ack_results_before_drop(connection, channel);
             }
+            (Err(_), _) | (_, Err(_)) => self.ack_results_before_drop(connection, channel),
         }
 
         if exit.is_err() && self.core.is_blocked() {
@@ -56,9 +56,13 @@ impl<C: Client> Driver<'_, C> {
         }
         drain_result?;
 
-        // Returning drops the consumer, which cancels it and would wait for an unresponsive broker.
         if consumer.is_some() {
-            explain_exit_and_abort_if_dead(&mut exit, &mut confirms, connection);
+            add_consumer_cause(&mut exit, &mut confirms);
+
+            // Returning drops the consumer, which cancels it and would wait for an unresponsive broker.
+            if !is_broker_responsive(&exit) {
+                connection.abort();
+            }
         }
 
         if matches!(exit, Ok(Exit::Done)) {
@@ -225,23 +229,21 @@ impl<C: Client> Driver<'_, C> {
     }
 }
 
-/// Prepares for cancelling the consumer of results, after the channel's loop has ended with `exit`. Puts the reason why
-/// the consumer ended into `exit` if that has no reply from the broker, and aborts a connection that may be dead.
-fn explain_exit_and_abort_if_dead(
-    exit: &mut Result<Exit, Fault>,
-    confirms: &mut Confirms<'_>,
-    connection: &mut Connection,
-) {
+/// If `exit` is a fault without a reply from the broker, replaces it by the reason why the consumer of results ended.
+fn add_consumer_cause(exit: &mut Result<Exit, Fault>, confirms: &mut Confirms<'_>) {
     if let Ok(Exit::Broken(fault)) = exit {
         let cause = confirms.take_cause();
         if let (None, Some(cause)) = (fault.reply(), cause) {
             *fault = cause;
         }
     }
+}
 
-    let has_reason = matches!(exit, Ok(Exit::Broken(fault)) if fault.reply().is_some());
-    if !has_reason && !matches!(exit, Ok(Exit::Done | Exit::Replaced)) {
-        // Cancelling the consumer would otherwise wait for an unresponsive broker.
-        connection.abort();
+/// Whether the `exit` of a channel's loop shows that the broker still replies.
+fn is_broker_responsive(exit: &Result<Exit, Fault>) -> bool {
+    match exit {
+        Ok(Exit::Done | Exit::Replaced) => true,
+        Ok(Exit::Broken(fault)) => fault.reply().is_some(),
+        Ok(Exit::Abandoned | Exit::Blocked(_)) | Err(_) => false,
     }
 }

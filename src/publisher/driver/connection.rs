@@ -25,9 +25,8 @@ impl<C: Client> Driver<'_, C> {
     /// Runs the event loop while there is no connection, and connects when the state machine (`self.core`) asks for it.
     /// Returns the new connection, or `None` if the client finishes first.
     pub(super) fn await_connection(&mut self) -> Result<Option<Connection>, Fault> {
-        let no_reports = never();
         // The progress reports of the thread that is connecting, if there is one.
-        let mut connecting = None;
+        let mut thread_reports = None;
 
         loop {
             let now = Instant::now();
@@ -46,7 +45,7 @@ impl<C: Client> Driver<'_, C> {
                         Attempt::Connected(connection) => {
                             return Ok(Some(self.on_connected(*connection)));
                         }
-                        Attempt::Running(reports) => connecting = Some(reports),
+                        Attempt::Running(reports) => thread_reports = Some(reports),
                         Attempt::Failed(fault) => self.on_connect_failed(fault),
                     }
                     continue;
@@ -59,20 +58,21 @@ impl<C: Client> Driver<'_, C> {
             };
 
             // The very first attempt to connect is awaited even if the client has finished.
-            let is_first_attempt = connecting.is_some() && !self.has_connected_before();
+            let is_first_attempt = thread_reports.is_some() && !self.has_connected_before();
             if self.client.is_done(&mut self.core) && !is_first_attempt {
                 return Ok(None);
             }
 
             // Wait for a report from the connecting thread, for input, or until the state machine is due.
-            let reports = connecting.as_ref().unwrap_or(&no_reports);
+            let no_reports = never();
+            let reports = thread_reports.as_ref().unwrap_or(&no_reports);
             match self.wait(reports, until, now)? {
                 Some(Connecting::Retrying(fault)) => report_retry(self.client, &fault),
                 Some(Connecting::Done(connection)) => {
                     return Ok(Some(self.on_connected(connection)));
                 }
                 Some(Connecting::Failed(fault)) => {
-                    connecting = None;
+                    thread_reports = None;
                     self.on_connect_failed(fault);
                 }
                 None => {}

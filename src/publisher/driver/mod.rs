@@ -13,7 +13,7 @@ use super::{Client, ConnectionEvent, Content, ResultEvent};
 use crate::amqp::connector::Connector;
 use crate::amqp::{BrokerVersion, Channel, Connection};
 use crate::base::{Fault, Kind, Limit, WhenInterrupted, is_interrupted};
-use crate::queues::IndexWriter;
+use crate::queues::{DeclareRequest, IndexWriter};
 use crossbeam_channel::{Receiver, never, select};
 use requests::{Reply, Requests};
 use std::time::{Duration, Instant};
@@ -161,11 +161,8 @@ impl<'a, C: Client> Driver<'a, C> {
         channel: Option<&Channel>,
         now: Instant,
     ) -> Result<NextStep, Fault> {
-        // First handle the replies that have arrived for earlier requests.
         if let Some(connection) = &mut connection {
-            while let Some(reply) = self.requests.try_reply(connection) {
-                self.handle_reply(connection, reply)?;
-            }
+            self.handle_arrived_replies(connection)?;
         }
 
         // Consecutive publishes form a burst: they share writes to the socket, and a write timeout.
@@ -226,20 +223,14 @@ impl<'a, C: Client> Driver<'a, C> {
                     // Dropping `burst` lets the published messages be written before this thread blocks on the request.
                     drop(burst);
                     if let Some(connection) = connection {
-                        let index = self.index();
-                        let prompt_reply =
-                            self.requests.declare(connection, number, request, index);
-                        if let Some(reply) = prompt_reply {
-                            self.handle_reply(connection, reply)?;
-                        }
+                        self.send_request(connection, number, request)?;
                     }
                     return Ok(NextStep::Again);
                 }
                 PublisherAction::Declare { queue, arguments } => {
-                    if let Some(channel) = channel {
-                        if let Err(fault) = channel.declare_nowait(&queue, &arguments) {
-                            return Ok(NextStep::Failed(fault));
-                        }
+                    let Some(channel) = channel else { continue };
+                    if let Err(fault) = channel.declare_nowait(&queue, &arguments) {
+                        return Ok(NextStep::Failed(fault));
                     }
                 }
                 PublisherAction::QueueTypeDetected(queue_type) => {
@@ -250,6 +241,31 @@ impl<'a, C: Client> Driver<'a, C> {
                 }
                 PublisherAction::Wait(until) => return Ok(NextStep::Wait(until)),
             }
+        }
+    }
+
+    /// Handles the replies that have arrived for earlier requests.
+    fn handle_arrived_replies(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        while let Some(reply) = self.requests.try_reply(connection) {
+            self.handle_reply(connection, reply)?;
+        }
+        Ok(())
+    }
+
+    /// Sends the `request` to declare a queue, and handles its reply if that arrives promptly.
+    fn send_request(
+        &mut self,
+        connection: &mut Connection,
+        number: u64,
+        request: DeclareRequest,
+    ) -> Result<(), Fault> {
+        let index_writer = self.index();
+        match self
+            .requests
+            .declare(connection, number, request, index_writer)
+        {
+            Some(reply) => self.handle_reply(connection, reply),
+            None => Ok(()),
         }
     }
 
@@ -276,16 +292,22 @@ impl<'a, C: Client> Driver<'a, C> {
                 if let Some(text) = warning {
                     self.warn_unindexed(&text);
                 }
-                if let Ok((queue, counts)) = &result {
-                    self.client
-                        .on_connection(ConnectionEvent::QueueFound(queue, *counts));
-                }
 
-                let result = match result {
-                    Ok(_) => Ok(()),
+                let outcome = match result {
+                    Ok((queue, counts)) => {
+                        let event = ConnectionEvent::QueueFound(&queue, counts);
+                        self.client.on_connection(event);
+                        Ok(())
+                    }
                     Err(fault) => Err(self.on_declare_failed(fault)),
                 };
-                self.core.handle(Input::Reply { number, result }, now);
+                self.core.handle(
+                    Input::Reply {
+                        number,
+                        result: outcome,
+                    },
+                    now,
+                );
             }
         }
         Ok(())

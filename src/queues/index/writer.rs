@@ -150,15 +150,29 @@ impl IndexWriter {
                 break;
             }
 
-            // Repeat the request at once, on the channel that deletes the queue. After any gap, a worker could have
-            // used the freed place under `max-queues` for another queue.
-            self.delete_with(optional, &mut warn, |channel, queue| {
-                channel.delete_nowait(queue)?;
-                (result, _) = request.send(channel, version);
-                Ok(())
-            });
+            if let Some(new_result) = self.send_in_place_of(optional, request, version, &mut warn) {
+                result = new_result;
+            }
         }
         result
+    }
+
+    /// Deletes the queue `optional`, and sends `request`. Returns the request's result, or `None` if the queue could not
+    /// be deleted and the request was therefore not sent.
+    fn send_in_place_of(
+        &self,
+        optional: OptionalQueue,
+        request: &DeclareRequest,
+        version: BrokerVersion,
+        warn: impl FnOnce(String),
+    ) -> Option<Result<Declared, Fault>> {
+        // Send the request at once, on the channel that deletes the queue. After any gap, a worker could have used the
+        // freed place under `max-queues` for another queue.
+        self.delete_with(optional, warn, |channel, queue| {
+            channel.delete_nowait(queue)?;
+            let (result, _channel) = request.send(channel, version);
+            Ok(result)
+        })
     }
 
     /// If `request` is a passive declare of a delay queue and `fault` says that the queue is
@@ -175,43 +189,41 @@ impl IndexWriter {
     /// Deletes the queue `optional`, so that the broker's `max-queues` allows a more important one.
     /// Returns whether the queue was deleted.
     pub fn make_room(&self, optional: OptionalQueue, warn: impl FnOnce(String)) -> bool {
-        self.delete_with(optional, warn, |channel, queue| {
+        let deleted = self.delete_with(optional, warn, |channel, queue| {
             channel.delete(queue).map(drop)
-        })
+        });
+        deleted.is_some()
     }
 
     /// Calls `delete` if the queue `optional` exists, and warns if the deletion may hide tasks or
-    /// workers. Returns whether the queue was deleted.
-    fn delete_with(
+    /// workers. Returns the value of `delete`, or `None` if the queue was not deleted.
+    fn delete_with<T>(
         &self,
         optional: OptionalQueue,
         warn: impl FnOnce(String),
-        delete: impl FnOnce(Channel, &str) -> Result<(), Fault>,
-    ) -> bool {
+        delete: impl FnOnce(Channel, &str) -> Result<T, Fault>,
+    ) -> Option<T> {
         let work = &self.work.name;
         let queue = optional.name(work);
 
-        // An error can be ignored, because it only means that the queue is not deleted.
-        let mut has_deleted = false;
-        let _ = self.with_connection(|connection| {
+        let outcome = self.with_connection(|connection| {
             // Never delete an unrelated queue that merely has the same name.
             let exists = inspect_briefly(connection, &queue)?.is_some();
             let may_delete = exists && optional.is_own(connection, work)?;
             if !may_delete {
-                return Ok(());
+                return Ok(None);
             }
 
             let warning = optional.warning(connection, work);
-            delete(connection.channel()?, &queue)?;
-            has_deleted = true;
-
+            let value = delete(connection.channel()?, &queue)?;
             if let Some(warning) = warning {
                 warn(warning);
             }
-            Ok(())
+            Ok(Some(value))
         });
 
-        has_deleted
+        // An error can be ignored, because it only means that the queue is not deleted.
+        outcome.unwrap_or(None).flatten()
     }
 
     /// Runs `change` on a new connection with a short timeout, because the index's node may be down.
@@ -267,7 +279,8 @@ fn append_with(
 ) -> Result<Lifetime, Fault> {
     let queue = index.object().name(work);
     let arguments = index.object().arguments(work);
-    let mut refusal = None;
+    // The error to return if the index stays missing.
+    let mut why_missing = Fault::new(Kind::Queue, "it was deleted");
 
     // Try twice, because `new_task --collect` may delete the index between the declare and the publish.
     for _ in 0..2 {
@@ -275,7 +288,7 @@ fn append_with(
             Ok(_) => Lifetime::Permanent,
             // The declare was refused, but publish anyway: appending to an existing index needs no permission on it.
             Err(fault) if fault.kind == Kind::Refused => {
-                refusal = Some(fault);
+                why_missing = fault;
                 Lifetime::Permanent
             }
             // The index differs only by its expiry.
@@ -293,7 +306,7 @@ fn append_with(
     }
 
     // The index is missing: either this user may not create it, or it was deleted both times.
-    Err(refusal.unwrap_or_else(|| Fault::new(Kind::Queue, "it was deleted")))
+    Err(why_missing)
 }
 
 /// Replaces an index of results that has an expiry, as release 0.2.0 created it, by a permanent one

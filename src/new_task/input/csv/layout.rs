@@ -116,8 +116,8 @@ pub fn detect(
     layout.check_for_json(sample, options)?;
 
     // The first line may declare the separator, in which case the table starts below it.
-    let declared = declared_separator(sample);
-    if declared.is_some() && options.header_line.is_none() {
+    let declared_in_file = declared_separator(sample);
+    if declared_in_file.is_some() && options.header_line.is_none() {
         layout.first_line = 2;
     }
 
@@ -131,7 +131,8 @@ pub fn detect(
             Candidate::new(separator, rows)
         }
     };
-    let table = match options.separator.or(declared) {
+    let known_separator = options.separator.or(declared_in_file);
+    let table = match known_separator {
         Some(separator) => parse(separator),
         None => best_candidate(parse, &mut layout.warnings)?,
     };
@@ -179,6 +180,7 @@ fn best_candidate(
     ranking.sort_by_key(|candidate| Reverse(candidate.score()));
     let best = ranking.remove(0);
     let Some(header_line) = best.header_line() else {
+        // Without any row, there is nothing to be ambiguous about.
         return Ok(best);
     };
 
@@ -186,20 +188,30 @@ fn best_candidate(
         return Err(ambiguous_separator(&best, rival, header_line));
     }
 
-    // The separator `|` is never chosen automatically, because it is common within values.
-    let pipe = parse(b'|');
-    let pipe_fits = splits_header_or_above(&pipe, &best) && pipe.score() >= best.score();
+    check_pipe_separator(&best, &parse(b'|'), header_line, warnings)?;
+    Ok(best)
+}
+
+/// Warns if `pipe`, the table split at `|`, fits as well as `best`, and fails if `best` is then likely to be wrong. The
+/// separator `|` is never chosen automatically, because it is common within values.
+fn check_pipe_separator(
+    best: &Candidate,
+    pipe: &Candidate,
+    header_line: u64,
+    warnings: &mut Vec<String>,
+) -> io::Result<()> {
+    let pipe_fits = splits_header_or_above(pipe, best) && pipe.score() >= best.score();
     if !pipe_fits {
-        return Ok(best);
+        return Ok(());
     }
 
-    let ambiguity = ambiguous_separator(&best, &pipe, header_line);
-    let is_best_likely_wrong = is_clearly_better(&pipe, &best) || best.splits_parentheses();
+    let ambiguity = ambiguous_separator(best, pipe, header_line);
+    let is_best_likely_wrong = is_clearly_better(pipe, best) || best.splits_parentheses();
     if is_best_likely_wrong {
         return Err(ambiguity);
     }
     warnings.push(ambiguity.to_string());
-    Ok(best)
+    Ok(())
 }
 
 /// Whether the separator of `other` is as plausible as that of `best`.

@@ -288,11 +288,7 @@ impl RowScanner {
 
             // Outside quotes, a line end completes the row, and a separator ends the field.
             (_, b'\n') => {
-                self.end_field();
-                if self.text.is_empty() {
-                    // The CSV parser would skip an empty line. With a separator added, it reports a blank row instead.
-                    self.text.push(self.separator);
-                }
+                self.end_row();
                 State::Complete
             }
             _ if byte == self.separator => {
@@ -302,7 +298,8 @@ impl RowScanner {
 
             // Whitespace around a field returns early, so that it is not copied.
             (State::BeforeField, b' ' | b'\t') => {
-                self.is_spaced |= self.fields > 0;
+                let follows_separator = self.fields > 0;
+                self.is_spaced |= follows_separator;
                 return Ok(());
             }
             (State::AfterQuote | State::AfterField, b' ' | b'\t') => {
@@ -324,6 +321,15 @@ impl RowScanner {
             self.starts_file = true;
         }
         Ok(())
+    }
+
+    /// Ends the row's last field, before the line end is appended.
+    fn end_row(&mut self) {
+        self.end_field();
+        if self.text.is_empty() {
+            // The CSV parser would skip an empty line. With a separator added, it reports a blank row instead.
+            self.text.push(self.separator);
+        }
     }
 
     /// Whether the row has a `\"` that seems to escape a quote. A `\"` that ends a field, as in

@@ -14,17 +14,18 @@ pub fn read_lines<'a>(
     let mut lines = 0;
     let mut block = [0; 4096];
     while buffer.len() <= MAX_ROW {
-        let start = buffer.len();
-        let block = match input.read(&mut block) {
+        let size = match input.read(&mut block) {
             Ok(0) => break,
-            Ok(size) => &block[..size],
+            Ok(size) => size,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
-        buffer.extend_from_slice(block);
+        let new_bytes = &block[..size];
+        let old_len = buffer.len();
+        buffer.extend_from_slice(new_bytes);
 
-        for offset in memchr2_iter(b'\n', b'\r', block) {
-            let line_end = start + offset;
+        for offset in memchr2_iter(b'\n', b'\r', new_bytes) {
+            let line_end = old_len + offset;
             // A CRLF was already counted at its CR.
             let is_lf_of_crlf = buffer[..=line_end].ends_with(b"\r\n");
             if !is_lf_of_crlf {
