@@ -135,7 +135,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Ends the backoff of the routes that have waited for the queue of `self.routes[index]` since declaring it failed.
+    /// Resets the failure counts of the routes that have waited for the queue of `self.routes[index]` to be declared.
     fn clear_declare_failures(&mut self, index: usize) {
         for dependent in self.dependents(index) {
             let route = &mut self.routes[dependent];

@@ -229,7 +229,7 @@ impl<C: Client> Driver<'_, C> {
     }
 }
 
-/// If `exit` is a fault without a reply from the broker, replaces it by the reason why the consumer of results ended.
+/// If the channel broke without a reply from the broker, takes the cause from the consumer of results, if it has one.
 fn add_consumer_cause(exit: &mut Result<Exit, Fault>, confirms: &mut Confirms<'_>) {
     if let Ok(Exit::Broken(fault)) = exit {
         let cause = confirms.take_cause();

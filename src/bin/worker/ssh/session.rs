@@ -193,7 +193,7 @@ fn write_requests(
     }
 }
 
-/// Writes the next renewal of the host's lease to `stdin`, or a `Ping` if there is no lease to renew.
+/// Renews or revokes the host's lease through `stdin`, or writes a `Ping` if there is no lease.
 fn write_renewal(stdin: &mut ChildStdin, renewals: &Mutex<Renewals>) -> Result<()> {
     let renewal = lock(renewals).renew();
     renewal.unwrap_or(AgentRequest::Ping).write(stdin)?;

@@ -104,7 +104,7 @@ fn warn_about_lost_redirection(job: &Job, report: &Report) {
     }
 }
 
-/// Warns, only once, if earlier runs of `job` have printed to a pipe, or to a file that has been emptied since.
+/// Warns, only once, if output of earlier runs of `job` may be lost, as in a pipe or in a file that was emptied since.
 fn warn_about_lost_output(job: &Job, totals: Totals, report: &Report) {
     let Some(output) = read(job) else {
         return;

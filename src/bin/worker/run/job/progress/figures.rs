@@ -84,7 +84,7 @@ impl Figures {
             Progress::Running | Progress::Stopped => (without_outcome, 0),
         };
 
-        // `queued` includes the tasks of the inputs that are left, so the two counts must not be added.
+        // `queued` may include the tasks of the inputs that are left, so the two counts must not be added.
         let left = inputs_left.max(queued);
         let discarded = inputs_gone + inputs.discarded + added.discarded;
 
