@@ -53,8 +53,8 @@ pub fn verify_zeros(
         return Ok(counts);
     }
 
-    // That the cluster still accepts changes does not prove that the queue has a leader: Mnesia (the older metadata
-    // store) accepts changes even in a minority, and the queue may be replicated on only some of the nodes.
+    // The queue may lack a leader although the cluster still accepts changes: Mnesia (the older metadata store) accepts
+    // changes even in a minority, and the queue may be replicated on only some of the nodes.
     match ready_by_leader(connection, work, down_count)? {
         Some(ready) => Ok(Declared { ready, ..counts }),
         None => Ok(counts),

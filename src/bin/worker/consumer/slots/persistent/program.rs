@@ -168,7 +168,7 @@ impl Program {
             thread::yield_now();
         }
 
-        // Then sample it at growing intervals, and read its output in between.
+        // The process is not ready yet, so sample it at growing intervals, and read its output in between.
         let started = Instant::now();
         let mut previous = ProcessState::Running;
         let mut changed_at = started;
