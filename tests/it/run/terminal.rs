@@ -120,7 +120,10 @@ fn no_display_redraws_from_the_background() {
         ),
     );
     terminal.shows("0-started");
-    terminal.press("echo half-typed");
+    // Background commands still print lines, which may come after the prompt. An empty line gives a new prompt.
+    terminal.shows("to cancel these tasks");
+    terminal.shows("[x] Received a");
+    terminal.press("\necho half-typed");
     // Nothing can be awaited where nothing is to happen.
     std::thread::sleep(Duration::from_millis(2500));
     let screen = terminal.screen();
