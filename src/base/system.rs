@@ -1,4 +1,4 @@
-//! Reads the host's CPUs, load and memory.
+//! Reads the host's CPUs, load, memory and boot ID.
 //!
 //! Cgroup limits are applied, so a container sees only the resources that it was given. The load
 //! average is that of the whole machine, because Linux keeps no load average per cgroup. The parameter
@@ -10,6 +10,12 @@ use std::path::Path;
 /// Returns how many CPUs this process may use, given its affinity and cgroup quota.
 pub fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, Into::into)
+}
+
+/// Returns the ID that the kernel has chosen at its start, or `None` if the system is not Linux.
+pub fn boot_id() -> Option<String> {
+    let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    Some(id.trim().to_owned())
 }
 
 /// Returns the load average of the last minute.

@@ -4,6 +4,7 @@
 //! `new_task` hides its file descriptors from other processes, so it records the name of its input pipe in the history.
 //! All other information comes from `/proc`. On a system without `/proc`, nothing is detected.
 
+use crate::base::system::boot_id;
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
@@ -18,11 +19,6 @@ fn pipe(file: &Metadata) -> Option<Pipe> {
         return None;
     }
     Some((file.dev(), file.ino()))
-}
-
-fn boot_id() -> Option<String> {
-    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(id.trim().to_owned())
 }
 
 /// Returns a name for the pipe `file` that is unique among all machines, or `None` if `file` is not a pipe.

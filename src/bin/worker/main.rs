@@ -22,6 +22,7 @@
 //! - [`requests`]: the requests to running workers, and their replies.
 //! - [`sink`]: the interface through which workers hand their outcomes to `worker run`.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
+//! - [`disk`]: describes a disk.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.
 //! - [`table`]: a compact map from numbers to small values.
@@ -30,6 +31,7 @@ mod admin;
 mod broker;
 mod completion;
 mod consumer;
+mod disk;
 mod entry;
 mod helper;
 mod job_control;

@@ -7,6 +7,7 @@
 
 use super::names::STATE_FILE;
 use super::state::load;
+use crate::disk::is_on_private_disk;
 use crate::login::try_login;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
@@ -113,27 +114,6 @@ fn serves_here(directory: &Path, host: &str) -> bool {
         try_login(&Endpoint::parse(&state.url_at(state.address.loopback())).ok()?).ok()
     };
     runs_here(directory) && log_in().is_some()
-}
-
-/// Whether no other machine can use `directory`: its file system is local, and this machine exports nothing by NFS.
-fn is_on_private_disk(directory: &Path) -> bool {
-    const LOCAL: &str = "bcachefs btrfs ecryptfs ext2 ext3 ext4 f2fs overlay tmpfs xfs zfs";
-    let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
-    let directory = directory.canonicalize();
-
-    let mounts = read("/proc/self/mounts");
-    let mounts = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ').skip(1);
-        let point = fields.next()?.replace("\\040", " ");
-        if !directory.as_ref().ok()?.starts_with(&point) {
-            return None;
-        }
-        Some((point.len(), fields.next()?))
-    });
-
-    let kind = mounts.max_by_key(|(length, _)| *length);
-    kind.is_some_and(|(_, kind)| LOCAL.split(' ').any(|local| local == kind))
-        && read("/var/lib/nfs/etab").is_empty()
 }
 
 /// The directory of this machine's broker, which may not exist yet.

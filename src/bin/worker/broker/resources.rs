@@ -1,5 +1,6 @@
 //! The disk space and memory that the broker needs, and the messages for a user who has too little.
 
+use crate::disk::free_bytes;
 use std::fs;
 use std::path::Path;
 use work_queue::base::system::memory;
@@ -25,16 +26,6 @@ pub(super) const OTHER_DISK: &str = "set XDG_STATE_HOME to a directory on anothe
 /// Returns the total memory of the machine or the cgroup, in bytes.
 pub(super) fn total_memory() -> Option<u64> {
     Some(memory(Path::new("/")).ok()?.total)
-}
-
-/// Returns the bytes that are available to this user on the disk of `directory`. The directory need not exist yet.
-pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
-    let mut disks = directory.ancestors().map(rustix::fs::statvfs);
-    // Some FUSE file systems report no blocks at all.
-    let disk = disks
-        .find_map(Result::ok)
-        .filter(|disk| disk.f_blocks > 0)?;
-    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 /// Whether the user's own configuration files in the broker's `directory` contain the RabbitMQ setting `name`.
