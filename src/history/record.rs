@@ -53,6 +53,10 @@ pub struct Header {
     /// the history to decide which tasks are done, because `worker run` keeps its own, authoritative record of that.
     #[serde(default, skip_serializing_if = "is_default")]
     pub run: bool,
+    /// Whether the process that wrote this message is a worker that was added with `worker --job`. Such a worker also
+    /// records its successes in the job's state directory.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub added: bool,
     /// Whether the process that wrote this message is a worker that passes each task's body on stdin by default: the
     /// user did not ask for stdin, but the command has no placeholder such as `{}`.
     #[serde(default, skip_serializing_if = "is_default")]

@@ -39,6 +39,8 @@ pub struct Origin {
     pub host: String,
     /// Whether the process is a worker that `worker run` started. Stored as [`Header::run`].
     pub is_run: bool,
+    /// Whether the process is a worker that was added with `worker --job`. Stored as [`Header::added`].
+    pub is_added: bool,
     /// Whether the process is a worker that passes each task's body on stdin by default: the user did not ask for
     /// stdin, but the command has no placeholder such as `{}`. Stored as [`Header::stdin`].
     pub defaults_to_stdin: bool,
@@ -95,6 +97,7 @@ impl Writer {
                 writer: origin.id,
                 host: origin.host,
                 run: origin.is_run,
+                added: origin.is_added,
                 stdin: origin.defaults_to_stdin,
                 pid: std::process::id(),
                 ..Header::default()

@@ -43,6 +43,7 @@ impl BatchHistory {
             id: uuid::Uuid::now_v7().to_string(),
             host: host.to_owned(),
             is_run: false,
+            is_added: false,
             defaults_to_stdin: false,
         };
         // The callback ignores the broker's refusals to store history, because `close` reports a refusal that persists.

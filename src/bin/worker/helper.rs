@@ -7,9 +7,12 @@ use anyhow::{Context as _, Result};
 use std::ffi::OsString;
 use std::os::fd::RawFd;
 use std::os::unix::process::CommandExt as _;
-use std::process::Command;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Instant;
 use std::{env, fs, io};
 use strum::{AsRefStr, EnumString};
+use work_queue::base::{interrupt_handle, run_with_timeout};
 
 /// The purpose of a helper process. The first command-line argument selects the role.
 #[derive(AsRefStr, Clone, Copy, EnumString)]
@@ -27,6 +30,9 @@ pub enum Role {
     /// tasks that are still running.
     #[strum(serialize = "--internal-keeper")]
     Keeper,
+    /// Syncs the file system of its working directory.
+    #[strum(serialize = "--internal-sync")]
+    Sync,
 }
 
 impl Role {
@@ -45,11 +51,57 @@ impl Role {
     }
 }
 
+/// A process that syncs a whole file system. A thread would not do, because a process cannot exit, or be killed, while
+/// one of its threads is in such a sync.
+pub struct FileSystemSync(Child);
+
+impl FileSystemSync {
+    pub fn start(directory: &Path) -> io::Result<Self> {
+        // The path under `/proc` still works after an upgrade has replaced this executable.
+        let own = Path::new("/proc/self/exe");
+        let mut command = Command::new(if own.exists() {
+            own.into()
+        } else {
+            env::current_exe()?
+        });
+        command.arg(Role::Sync.as_ref()).current_dir(directory);
+
+        // The process may outlive this one, so it must keep no pipe open. Ctrl+C must not end it.
+        command.stdin(Stdio::null());
+        command.stdout(Stdio::null()).stderr(Stdio::null());
+        command.process_group(0).spawn().map(Self)
+    }
+
+    /// Returns whether the sync has succeeded.
+    pub fn wait(mut self) -> bool {
+        self.0.wait().is_ok_and(|status| status.success())
+    }
+
+    /// Waits for the sync, but lets it go on in the background after `deadline`.
+    pub fn wait_until(self, deadline: Instant) {
+        let (_handle, never) = interrupt_handle();
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        run_with_timeout(timeout, &never, move || Ok(self.wait()));
+    }
+}
+
+/// The work of a [`FileSystemSync`].
+pub fn sync_file_system() -> Result<()> {
+    close_inherited_descriptors();
+
+    #[cfg(target_os = "linux")]
+    rustix::fs::syncfs(fs::File::open(".")?)?;
+    Ok(())
+}
+
 pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {
     rustix::process::setsid().context("cannot start a session")?;
+    close_inherited_descriptors();
+    exec(command)
+}
 
-    // Close all inherited descriptors above stderr. The daemon would otherwise keep the caller's pipes open and its
-    // locks held.
+/// Closes all descriptors above stderr, which would keep the caller's pipes open and its locks held.
+fn close_inherited_descriptors() {
     let entries = fs::read_dir("/dev/fd").into_iter().flatten().flatten();
     let open: Vec<RawFd> = entries
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
@@ -57,8 +109,6 @@ pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {
     for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
         let _ = nix::unistd::close(descriptor);
     }
-
-    exec(command)
 }
 
 pub fn exec_as_dependent(command: &[OsString]) -> Result<()> {

@@ -13,7 +13,7 @@
 //! - [`output_file`]: the files of `--output`. `output_file::rules` decides what is made and what is deleted.
 //! - [`template`]: placeholders and shell lines, without I/O.
 //! - [`broker`]: starts a private RabbitMQ, for `worker broker` and `worker run`.
-//! - [`helper`]: runs this executable in another role, for `ssh` and `broker`.
+//! - [`helper`]: runs this executable in another role, for `run`, `ssh` and `broker`.
 //! - [`login`]: checks whether a broker accepts a login, for `ssh` and `broker`.
 //! - [`admin`]: the subcommands, such as `status`, `wait`, `pause` and `dead`.
 //! - [`completion`]: finds out whether a job is finished, for `wait` and `--until-done`.

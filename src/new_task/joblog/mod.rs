@@ -242,6 +242,14 @@ fn read_file(path: &Path, metadata: &Metadata, resend: Resend) -> io::Result<(Lo
 /// Fails with [`io::ErrorKind::InvalidData`] if the input is not a job log.
 fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64)> {
     let mut logged = LoggedTasks::default();
+    // A power cut leaves zeros in place of what was not synced. `worker run` knows that the log is its own, and repeats
+    // the inputs of the lines that are lost.
+    let is_torn = |text: &[u8]| resend == Resend::Undecided && text.contains(&0);
+    let start = input.fill_buf()?;
+    if is_torn(&start[..start.len().min(HEADER.len())]) {
+        return Ok((logged, 0));
+    }
+
     let Some(header_len) = read_header(&mut input)? else {
         return Ok((logged, 0));
     };
@@ -262,6 +270,9 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
             // The log has ended, perhaps with an incomplete line.
             break;
         };
+        if is_torn(text) && parse_line(text).is_none() {
+            break;
+        }
         complete_len += line.len() as u64;
         if text.trim_ascii().is_empty() {
             continue;

@@ -95,6 +95,20 @@ fn a_log_that_is_cut_off_anywhere_stays_a_log() {
 }
 
 #[test]
+fn the_log_of_a_run_ends_at_the_zeros_of_a_power_cut() {
+    let line = format_line(&result(1, b"one", 0));
+    let whole = format!("{HEADER}{line}");
+    let length = |log: String| read(log.as_bytes(), Resend::Undecided).unwrap().1;
+
+    assert_eq!(
+        length(format!("{whole}2\t\0\0\0\n{line}")),
+        whole.len() as u64
+    );
+    assert_eq!(length(format!("\0\0\0\n{line}")), 0);
+    assert!(content(format!("\0\0\0\n{line}").as_bytes()).is_err());
+}
+
+#[test]
 fn other_files_are_left_untouched() {
     let (_directory, path) = path();
     let other = HEADER.replace("Seq", "Number");

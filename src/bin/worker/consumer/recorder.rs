@@ -76,6 +76,7 @@ impl Recorder {
             id: config.core.worker_id.clone(),
             host: config.core.host.clone(),
             is_run: config.has_ledger,
+            is_added: config.is_embedded && !config.has_ledger,
             defaults_to_stdin: config.defaults_to_stdin,
         };
         let warn = move |fault: &Fault| {

@@ -13,6 +13,7 @@ pub fn run_if_helper() -> Option<ExitCode> {
         Role::Agent => ssh::serve_launcher(),
         Role::Daemon => helper::exec_as_daemon(&arguments),
         Role::Dependent => helper::exec_as_dependent(&arguments),
+        Role::Sync => helper::sync_file_system(),
         Role::Keeper => {
             ssh::keep_connections();
             Ok(())

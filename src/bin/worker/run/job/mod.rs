@@ -13,6 +13,7 @@
 //! - `broker` chooses the broker, and with it the store.
 //! - `lookup` finds the job that a call means, and `directory` takes the call to that job's working directory.
 //! - `progress` works out how far a job has got, and `next_step` says how to continue it.
+//! - `power_cut` repairs a job's output file after its machine went down.
 //! - `listing` checks the inputs whose files a host asks for.
 //! - `whole_line` rebuilds the command line that continues a job with its list.
 //! - `list` prints the jobs, and `cleanup` deletes them.
@@ -27,6 +28,7 @@ pub(super) mod listing;
 pub(super) mod lookup;
 pub(super) mod next_step;
 pub(super) mod outputs;
+pub(super) mod power_cut;
 pub(super) mod progress;
 pub(super) mod record;
 pub(super) mod store;

@@ -124,7 +124,7 @@ fn work_on(
     let end = work_in_rounds(job.clone(), &options, broker, &results, &interrupt, report);
     drop(progress);
 
-    let has_failures = results.into_inner().finish(report)?;
+    let has_failures = results.into_inner().finish(job, report)?;
     Ok(match end? {
         JobEnd::Finished if !has_failures => ExitCode::DONE,
         JobEnd::Finished | JobEnd::Doubtful => ExitCode::FAILURE,

@@ -46,7 +46,7 @@ impl Results {
     /// Enrolls this process as an added worker of `job`.
     pub fn new(job: &Job) -> Result<Self, Fault> {
         let is_remote = job.lock_file().other_machine().is_some();
-        let membership = AddedWorkers::of(job).enroll(is_remote);
+        let membership = AddedWorkers::of(job).enroll(is_remote, job.result_files());
 
         Ok(Self {
             membership: membership.map_err(|error| job.cannot_write(&error))?,
@@ -57,7 +57,11 @@ impl Results {
     }
 
     /// Prints this worker's totals, and returns whether any input has failed on it. Fails if a write has failed.
-    pub fn finish(self, report: &Report) -> Result<bool, Fault> {
+    pub fn finish(mut self, job: &Job, report: &Report) -> Result<bool, Fault> {
+        if let Err(error) = self.membership.finish() {
+            self.fault.get_or_insert(job.cannot_write(&error));
+        }
+
         if !report.is_quiet() && !report.is_json() {
             report.line_on_stderr(&self.totals());
             let hosts = self.tally.hosts.remarks().into_iter();

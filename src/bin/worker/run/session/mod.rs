@@ -138,8 +138,7 @@ impl<'a> Session<'a> {
         JobLog::open(&self.job.record, &options.worker.command, mode, report)
     }
 
-    /// Opens the file of input hashes if there is a list to send. Call this before opening the ledger, which arranges
-    /// to sync that file only if it exists.
+    /// Opens the file of input hashes if there is a list to send.
     fn open_digests(&self, feed: Option<&Feed>) -> Result<Option<DigestFile>, Fault> {
         feed.map(|feed| self.job.open_digests(feed.inputs_before()))
             .transpose()

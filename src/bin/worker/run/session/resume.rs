@@ -10,6 +10,7 @@ use crate::run::job::destination;
 use crate::run::job::directory::{exec_in_directory, relocate};
 use crate::run::job::lookup::choice::{self, Choice};
 use crate::run::job::lookup::select_job;
+use crate::run::job::power_cut;
 use crate::run::job::progress::other_jobs;
 use crate::run::job::record::environment::Needs;
 use crate::run::job::record::place::Place;
@@ -135,6 +136,7 @@ fn is_in_directory(job: &Job, broker: &Broker) -> Result<bool, Fault> {
 
 /// Warns of what has happened to the job's directory, line and output since its last run.
 fn warn_about_changes(job: &Job, report: &Report) -> Result<(), Fault> {
+    power_cut::recover(job, report);
     warn_about_changed_link(job, report);
     other_jobs::warn_if_superseded(job, report);
     destination::report_losses(job, job.read_ledger()?.totals(), report);

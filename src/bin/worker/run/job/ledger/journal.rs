@@ -1,11 +1,14 @@
-//! The file that stores the outcomes of a job's inputs (its ledger). It is only appended to, or replaced as a whole.
+//! The file that stores the outcomes of a job's inputs (its ledger). Apart from its header, it is only
+//! appended to, or replaced as a whole.
 
+use super::checkpoint::{Checkpoint, HEADER_SIZE};
 use super::format::Size;
 use super::reserve::{allocate, disable_copy_on_write};
-use super::syncer::Syncer;
+use super::syncer::{ResultFiles, Syncer};
 use super::{Entry, Ledger, digests, format, legacy};
 use crate::sink::Output;
 use crate::table::Table;
+use rangemap::RangeSet;
 use rustix::io::Errno;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
@@ -22,13 +25,6 @@ const SLACK: u64 = 1024 * 1024;
 /// The minimum number of bytes that are preallocated after the end of a job's file of outcomes. When the disk is full,
 /// that is room to record the outcomes of about three thousand running tasks.
 const RESERVE: u64 = 64 * 1024;
-
-/// Whether the disk can store the outcomes of further tasks. If not, no further task may start.
-pub enum Room {
-    Enough,
-    /// No more disk space can be preallocated, or a sync has failed.
-    Low(io::Error),
-}
 
 pub struct Journal {
     directory: PathBuf,
@@ -51,10 +47,7 @@ impl Journal {
     /// Applies the stored entries of the job in `directory` to `ledger`, without changing any file.
     pub fn read(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<()> {
         match File::open(directory.join(FILE)) {
-            Ok(file) => {
-                format::replay(&mut BufReader::new(file), |entry, _| ledger.apply(entry))?;
-                Ok(())
-            }
+            Ok(file) => restore(&file, directory, ledger, |_, _| {}).map(drop),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 legacy::read(directory, batch, |entry, _, _| {
                     ledger.apply(entry);
@@ -65,34 +58,38 @@ impl Journal {
         }
     }
 
-    /// Applies the stored entries of the job in `directory` to `ledger`, and opens their file for appending. The caller
-    /// must hold the job's lock.
-    pub fn open(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<Self> {
-        let path = directory.join(FILE);
-        if !path.try_exists()? && legacy::exists(directory) {
-            convert_legacy(directory, batch)?;
-        }
-        legacy::remove(directory);
+    /// Returns the last checkpoint of the job in `directory`, if the machine has restarted since.
+    pub fn checkpoint_before_restart(directory: &Path) -> Option<Checkpoint> {
+        Checkpoint::read_after_restart(&File::open(directory.join(FILE)).ok()?, directory)
+    }
 
-        let mut options = File::options();
-        options.read(true).write(true).create(true).mode(0o600);
-        let file = Arc::new(options.open(path)?);
-        disable_copy_on_write(&file);
+    /// Applies the stored entries of the job in `directory` to `ledger`, and opens their file for appending. Each
+    /// checkpoint syncs the `results`. The caller must hold the job's lock.
+    pub fn open(
+        directory: &Path,
+        batch: &str,
+        mut results: ResultFiles,
+        ledger: &mut Ledger,
+    ) -> io::Result<Self> {
+        let file = Arc::new(open_file(directory, batch)?);
+        let header = Checkpoint::read(&file);
 
         let mut offsets = Table::default();
-        let end = format::replay(&mut BufReader::new(&*file), |entry, offset| {
-            ledger.apply(entry);
-            if let Entry::Held(position, _) = entry {
-                // Offsets are stored plus one, because zero means that there is no entry.
-                offsets.set(*position, offset + 1);
-            }
+        let end = restore(&file, directory, ledger, |position, offset| {
+            // Offsets are stored plus one, because zero means that there is no entry.
+            offsets.set(position, offset + 1);
         })?;
         // Cut off any incomplete entry at the end.
         file.set_len(end)?;
 
+        // The last successes of a killed run still wait for a checkpoint. After a restart, `restore` has left them out.
+        let of_this_boot = header.filter(Checkpoint::is_of_this_boot);
+        let safe_end = of_this_boot.map_or(end, |header| header.safe_end.min(end));
+
+        results.files.push(directory.join(digests::FILE));
         let mut journal = Self {
             directory: directory.to_owned(),
-            syncer: Syncer::start(Arc::clone(&file), directory)?,
+            syncer: Syncer::start(Arc::clone(&file), directory, (safe_end, end), results)?,
             file,
             end,
             allocated: end,
@@ -100,7 +97,14 @@ impl Journal {
             offsets,
             held_bytes: 0,
         };
-        journal.count_held_bytes(ledger)?;
+
+        // A rewrite adds a missing header, and removes the entries that were left out.
+        if header.is_some_and(|header| header.is_of_this_boot() || header.safe_end >= end) {
+            Checkpoint::now(safe_end).write(&journal.file)?;
+            journal.count_held_bytes(ledger)?;
+        } else {
+            journal.rewrite(ledger)?;
+        }
         Ok(journal)
     }
 
@@ -156,7 +160,7 @@ impl Journal {
         };
 
         self.end += written;
-        self.syncer.request();
+        self.syncer.on_append(self.end);
         Ok(())
     }
 
@@ -177,36 +181,42 @@ impl Journal {
         self.held_bytes = self.held_bytes.saturating_sub(size.total);
     }
 
-    /// Compacts the file of outcomes if it has grown too much, and preallocates space for the next entries. Returns
-    /// whether the disk has room for them. `ledger` must be up to date with the file, because compacting rewrites the
-    /// file from it.
-    pub fn maintain(&mut self, ledger: &Ledger) -> Room {
-        if self.end > self.limit {
+    /// Compacts the file of outcomes if it has grown too much, and preallocates space for the next entries. Fails if the
+    /// disk has no room for them, or if a sync has failed. `ledger` must be up to date with the file, because compacting
+    /// rewrites the file from it.
+    pub fn maintain(&mut self, ledger: &Ledger) -> io::Result<()> {
+        // A new file would void the checkpoint that is being taken.
+        if self.end > self.limit && !self.syncer.is_syncing() {
             self.compact(ledger, SLACK);
         }
 
         if self.allocated < self.end + RESERVE {
             match allocate(&self.file, self.end, 2 * RESERVE) {
-                Err(error @ (Errno::NOSPC | Errno::DQUOT)) => return Room::Low(error.into()),
+                Err(error @ (Errno::NOSPC | Errno::DQUOT)) => return Err(error.into()),
                 // Other errors are ignored, because not every file system can preallocate space.
                 _ => self.allocated = self.end + 2 * RESERVE,
             }
         }
 
-        self.syncer.take_error().map_or(Room::Enough, Room::Low)
+        self.syncer.take_error().map_or(Ok(()), Err)
     }
 
-    /// Waits until all entries are on disk.
+    /// Waits until the input hashes and all entries are on disk. This is no checkpoint, so it makes no success safe.
     pub fn sync(&self) -> io::Result<()> {
-        self.syncer.sync()
+        if let Ok(digests) = File::open(self.directory.join(digests::FILE)) {
+            digests.sync_data()?;
+        }
+        self.file.sync_data()
     }
 
-    /// Compacts the file, frees the reserved space, and waits until all entries are on disk.
+    /// Frees the reserved space, takes the last checkpoint, and compacts the file.
     pub fn close(&mut self, ledger: &Ledger) -> io::Result<()> {
-        self.compact(ledger, RESERVE);
         self.file.set_len(self.end)?;
         self.allocated = self.end;
-        self.syncer.sync()
+        self.syncer.finish()?;
+
+        self.compact(ledger, RESERVE);
+        Ok(())
     }
 
     /// Rewrites the file if that frees most of it. Without room for a copy, the file stays as it is.
@@ -217,24 +227,54 @@ impl Journal {
         }
     }
 
-    /// Replaces the file with the entries of `ledger`.
+    /// Replaces the file with the entries of `ledger`. The successes that no checkpoint covers yet come last.
     pub fn rewrite(&mut self, ledger: &Ledger) -> io::Result<()> {
-        self.syncer.sync()?;
+        let unsynced = self.unsynced_positions()?;
+        let mut safe_end = 0;
+
         let file = replace(&self.directory, |to| {
-            ledger.entries().try_for_each(|entry| match entry {
-                Entry::Held(position, _) => {
-                    let (mut output, size) = self.held(position)?;
-                    write_entry(to, &entry, size, |to| io::copy(&mut output, to).map(drop))
-                }
-                _ => to.write_all(format::line(&entry, Size::default()).as_bytes()),
-            })
+            to.seek(SeekFrom::Start(HEADER_SIZE))?;
+            for entry in ledger.entries() {
+                self.write_all(to, split(entry, &unsynced).synced)?;
+            }
+
+            safe_end = to.stream_position()?;
+            for entry in ledger.entries() {
+                self.write_all(to, split(entry, &unsynced).unsynced)?;
+            }
+            Checkpoint::now(safe_end).write(to.get_ref())
         })?;
 
         self.file = Arc::new(file);
-        self.syncer.set_file(Arc::clone(&self.file));
         self.end = self.file.metadata()?.len();
         self.allocated = self.end;
+        self.syncer
+            .on_rewrite(Arc::clone(&self.file), (safe_end, self.end));
         self.index()
+    }
+
+    /// Returns the positions of the tasks that have got results since the last checkpoint.
+    fn unsynced_positions(&self) -> io::Result<RangeSet<u64>> {
+        let safe_end = self.syncer.safe_end();
+        let mut unsynced = RangeSet::new();
+
+        format::replay(&mut BufReader::new(&*self.file), |entry, offset| {
+            if offset >= safe_end {
+                unsynced.extend(entry.with_results().filter(|range| !range.is_empty()));
+            }
+        })?;
+        Ok(unsynced)
+    }
+
+    /// Writes `entries` to a new file, each with the output that is stored for it.
+    fn write_all(&self, to: &mut impl Write, entries: Vec<Entry>) -> io::Result<()> {
+        entries.into_iter().try_for_each(|entry| match entry {
+            Entry::Held(position, _) => {
+                let (mut output, size) = self.held(position)?;
+                write_entry(to, &entry, size, |to| io::copy(&mut output, to).map(drop))
+            }
+            _ => to.write_all(format::line(&entry, Size::default()).as_bytes()),
+        })
     }
 
     /// Rebuilds `offsets`, the table that locates the stored task outputs, by reading the file after it was rewritten.
@@ -244,9 +284,7 @@ impl Journal {
         self.held_bytes = 0;
 
         let mut reader = BufReader::new(&*self.file);
-        reader.rewind()?;
-
-        let mut offset = 0;
+        let mut offset = reader.seek(SeekFrom::Start(HEADER_SIZE))?;
         while let Some((entry, size)) = format::read_line(&mut reader)? {
             let start = offset;
             offset += format::line(&entry, size).len() as u64;
@@ -259,6 +297,73 @@ impl Journal {
         }
         Ok(())
     }
+}
+
+/// Opens the ledger's file in `directory`, or creates it with a header.
+fn open_file(directory: &Path, batch: &str) -> io::Result<File> {
+    let path = directory.join(FILE);
+    if !path.try_exists()? && legacy::exists(directory) {
+        convert_legacy(directory, batch)?;
+    }
+    legacy::remove(directory);
+
+    let mut options = File::options();
+    options.read(true).write(true).create(true).mode(0o600);
+    let file = options.open(path)?;
+    disable_copy_on_write(&file);
+
+    if file.metadata()?.len() == 0 {
+        Checkpoint::now(HEADER_SIZE).write(&file)?;
+    }
+    Ok(file)
+}
+
+/// Applies the entries of `file`, which is in `directory`, to `ledger`, and returns where they end. Calls `on_held` with
+/// the position and the offset of each stored output.
+fn restore(
+    file: &File,
+    directory: &Path,
+    ledger: &mut Ledger,
+    mut on_held: impl FnMut(u64, u64),
+) -> io::Result<u64> {
+    let checkpoint = Checkpoint::read_after_restart(file, directory);
+    let trusted_end = checkpoint.map_or(u64::MAX, |checkpoint| checkpoint.safe_end);
+
+    format::replay(&mut BufReader::new(file), |entry, offset| {
+        if offset >= trusted_end {
+            return ledger.apply_unsynced(entry);
+        }
+
+        ledger.apply(entry);
+        if let Entry::Held(position, _) = entry {
+            on_held(*position, offset);
+        }
+    })
+}
+
+/// The parts of an entry that a checkpoint covers, and the parts that it does not cover.
+#[derive(Default)]
+struct Parts {
+    synced: Vec<Entry>,
+    unsynced: Vec<Entry>,
+}
+
+/// Splits `entry` at the positions whose results are `unsynced`.
+fn split(entry: Entry, unsynced: &RangeSet<u64>) -> Parts {
+    let mut parts = Parts::default();
+    match entry {
+        Entry::Settled(all, ending) if ending.is_success() => {
+            let part = |positions| Entry::Settled(positions, ending);
+            parts.synced.extend(unsynced.gaps(&all).map(part));
+
+            let overlaps = unsynced.overlapping(&all);
+            let inside = overlaps.map(|range| range.start.max(all.start)..range.end.min(all.end));
+            parts.unsynced.extend(inside.map(part));
+        }
+        Entry::Held(position, _) if unsynced.contains(&position) => parts.unsynced.push(entry),
+        _ => parts.synced.push(entry),
+    }
+    parts
 }
 
 /// Writes a ledger file with the outcomes that release 0.4.0 has stored in `directory`.

@@ -12,9 +12,11 @@
 //! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
 //! - [`merging`] adds what the other jobs of the same line have done.
 //! - [`mod@format`] encodes the entries, and reads them up to a torn one.
-//! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background.
+//! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background. Its
+//!   `checkpoint` says which successes can be trusted after a power cut.
 //! - `legacy` reads the files of release 0.4.0.
 
+mod checkpoint;
 mod digests;
 pub mod format;
 mod journal;
@@ -25,8 +27,10 @@ mod reserve;
 mod syncer;
 mod turns;
 
+pub use checkpoint::{Checkpoint, HEADER_SIZE};
 pub use digests::{DigestFile, MAX_DIGESTS};
-pub use journal::{Journal, Room};
+pub use journal::Journal;
+pub use syncer::{ResultFiles, Syncer};
 
 use crate::sink::Ending;
 use crate::table::Table;
@@ -76,6 +80,15 @@ impl Entry {
         let mut turns = Turns::default();
         positions.for_each(|position| turns.push(position..position + 1));
         turns.all().map(Self::Listed).collect()
+    }
+
+    /// Returns the positions of the tasks for which this entry says that their results exist.
+    pub fn with_results(&self) -> Option<Range<u64>> {
+        match self {
+            Self::Settled(positions, ending) if ending.is_success() => Some(positions.clone()),
+            Self::Held(position, _) => Some(*position..position.saturating_add(1)),
+            Self::Settled(..) | Self::Failed(_) | Self::NewList(_) | Self::Listed(_) => None,
+        }
     }
 }
 
@@ -339,6 +352,21 @@ impl Ledger {
         let is_settled = |position| self.states.get(position).is_settled();
         while self.turns.current().is_some_and(is_settled) {
             self.turns.advance();
+        }
+    }
+
+    /// Applies an `entry` that was written after the last checkpoint before a power cut. The results of a success may be
+    /// lost, so its input stays unfinished.
+    pub fn apply_unsynced(&mut self, entry: &Entry) {
+        let Some(positions) = entry.with_results() else {
+            return self.apply(entry);
+        };
+
+        // A new list does not record the inputs that it skips as done, so it may well have these.
+        for position in positions {
+            if self.states.get(position).is_unlisted {
+                self.apply(&Entry::Listed(position..position + 1));
+            }
         }
     }
 

@@ -1,95 +1,220 @@
-//! Syncs the file of a job's outcomes to disk on a background thread, many entries at a time, so that no task waits for
-//! the disk.
+//! Takes the checkpoints of a file of outcomes on a background thread, so that no input waits for the disk.
+//!
+//! A checkpoint syncs what the inputs have written, then the outcomes, and only then moves the header's mark.
 
-use super::digests;
+use super::checkpoint::Checkpoint;
+use crate::helper::FileSystemSync;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use work_queue::base::{lock, spawn};
 use work_queue::output::stdout_file;
 
-/// The pause between two syncs of a job's file of outcomes. An outcome should reach the disk within a second, and this
-/// short pause leaves most of that second for the sync itself, in case the disk is slow.
-const INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest pause before a checkpoint. A shorter job needs only its last checkpoint.
+const MIN_PAUSE: Duration = Duration::from_secs(2);
 
-struct Files {
-    journal: Mutex<Arc<File>>,
-    digests: Option<File>,
+/// The pause after a checkpoint is this many times as long as that checkpoint, so that a busy disk is synced rarely.
+const PAUSE_FACTOR: u32 = 10;
+
+/// How long the last checkpoint waits for the file system, which other programs may have filled with gigabytes.
+const LAST_SYNC_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// What must be on the disk, besides stdout, before a success can be trusted after a power cut.
+#[derive(Default)]
+pub struct ResultFiles {
+    /// A directory on the file system to which the commands write. `None` if their files are synced one by one.
+    pub file_system: Option<PathBuf>,
+    pub files: Vec<PathBuf>,
 }
 
-pub(super) struct Syncer {
-    files: Arc<Files>,
+/// The state of the file of outcomes.
+struct Log {
+    file: Arc<File>,
+    /// The offset at which the last complete entry ends.
+    end: u64,
+    safe_end: u64,
+    /// Whether the background thread is taking a checkpoint.
+    is_syncing: bool,
+}
+
+struct Shared {
+    results: ResultFiles,
+    log: Mutex<Log>,
+}
+
+pub struct Syncer {
+    shared: Arc<Shared>,
     requests: Sender<()>,
     errors: Receiver<io::Error>,
 }
 
 impl Syncer {
-    /// Starts the thread that syncs `file`. The thread also syncs `directory` once, so that the file's name reaches the
-    /// disk.
-    pub fn start(file: Arc<File>, directory: &Path) -> io::Result<Self> {
-        let files = Arc::new(Files {
-            journal: Mutex::new(file),
-            digests: File::open(directory.join(digests::FILE)).ok(),
+    /// Starts the thread for `file`, which is in `directory`. The file's entries end at `end`, and those
+    /// before `safe_end` are known to have their results on the disk.
+    pub fn start(
+        file: Arc<File>,
+        directory: &Path,
+        (safe_end, end): (u64, u64),
+        results: ResultFiles,
+    ) -> io::Result<Self> {
+        let log = Mutex::new(Log {
+            file,
+            end,
+            safe_end,
+            is_syncing: false,
         });
+        let shared = Arc::new(Shared { results, log });
         let (requests, pending) = bounded(1);
         let (report, errors) = bounded(1);
 
-        let shared = Arc::clone(&files);
-        let mut directory = File::open(directory).ok();
-        let started = spawn("ledger", move || {
-            while pending.recv().is_ok() {
-                // Sync before the pause rather than after it, so that a single outcome reaches the disk at once. That
-                // matters because the broker is about to delete the finished task.
-                if let Err(error) = sync(&shared) {
-                    let _ = report.try_send(error);
-                }
-                if let Some(directory) = directory.take() {
-                    // The error is ignored, because some file systems cannot sync a directory.
-                    let _ = directory.sync_all();
-                }
-                thread::sleep(INTERVAL);
-            }
-        });
-        started.map_err(io::Error::other)?;
+        let directory = File::open(directory).ok();
+        let of_thread = Arc::clone(&shared);
+        let serve = move || of_thread.serve(directory, &pending, &report);
+        spawn("checkpoints", serve).map_err(io::Error::other)?;
 
         Ok(Self {
-            files,
+            shared,
             requests,
             errors,
         })
     }
 
-    pub fn set_file(&self, file: Arc<File>) {
-        *lock(&self.files.journal) = file;
-    }
-
-    /// Asks the background thread to sync the file soon, without waiting for it.
-    pub fn request(&self) {
+    /// Asks for a checkpoint that covers the entries before `end`, without waiting for it.
+    pub fn on_append(&self, end: u64) {
+        lock(&self.shared.log).end = end;
         let _ = self.requests.try_send(());
     }
 
-    pub fn sync(&self) -> io::Result<()> {
-        sync(&self.files)
+    /// Continues with `file`, which has replaced the file of outcomes.
+    pub fn on_rewrite(&self, file: Arc<File>, (safe_end, end): (u64, u64)) {
+        let log = &mut *lock(&self.shared.log);
+        log.file = file;
+        log.safe_end = safe_end;
+        log.end = end;
+    }
+
+    pub fn safe_end(&self) -> u64 {
+        lock(&self.shared.log).safe_end
+    }
+
+    pub fn is_syncing(&self) -> bool {
+        lock(&self.shared.log).is_syncing
     }
 
     pub fn take_error(&self) -> Option<io::Error> {
         self.errors.try_recv().ok()
     }
+
+    /// Takes the last checkpoint. It covers every entry, even if the file system's sync outlasts its timeout, because
+    /// an input of a call that has ended must not run again after an ordinary reboot.
+    pub fn finish(&self) -> io::Result<()> {
+        let Some((file, checkpoint)) = self.shared.due() else {
+            return Ok(());
+        };
+
+        let deadline = Instant::now() + LAST_SYNC_TIMEOUT;
+        let file_system = self.shared.results.start_file_system_sync();
+        self.shared.results.sync_files();
+        if let Ok(Some(sync)) = file_system {
+            sync.wait_until(deadline);
+        }
+
+        self.shared.commit(&file, checkpoint)
+    }
 }
 
-/// Syncs a redirected stdout, the input hashes and the file of outcomes, in that order. The order ensures that after a
-/// power cut, no input is recorded as printed whose output is missing from the output file.
-fn sync(files: &Files) -> io::Result<()> {
-    if let Some(stdout) = stdout_file() {
-        // The error is ignored, because the next write to stdout reports it.
-        let _ = stdout.sync_data();
+impl Shared {
+    /// The thread's loop. Ends when the sender of `requests` is dropped.
+    fn serve(
+        &self,
+        mut directory: Option<File>,
+        requests: &Receiver<()>,
+        errors: &Sender<io::Error>,
+    ) {
+        let mut due_at = Instant::now() + MIN_PAUSE;
+        while requests.recv().is_ok() {
+            // The header, and the file's name, show a later call that a power cut has interrupted this call.
+            if let Some(directory) = directory.take() {
+                let file = Arc::clone(&lock(&self.log).file);
+                let _ = file.sync_data().and_then(|()| directory.sync_all());
+            }
+            thread::sleep(due_at.saturating_duration_since(Instant::now()));
+
+            let started = Instant::now();
+            lock(&self.log).is_syncing = true;
+            if let Err(error) = self.take_checkpoint() {
+                let _ = errors.try_send(error);
+            }
+            lock(&self.log).is_syncing = false;
+            due_at = Instant::now() + MIN_PAUSE.max(PAUSE_FACTOR * started.elapsed());
+        }
     }
 
-    files.digests.iter().try_for_each(File::sync_data)?;
-    let file = Arc::clone(&lock(&files.journal));
-    file.sync_data()
+    fn take_checkpoint(&self) -> io::Result<()> {
+        let Some((file, checkpoint)) = self.due() else {
+            return Ok(());
+        };
+
+        // Another program's file can make this sync fail, so a failure only puts the checkpoint off.
+        let is_synced = match self.results.start_file_system_sync() {
+            Ok(Some(sync)) => sync.wait(),
+            Ok(None) => true,
+            Err(_) => false,
+        };
+        if !is_synced {
+            return Ok(());
+        }
+
+        self.results.sync_files();
+        self.commit(&file, checkpoint)
+    }
+
+    /// Returns the file of outcomes, and the checkpoint that covers it, unless its header covers it already.
+    fn due(&self) -> Option<(Arc<File>, Checkpoint)> {
+        let log = lock(&self.log);
+        if log.safe_end >= log.end {
+            return None;
+        }
+        Some((Arc::clone(&log.file), Checkpoint::now(log.end)))
+    }
+
+    /// Stores `checkpoint` in the header of `file`, after the entries that it covers.
+    fn commit(&self, file: &Arc<File>, checkpoint: Checkpoint) -> io::Result<()> {
+        file.sync_data()?;
+
+        // The file may have been replaced meanwhile, or have got its last checkpoint.
+        let mut log = lock(&self.log);
+        if Arc::ptr_eq(file, &log.file) && log.safe_end < checkpoint.safe_end {
+            checkpoint.write(file)?;
+            log.safe_end = checkpoint.safe_end;
+        }
+        drop(log);
+
+        file.sync_data()
+    }
+}
+
+impl ResultFiles {
+    /// Returns `None` if there is no file system to sync, as when only the remote hosts have the directory.
+    fn start_file_system_sync(&self) -> io::Result<Option<FileSystemSync>> {
+        match &self.file_system {
+            Some(directory) if directory.is_dir() => FileSystemSync::start(directory).map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Errors are ignored, because the next write to such a file reports them.
+    fn sync_files(&self) {
+        // Opening a named pipe would block.
+        let paths = self.files.iter().filter(|path| path.is_file());
+        let files = paths.filter_map(|path| File::open(path).ok());
+
+        for file in files.chain(stdout_file()) {
+            let _ = file.sync_data();
+        }
+    }
 }

@@ -22,7 +22,13 @@ impl Job {
     fn open(directory: TempDir, batch: String) -> Self {
         let mut ledger = Ledger::new(Order::OfList);
         Self {
-            journal: Journal::open(directory.path(), &batch, &mut ledger).unwrap(),
+            journal: Journal::open(
+                directory.path(),
+                &batch,
+                ResultFiles::default(),
+                &mut ledger,
+            )
+            .unwrap(),
             directory,
             batch,
             ledger,
@@ -32,6 +38,19 @@ impl Job {
 
     fn resume(self) -> Self {
         Self::open(self.directory, self.batch)
+    }
+
+    /// Resumes the job as after a restart of the machine, which has kept all of the ledger's file.
+    fn restart(self) -> Self {
+        let file = fs::File::options().read(true).write(true).open(self.path());
+        let file = file.unwrap();
+        let checkpoint = Checkpoint::read(&file).unwrap();
+        checkpoint.of_earlier_boot().write(&file).unwrap();
+        self.resume()
+    }
+
+    fn close(&mut self) {
+        self.journal.close(&self.ledger).unwrap();
     }
 
     fn path(&self) -> std::path::PathBuf {
@@ -69,7 +88,7 @@ impl Job {
             self.journal.release(size);
             self.ledger.apply(&entry);
         }
-        assert!(matches!(self.journal.maintain(&self.ledger), Room::Enough));
+        self.journal.maintain(&self.ledger).unwrap();
     }
 }
 
@@ -135,6 +154,51 @@ fn a_torn_or_zeroed_entry_is_ignored() {
             assert_eq!(job.printed, "abagain");
         }
     }
+}
+
+/// Returns a job with input 1 printed and input 3 held before its last checkpoint, and inputs 2 and 5 done after it.
+fn job_with_unsynced_successes() -> Job {
+    let mut job = Job::new();
+    job.succeed(1, "a");
+    job.succeed(3, "c");
+    job.close();
+
+    let mut job = job.resume();
+    job.succeed(5, "e");
+    job.succeed(2, "b");
+    assert_eq!(job.printed, "bc");
+    job
+}
+
+#[test]
+fn successes_after_the_checkpoint_count_until_the_machine_restarts() {
+    let killed = job_with_unsynced_successes().resume();
+    assert_eq!(killed.ledger.finished(), [1..4, 5..6]);
+
+    // The run after the kill has taken no checkpoint either. The lost successes stay lost in later runs.
+    let mut job = killed.restart().resume();
+    assert_eq!(job.ledger.finished(), [1..2, 3..4]);
+    job.succeed(2, "b");
+    assert_eq!(job.printed, "bc");
+}
+
+#[test]
+fn a_call_that_has_ended_keeps_its_successes_through_a_restart() {
+    let mut job = job_with_unsynced_successes();
+    job.close();
+    assert_eq!(job.restart().ledger.finished(), [1..4, 5..6]);
+}
+
+#[test]
+fn a_rewrite_makes_no_success_safe() {
+    let mut job = job_with_unsynced_successes();
+    job.ledger.apply(&Entry::NewList(5));
+    job.journal.rewrite(&job.ledger).unwrap();
+
+    let job = job.resume().restart();
+    assert_eq!(job.ledger.finished(), vec![1..2]);
+    // Only input 4, which never succeeded, may be missing from the new list.
+    assert_eq!(job.ledger.totals().inputs.unlisted, 1);
 }
 
 #[test]

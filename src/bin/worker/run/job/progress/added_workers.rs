@@ -2,24 +2,26 @@
 //! subdirectory of the job's state directory, because only the run may write the ledger and the record. The subdirectory
 //! is named `added-BATCH`, after the job's batch ID, and each file is created when it is needed.
 
+use crate::run::job::ledger::{Checkpoint, HEADER_SIZE, ResultFiles, Syncer};
 use crate::run::job::store::Job;
 use crate::sink::StoredFile;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, BufRead as _, BufReader, ErrorKind, Write as _};
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::num::NonZeroU16;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
+use std::sync::Arc;
 use uuid::Uuid;
 use work_queue::base::try_lock;
 
 /// The file on which each added worker holds a shared lock.
 const LOCK_FILE: &str = "lock";
 
-/// The extension of the files with a [`Success`] per line. Each added worker has its own, because NFS cannot append
-/// atomically.
+/// The extension of the files with a [`Checkpoint`], and then a [`Success`] per line. Each added worker has its own,
+/// because NFS cannot append atomically.
 const SUCCESSES: &str = "done";
 
 /// The file that gets a new random content whenever an added worker finds the job finished.
@@ -61,7 +63,10 @@ struct MissingLine {
 /// Shows that this process is an added worker, until it is dropped.
 pub struct Membership {
     _lock: File,
-    successes: File,
+    successes: Arc<File>,
+    /// The offset at which the last success ends.
+    end: u64,
+    syncer: Syncer,
     /// Whether the job's run is on another machine, and so outlives a crash of this machine.
     is_remote: bool,
 }
@@ -73,13 +78,25 @@ impl AddedWorkers {
         Self { directory }
     }
 
-    pub fn enroll(&self, is_remote: bool) -> io::Result<Membership> {
+    /// Makes this process an added worker, whose checkpoints sync the `results`.
+    pub fn enroll(&self, is_remote: bool, results: ResultFiles) -> io::Result<Membership> {
         let lock = self.open(LOCK_FILE)?;
         flock(&lock, FlockOperation::LockShared)?;
 
+        let path = self
+            .directory
+            .join(format!("{}.{SUCCESSES}", Uuid::now_v7()));
+        let mut options = File::options();
+        options.write(true).create_new(true).mode(0o600);
+        let successes = Arc::new(options.open(path)?);
+        Checkpoint::now(HEADER_SIZE).write(&successes)?;
+
+        let ends = (HEADER_SIZE, HEADER_SIZE);
         Ok(Membership {
             _lock: lock,
-            successes: self.open(&format!("{}.{SUCCESSES}", Uuid::now_v7()))?,
+            syncer: Syncer::start(Arc::clone(&successes), &self.directory, ends, results)?,
+            successes,
+            end: HEADER_SIZE,
             is_remote,
         })
     }
@@ -158,13 +175,24 @@ impl AddedWorkers {
         }
     }
 
-    /// Returns what the added workers have recorded, without the lines that a crash has left incomplete.
+    /// Returns what the added workers have recorded, without the lines that a crash has left incomplete, and without
+    /// the successes whose results a power cut may have lost.
     pub fn successes(&self) -> impl Iterator<Item = Success> + use<> {
-        let files = self
-            .success_files()
-            .filter_map(|path| File::open(path).ok());
+        let directory = self.directory.clone();
+        let trusted_part = move |file: File| {
+            let checkpoint = Checkpoint::read_after_restart(&file, &directory);
+            file.take(checkpoint.map_or(u64::MAX, |checkpoint| checkpoint.safe_end))
+        };
+
+        let files = self.open_success_files().map(trusted_part);
         let lines = files.flat_map(|file| BufReader::new(file).lines().map_while(Result::ok));
         lines.filter_map(|line| serde_json::from_str(&line).ok())
+    }
+
+    /// Whether this machine has restarted since an added worker has run on it.
+    pub fn precede_restart(&self) -> bool {
+        self.open_success_files()
+            .any(|file| Checkpoint::read_after_restart(&file, &self.directory).is_some())
     }
 
     /// Deletes the recorded successes, unless an added worker may still write to them. Call this once they are in the
@@ -179,6 +207,11 @@ impl AddedWorkers {
                 let _ = fs::remove_file(path);
             }
         }
+    }
+
+    fn open_success_files(&self) -> impl Iterator<Item = File> + use<> {
+        self.success_files()
+            .filter_map(|path| File::open(path).ok())
     }
 
     fn success_files(&self) -> impl Iterator<Item = PathBuf> + use<> {
@@ -223,11 +256,18 @@ impl Membership {
     /// Records `success`, so that its task may be acknowledged.
     pub fn record(&mut self, success: &Success) -> io::Result<()> {
         let line = serde_json::to_string(success)? + "\n";
-        self.successes.write_all(line.as_bytes())?;
+        self.successes.write_all_at(line.as_bytes(), self.end)?;
+        self.end += line.len() as u64;
+        self.syncer.on_append(self.end);
 
         if self.is_remote {
             self.successes.sync_data()?;
         }
         Ok(())
+    }
+
+    /// Takes the last checkpoint.
+    pub fn finish(&self) -> io::Result<()> {
+        self.syncer.finish()
     }
 }

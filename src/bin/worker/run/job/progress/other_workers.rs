@@ -37,7 +37,7 @@ pub struct Successes {
 
 impl Others {
     pub fn read(job: &Job, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
-        let others = Self::read_history(&job.record, config, report)?;
+        let others = Self::read_history(job, config, report)?;
         Ok(others.with_added_workers(job))
     }
 
@@ -65,19 +65,15 @@ impl Others {
     /// Reads the task outcomes from the job's history, a stream on the broker in which workers log their attempts. If
     /// the job has had several input lists, only the inputs of the latest list count. If the stream is missing, lost or
     /// not accessible, the result is empty. Says why it waits, and warns if an existing stream cannot be read.
-    fn read_history(
-        record: &Record,
-        config: &admin::Config,
-        report: &Report,
-    ) -> Result<Self, Fault> {
+    fn read_history(job: &Job, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
         // A task ID encodes its input's position only up to `MAX_POSITION_OF_ID`. In a longer list, the encoded
         // positions repeat, so outcomes cannot be assigned to inputs.
-        if record.sent > Some(MAX_POSITION_OF_ID) {
+        if job.record.sent > Some(MAX_POSITION_OF_ID) {
             return Ok(Self::default());
         }
 
         let mut others = Self::default();
-        let Err(fault) = others.note_history(record, config, report) else {
+        let Err(fault) = others.note_history(job, config, report) else {
             return Ok(others);
         };
 
@@ -103,10 +99,12 @@ impl Others {
     /// outcomes of the inputs that other workers have run, and of the tasks that were added from outside the list.
     fn note_history(
         &mut self,
-        record: &Record,
+        job: &Job,
         config: &admin::Config,
         report: &Report,
     ) -> Result<(), Fault> {
+        let record = &job.record;
+        let has_restarted = AddedWorkers::of(job).precede_restart();
         let mut notes = report.for_thread(Verbosity::Normal);
         let batches = record.batches();
         let expects_argument = takes_input_as_argument(record);
@@ -129,6 +127,11 @@ impl Others {
             // also lost the output, so the input must run again.
             let is_from_own_worker = header.run;
             if is_from_own_worker {
+                return;
+            }
+
+            // After a power cut, only the file of an added worker shows which of its successes have reached the disk.
+            if header.added && has_restarted && ending == Ending::Done {
                 return;
             }
 

@@ -87,6 +87,11 @@ pub struct Outcome {
 }
 
 impl Record {
+    /// Whether the job's latest run has not reached its conclusion. That run may still be going on.
+    pub fn lacks_conclusion(&self) -> bool {
+        self.stop_reason.as_deref() == Some(NO_CONCLUSION)
+    }
+
     /// Changes the fields that `transition` affects. This does not save the record.
     pub fn apply(&mut self, transition: Transition) {
         match transition {

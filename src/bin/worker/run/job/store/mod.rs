@@ -6,7 +6,7 @@ mod heartbeat;
 pub mod lock;
 
 use super::ledger::matching::{Digest, Matcher};
-use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order};
+use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order, ResultFiles};
 use super::record::Record;
 use super::record::source::Source;
 use super::record::transition::Transition;
@@ -163,8 +163,29 @@ impl Job {
 
     pub fn open_ledger(&self) -> Result<(Ledger, Journal), Fault> {
         let mut ledger = self.empty_ledger();
-        let journal = Journal::open(&self.path, &self.record.batch, &mut ledger);
+        let journal = Journal::open(
+            &self.path,
+            &self.record.batch,
+            self.result_files(),
+            &mut ledger,
+        );
         Ok((ledger, journal.map_err(|error| self.cannot_write(&error))?))
+    }
+
+    /// Returns what a checkpoint of this job must sync.
+    pub fn result_files(&self) -> ResultFiles {
+        // `--output` syncs each of its files, and under `--transfer` no command writes here.
+        let record = &self.record;
+        let file_system = if record.output().is_some() || record.work().transfers() {
+            None
+        } else {
+            Some(record.commands_place().latest())
+        };
+
+        ResultFiles {
+            file_system,
+            files: Vec::from_iter(record.joblog()),
+        }
     }
 
     /// Whether the job has stored a hash of each input, which is needed to recognize its inputs in a new input list.

@@ -11,6 +11,7 @@ use crate::run::job::broker::{Broker, with_connection};
 use crate::run::job::destination;
 use crate::run::job::ledger::merging::Verdicts;
 use crate::run::job::ledger::{Ledger, Totals};
+use crate::run::job::power_cut;
 use crate::run::job::progress::other_jobs::merge;
 use crate::run::job::record::End;
 use crate::run::job::store::{Job, Lock};
@@ -121,6 +122,7 @@ impl Call<'_> {
         report: &Report,
     ) {
         if !self.request.is_dry_run {
+            power_cut::recover(job, report);
             destination::report_losses(job, ledger.totals(), report);
         }
         if let count @ 1.. = job.lost_successes(ledger) {

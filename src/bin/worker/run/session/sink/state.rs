@@ -4,7 +4,7 @@ use super::{Later, State};
 use crate::run::job::destination;
 use crate::run::job::ledger::format::Size;
 use crate::run::job::ledger::matching::Removed;
-use crate::run::job::ledger::{Entry, Room, Step};
+use crate::run::job::ledger::{Entry, Step};
 use crate::run::job::progress::arrivals::Arrival;
 use crate::run::output::stdout;
 use crate::run::output::summary::Earlier;
@@ -27,8 +27,8 @@ impl State {
         }
 
         let (error, halt) = match change(self).map(|()| self.journal.maintain(&self.ledger)) {
-            Ok(Room::Enough) => return,
-            Ok(Room::Low(error)) => (error, Halt::Drain),
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => (error, Halt::Drain),
             Err(error) => {
                 self.is_closed = true;
                 self.notify(Notice::Closed);
