@@ -1,6 +1,6 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
-pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py, directories.py and transfer.py.
-scripts/soak says how to use it."""
+pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py, directories.py, transfer.py
+and power_cuts.py. scripts/soak says how to use it."""
 
 import argparse
 import itertools
@@ -23,6 +23,7 @@ import evidence
 import hosts
 import ordinary
 import plan
+import power_cuts
 import records
 import runs
 import trouble
@@ -37,6 +38,9 @@ RUN_LANES = 2
 # How many jobs with a bad host follow for each started minute, with half as many ordinary ones, and one over ssh
 # for each of its faults.
 BAD_HOST_JOBS = 4
+
+# How often a machine loses power for each started minute.
+POWER_CUTS = 2
 
 
 class Soak:
@@ -124,7 +128,7 @@ class Soak:
             list(pool.map(self.run_job, others + jobs))
             self.figures += remote_figures
 
-    def run(self, make_trouble, draw, lanes, bad_host_jobs=0):
+    def run(self, make_trouble, draw, lanes, bad_host_jobs=0, cuts=0):
         numbers, run_numbers = itertools.count(1), itertools.count(1)
         threads = [threading.Thread(target=self.run_jobs, args=(numbers, draw), daemon=True) for _ in range(lanes)]
         threads += [
@@ -133,6 +137,7 @@ class Soak:
         ]
         if bad_host_jobs:
             threads.append(threading.Thread(target=crashes.run_until_ended, args=(self,), name="the crashing runs"))
+            threads.append(threading.Thread(target=power_cuts.run, args=(self, cuts), name="the power cuts"))
         for thread in threads:
             thread.start()
         self.holds_within(60, lambda: self.jobs)
@@ -143,6 +148,9 @@ class Soak:
         for thread in threads:
             thread.join()
         self.run_jobs_without_faults(bad_host_jobs)
+        self.print_figures(happened)
+
+    def print_figures(self, happened):
         total = Counter()
         for figures in self.figures:
             total.update(figures)
@@ -165,6 +173,7 @@ parser = argparse.ArgumentParser()
 parser.add_argument("minutes", type=float, nargs="?", default=1)
 parser.add_argument("--seed", type=int, default=int(time.time()))
 parser.add_argument("--cluster", action="store_true")
+parser.add_argument("--power-cuts", type=int)
 parser.add_argument("--sabotage", action="store_true")
 arguments = parser.parse_args()
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -172,9 +181,13 @@ soak = Soak(arguments)
 try:
     if arguments.cluster:
         soak.run(trouble.acts, plan.cluster_job, lanes=1)
+    elif arguments.power_cuts:
+        power_cuts.run(soak, arguments.power_cuts)
+        soak.print_figures({})
     else:
-        bad_host_jobs = BAD_HOST_JOBS * math.ceil(arguments.minutes)
-        soak.run(trouble.at_random(arguments.minutes), plan.short_job, LANES, bad_host_jobs)
+        minutes = math.ceil(arguments.minutes)
+        make_trouble = trouble.at_random(arguments.minutes)
+        soak.run(make_trouble, plan.short_job, LANES, BAD_HOST_JOBS * minutes, POWER_CUTS * minutes)
 except Exception:
     soak.wrong(f"the soak has given up: {traceback.format_exc()}")
     soak.conclude()

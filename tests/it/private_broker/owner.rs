@@ -5,7 +5,6 @@ use crate::env::{self, Ended, HeavyTest, Running};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -13,13 +12,6 @@ use tempfile::TempDir;
 
 /// Longer than a command waits for RabbitMQ.
 pub const START_DEADLINE: Duration = Duration::from_secs(180);
-
-/// Runs the program of its own name in the tree of `scripts/lib/broker-tree`.
-const IN_TREE: &str = r#"#!/bin/sh
-exec unshare --map-root-user --mount sh -ec '
-    for directory in /proc /dev /tmp; do mount --rbind $directory "$0$directory"; done
-    exec chroot "$0" env -C "$PWD" "$@"' 'TREE' "/usr/lib/rabbitmq/bin/${0##*/}" "$@"
-"#;
 
 /// The limit on open files that most shells have.
 pub const USUAL_LIMIT: &str = "ulimit -Sn 1024";
@@ -62,16 +54,9 @@ impl Owner {
     }
 
     fn install(&self, series: &str) {
-        let tree = env::root().join("target/series").join(series);
-        let prefix = self.path(".local/rabbitmq/lib/rabbitmq");
-        for directory in ["sbin", &format!("plugins/rabbit-{series}.0")] {
-            fs::create_dir_all(prefix.join(directory)).unwrap();
-        }
-        for name in ["sbin/rabbitmq-server", "sbin/rabbitmqctl"] {
-            let script = IN_TREE.replace("TREE", tree.to_str().unwrap());
-            fs::write(prefix.join(name), script).unwrap();
-            fs::set_permissions(prefix.join(name), fs::Permissions::from_mode(0o755)).unwrap();
-        }
+        let mut command = Command::new(env::root().join("scripts/lib/broker-tree"));
+        command.arg(series).arg(self.path(".local/rabbitmq"));
+        env::spawn(command).ended().expect(0);
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
