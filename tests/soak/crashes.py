@@ -110,13 +110,16 @@ class CrashingRun(Run):
         (self.folder / "go").touch()
         if self.disaster in ("both killed", "broker killed"):
             self.site.broker("start")
+        if self.disaster == "disk full":
+            # The run may end by itself, or wait for room.
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(self.random.uniform(1, 5))
+            (disk / "filler").unlink()
         try:
             process.wait(STUCK)
         except subprocess.TimeoutExpired:
             process.kill()
             self.wrong("it does not end")
-        if self.disaster == "disk full":
-            (disk / "filler").unlink()
         return printed, starts
 
     def await_starts(self, count):

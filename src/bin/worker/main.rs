@@ -22,7 +22,7 @@
 //! - [`requests`]: the requests to running workers, and their replies.
 //! - [`sink`]: the interface through which workers hand their outcomes to `worker run`.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
-//! - [`disk`]: describes a disk.
+//! - [`disk`]: describes a disk, and waits for room on a full disk.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.
 //! - [`table`]: a compact map from numbers to small values.

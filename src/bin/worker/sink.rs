@@ -216,6 +216,8 @@ pub enum Progress {
     Hosts(HostFates),
     /// The remote workers of `-S` have exited, and this many bytes of files have travelled under `--transfer`.
     Transferred(ByteCounts),
+    /// The disk that receives the outputs of `--transfer` has stayed full, as this error message says.
+    FullDisk(String),
     /// The command that is running for the input at this position of the job's list has printed more complete lines.
     /// The lines are passed along with this event, as its `Output`.
     Lines(Option<u64>),

@@ -2,7 +2,7 @@
 
 mod format;
 
-pub use format::{Row, command};
+pub use format::{Row, command, format_row};
 
 use super::bounded_line::{self, LineEnd, MAX_LINE, without_boms};
 use super::input::{Chunk, ListRecord};
@@ -10,7 +10,7 @@ use super::results::TaskResult;
 use crate::base::{BOM, Fault, Kind, read_bounded, strip_bom};
 use crate::output::Report;
 use crate::task::{self, TaskBody};
-use format::{HEADER, Line, format_line, format_row, parse_line};
+use format::{HEADER, Line, format_line, parse_line};
 use std::collections::HashMap;
 use std::fs::{File, Metadata, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};
@@ -200,7 +200,7 @@ impl JobLog {
             file.set_len(kept_len).map_err(cannot_write)?;
         }
 
-        let mut log = Self {
+        let log = Self {
             path: path.to_owned(),
             file,
             was_truncated: has_incomplete_line,
@@ -217,15 +217,31 @@ impl JobLog {
         self.append(&format_line(result))
     }
 
-    /// Appends `row` to the log. `worker run` uses this, as it fills in the columns itself.
-    pub fn add_row(&mut self, row: &Row<'_>) -> Result<(), Fault> {
-        self.append(&format_row(row))
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 
-    /// Appends `text` in one write, so that readers never see half a line.
-    fn append(&mut self, text: &str) -> Result<(), Fault> {
-        let written = self.file.write_all(text.as_bytes());
-        written.map_err(|error| write_error(&self.path, &error))
+    /// Appends `text` in one write, so that readers never see half a line. After an error, the log is as it was.
+    pub fn try_append(&self, text: &str) -> io::Result<()> {
+        let mut file = &self.file;
+        let written = file.write(text.as_bytes())?;
+        let Err(error) = file.write_all(&text.as_bytes()[written..]) else {
+            return Ok(());
+        };
+
+        if let Ok(metadata) = file.metadata() {
+            let _ = file.set_len(metadata.len().saturating_sub(written as u64));
+        }
+        Err(error)
+    }
+
+    pub fn cannot_write(&self, error: &io::Error) -> Fault {
+        write_error(&self.path, error)
+    }
+
+    fn append(&self, text: &str) -> Result<(), Fault> {
+        self.try_append(text)
+            .map_err(|error| self.cannot_write(&error))
     }
 }
 

@@ -70,6 +70,16 @@ pub fn may_unshare(arguments: &[&str]) -> bool {
     may
 }
 
+/// Whether this user may run `scripts/lib/power-cut`.
+pub fn may_cut_power() -> bool {
+    let mut check = Command::new(super::root().join("scripts/lib/power-cut"));
+    let may = check.arg("--check").status().unwrap().success();
+    if !may {
+        tell("left out on this machine: a simulated power cut needs root and loop devices");
+    }
+    may
+}
+
 /// Whether the tests run as root, and so can act as other users.
 pub fn is_root() -> bool {
     let is_root = rustix::process::geteuid().is_root();

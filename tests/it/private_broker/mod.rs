@@ -12,6 +12,9 @@ mod care;
 /// The directory and the failed starts of `worker broker`, with a fake RabbitMQ.
 mod directory;
 
+/// A machine that loses power, or whose only disk is full.
+mod disasters;
+
 /// The effective settings of the private broker, on each series.
 mod settings;
 

@@ -138,53 +138,6 @@ fn a_full_output_file_is_completed_by_the_line_to_copy() {
 }
 
 #[test]
-fn a_full_disk_stops_the_starts_and_costs_no_repeat() {
-    const FILL: &str = r#"mkdir disk; mount -t tmpfs -o size=1m tmpfs disk; export XDG_STATE_HOME=$PWD/disk
-"$@" > out & until grep -qrs '"sent": [0-9]' disk; do sleep 0.02; done
-cat /dev/zero > disk/filler 2> /dev/null; touch go; wait $!; echo "$? $(wc -l < out)"
-rm disk/filler; "$1" run --resume full-$PPID >> out && "$1" delete --yes -q full-$PPID > /dev/null"#;
-    if !env::may_unshare(&["--map-root-user", "--mount"]) {
-        return;
-    }
-    let user = User::new();
-    // The run notices the full disk only after about 4500 inputs, when it must extend the ledger's reserve.
-    user.write("list", env::numbered(6000));
-    let mut inner = user.command(&format!(
-        "run -q full-{} -j 2 --file list --lines sh -c",
-        std::process::id()
-    ));
-    inner.arg(r#"until [ -e go ]; do sleep 0.02; done; while read -r it; do echo "$it"; done"#);
-    let wrapper = [
-        "unshare",
-        "--map-root-user",
-        "--mount",
-        "sh",
-        "-c",
-        FILL,
-        "sh",
-    ];
-    let script = env::spawn(user.wrapped(&wrapper, &inner));
-    // The script runs three commands.
-    let ended = script
-        .ended_within(3 * env::DEADLINE)
-        .expect(0)
-        .says("disk/work-queue/jobs/")
-        .says("starting no further input")
-        .says("6000 done");
-    assert!(
-        ended.stdout.starts_with("74 ") && ended.stdout != "74 6000\n",
-        "{ended}"
-    );
-    assert_eq!(
-        fs::read_to_string(user.path("out"))
-            .unwrap()
-            .lines()
-            .count(),
-        6000
-    );
-}
-
-#[test]
 fn a_host_with_its_own_connection_acknowledges_only_what_is_recorded() {
     let mut user = User::new();
     user.url = user.url.replace("127.0.0.1", "127.1");

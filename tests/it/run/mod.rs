@@ -24,6 +24,9 @@ mod jobs;
 /// What a job repeats and loses after a disaster, and when it ends.
 mod ledger;
 
+/// What a run does while its disk is full.
+mod full_disk;
+
 /// `--resume` with a command, which runs what has not succeeded of a list.
 mod long_form;
 

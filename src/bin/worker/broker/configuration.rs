@@ -44,7 +44,8 @@ const LONG_CONFIRM_TIMEOUT: u32 = 180_000;
 /// The file of Erlang expressions that the broker evaluates once it has started.
 pub(super) const TIMERS_FILE: &str = "timers.erl";
 
-/// The file of Erlang expressions that the broker evaluates before it starts.
+/// The files of Erlang expressions that the broker evaluates before it starts.
+pub(super) const HALTS_FILE: &str = "halts.erl";
 pub(super) const PRELOAD_FILE: &str = "preload.erl";
 
 /// The minimum total memory for which the broker preloads its Erlang modules (see `PRELOAD_FILE`). With less memory,
@@ -79,6 +80,7 @@ pub(super) fn write(
         include_str!("timers.erl")
     );
     directory.write(TIMERS_FILE, &timers)?;
+    directory.write(HALTS_FILE, include_str!("halts.erl"))?;
 
     let has_memory_for_preload = total_memory().is_none_or(|total| total >= MIN_PRELOAD_BYTES);
     let preload = if has_memory_for_preload {

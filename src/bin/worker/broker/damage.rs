@@ -1,8 +1,9 @@
-//! What to do when the private broker cannot open its data: advice for the user, and a repair of broken streams.
+//! Keeps the private broker's data usable, and advises the user if the broker cannot open that data all the same.
 
 use super::names::{DATA_DIRECTORY, STATE_FILE};
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 use work_queue::base::{Fault, Kind, quoted};
 use work_queue::history::now_ms;
 
@@ -10,6 +11,9 @@ const CONSEQUENCES: &str = "Moving the data loses the tasks of `new_task`, dead 
     remember their finished inputs; to continue a job, run the command line that `worker jobs` prints for it. That \
     command line needs the job's whole list again, even if the list came from a pipe. You can remove the moved data \
     later";
+
+/// How far the time of a file may lag behind the clock.
+const TIME_SLACK: Duration = Duration::from_secs(2);
 
 /// The files that the user must move aside to get a working broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,6 +62,34 @@ pub(super) fn remove_stray_indexes(directory: &Path) {
             let _ = fs::remove_file(file);
         }
     }
+}
+
+/// Removes what a first start has written before it was cut off. RabbitMQ may be unable to open such data.
+pub(super) fn remove_unused_data(directory: &Path) {
+    let _ = fs::remove_dir_all(directory.join(DATA_DIRECTORY));
+}
+
+/// Syncs the files that RabbitMQ has written `since` it began to start. It does not sync all of them itself, and cannot
+/// start again if a power cut empties one.
+pub(super) fn sync_data(directory: &Path, since: SystemTime) {
+    let mut pending = vec![directory.join(DATA_DIRECTORY)];
+    while let Some(path) = pending.pop() {
+        let Ok(file) = path.symlink_metadata() else {
+            continue;
+        };
+
+        if file.modified().is_ok_and(|time| time + TIME_SLACK >= since) {
+            sync(&path);
+        }
+        if file.is_dir() {
+            pending.extend(entries(&path));
+        }
+    }
+}
+
+/// Errors are ignored, because the running broker may remove a file, and some file systems cannot sync a directory.
+pub(super) fn sync(path: &Path) {
+    let _ = File::open(path).and_then(|file| file.sync_all());
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {

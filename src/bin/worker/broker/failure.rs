@@ -13,9 +13,13 @@ use work_queue::base::redact;
 /// The maximum number of characters of a RabbitMQ error that are shown, because an Erlang term can fill many screens.
 const MAX_CHARS: usize = 300;
 
-/// If the output of a failed start contains one of these texts, the cause is a setting, a port, a permission or a
-/// signal, and not damaged data.
-const OTHER_CAUSES: [&str; 8] = [
+/// The text that `halts.erl` prints before its reason for halting the broker.
+const HALTED: &str = "Halted: ";
+
+/// If the output of a failed start contains one of these texts, the cause is the disk, a setting, a port, a permission
+/// or a signal, and not damaged data.
+const OTHER_CAUSES: [&str; 9] = [
+    "its disk was full",
     "failed_to_prepare_configuration",
     "failed_to_parse_",
     "eaddrinuse",
@@ -41,9 +45,11 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
             .lines()
             .rfind(|line| !line.is_empty() && Some(*line) != crash),
     );
-    let cause = match last {
-        Some(line) => format!("has crashed: {}", shorten(line)),
-        None => "was killed, perhaps for lack of memory".to_owned(),
+    let halt = output.lines().find_map(|line| line.split_once(HALTED));
+    let cause = match (halt, last) {
+        (Some((_, reason)), _) => format!("has stopped, because {reason}"),
+        (None, Some(line)) => format!("has crashed: {}", shorten(line)),
+        (None, None) => "was killed, perhaps for lack of memory".to_owned(),
     };
 
     let mut parts = vec![format!("the private broker {cause}")];

@@ -3,10 +3,11 @@
 //! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a restart, `address`
 //! chooses ports, `configuration` writes the settings, `node` starts and stops the processes, `failure` explains their
 //! exit, `status` describes the broker, and `queues` lists what it holds. `files` handles the broker's limit on open
-//! files, and `damage` has the remedies for data that the broker cannot open.
+//! files, and `damage` prevents and remedies data that the broker cannot open.
 //!
 //! During `worker run`, `watch` restarts the broker if it dies, and explains a lack of `resources`. Inside the broker,
-//! `timers.erl` applies the `idle_stop` setting. `watch`, `timers.erl` and the commands signal each other with `flags`.
+//! `timers.erl` syncs the queues and applies the `idle_stop` setting, and `halts.erl` ends a broker that has become
+//! useless. `watch`, `timers.erl` and the commands signal each other with `flags`.
 
 mod address;
 mod configuration;
@@ -32,6 +33,7 @@ pub use files::OpenFiles;
 pub use queues::{delete_stream, queue_names};
 pub use watch::Watch;
 
+use crate::disk::has_room;
 use address::{Address, Listen};
 use anyhow::Result;
 use clap::{Args, Subcommand};
@@ -44,6 +46,7 @@ use names::STATE_FILE;
 use state::State;
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 use work_queue::base::private_broker::is_running;
 use work_queue::base::{ExitCode, Fault, Kind};
 use work_queue::output::{Report, stdout_fault};
@@ -201,12 +204,17 @@ fn ensure_running(
         "waiting until the private broker in {} accepts connections",
         path.display()
     ));
-    let Some(saved) = directory.load()? else {
+    let Some(mut saved) = directory.load()? else {
         return find_and_start(directory, None, listen, lifetime, report);
     };
     let is_running = node::wait_until_ready(directory, &saved, report)?;
     if !is_running {
         return find_and_start(directory, Some(saved), listen, lifetime, report);
+    }
+
+    // The call that has started the broker may have been interrupted.
+    if saved.is_new {
+        complete_start(directory, &mut saved, UNIX_EPOCH)?;
     }
 
     check_running_broker(&saved, listen, report)?;
@@ -275,9 +283,15 @@ fn start(
 ) -> Result<State> {
     let mut state = state_for_start(saved, &installation, listen, report.host())?;
     let path = directory.path();
+    if state.is_new {
+        damage::remove_unused_data(path);
+    }
     let had_data = has_data(path);
 
     refuse_downgrade(path, &state.installation.version, &installation.version)?;
+    if !has_room(path, resources::MIN_START_BYTES) {
+        return Err(state::cannot_use(path, &io::ErrorKind::StorageFull.into()).into());
+    }
 
     directory.save(&state)?;
     Flag::clear_all(path);
@@ -288,6 +302,7 @@ fn start(
         installation.version,
         path.display()
     ));
+    let started_at = SystemTime::now();
     node::start(directory, &state, &installation)?;
     let is_running = node::wait_until_ready(directory, &state, report)?;
     if !is_running {
@@ -297,8 +312,23 @@ fn start(
     // Record the chosen RabbitMQ installation only after it has started successfully, because later starts take the
     // recorded version for the version that wrote the data.
     state.installation = installation;
-    directory.save(&state)?;
+    complete_start(directory, &mut state, started_at)?;
     Ok(state)
+}
+
+/// Makes the data of a broker that has been starting since `started_at` survive a power cut, and saves its `state`.
+fn complete_start(
+    directory: &Directory,
+    state: &mut State,
+    started_at: SystemTime,
+) -> Result<(), Fault> {
+    damage::sync_data(directory.path(), started_at);
+    state.is_new = false;
+    directory.save(state)?;
+
+    // A power cut must not bring back the state of a new broker, whose data the next start would remove.
+    damage::sync(directory.path());
+    Ok(())
 }
 
 /// Fails if `new_version` is of an older series than `data_version`, which wrote the data in `path`. A newer series may
@@ -348,7 +378,7 @@ fn start_fault(path: &Path, state: &State, installation: &Installation, had_data
 
     if had_data && explanation.may_be_damage {
         let text = format!(
-            "RabbitMQ has exited: {cause}. If the next start fails in the same way, its data may be damaged, as by a power cut. To start anew"
+            "RabbitMQ has exited: {cause}. If the next start fails in the same way, its data may be damaged, as by a power cut or a full disk. To start anew"
         );
         return with_remedy(Kind::Unreachable, &text, path, Unusable::Data);
     }

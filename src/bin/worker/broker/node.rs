@@ -5,8 +5,8 @@
 //! reboot.
 
 use super::address::free_port;
-use super::configuration::{self, PRELOAD_FILE, TIMERS_FILE};
-use super::damage::remove_stray_indexes;
+use super::configuration::{self, HALTS_FILE, PRELOAD_FILE, TIMERS_FILE};
+use super::damage::{Unusable, remove_stray_indexes, with_remedy};
 use super::directory::Directory;
 use super::files::{check_not_exhausted, raised_limit};
 use super::flags::Flag;
@@ -55,6 +55,12 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a failing login must take before the user is warned that the broker does not respond. A broker that is only
 /// starting refuses a login at once, so a slow failure means that it is frozen or overloaded.
 const SLOW_LOGIN: Duration = Duration::from_secs(5);
+
+/// AMQP's reply code with which the broker refuses a login if it has failed to load its queues.
+const INTERNAL_ERROR: u16 = 541;
+
+/// How long the broker may refuse logins with that code, as it does while it restarts one of its parts.
+const BROKEN_TIME: Duration = Duration::from_secs(3);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -116,9 +122,10 @@ fn broker_command(
     let distribution_port = free_port(&[amqp_port, epmd_port])?;
     command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
 
-    // Run `PRELOAD_FILE` before RabbitMQ starts, and `TIMERS_FILE` afterwards. Erlang runs them in the order of its
+    // Run two files before RabbitMQ starts, and `TIMERS_FILE` afterwards. Erlang runs them in the order of its
     // flags: `ERL_AFLAGS` comes before the flags that start RabbitMQ, and the additional arguments come after.
-    command.env("ERL_AFLAGS", format!("-run file eval {PRELOAD_FILE}"));
+    let before_start = format!("-run file eval {PRELOAD_FILE} -run file eval {HALTS_FILE}");
+    command.env("ERL_AFLAGS", before_start);
     let timers = format!("-run file eval {TIMERS_FILE}");
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
 
@@ -193,6 +200,7 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
     let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
     let deadline = Instant::now() + START_TIMEOUT;
     let mut has_warned = false;
+    let mut broken_since = None;
 
     while is_running(directory)? {
         check_not_exhausted(directory.path())?;
@@ -200,6 +208,15 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
         match try_login(&endpoint) {
             Ok(()) => return Ok(true),
             Err(fault) if !fault.is_transient() => return Err(fault),
+            Err(fault)
+                if fault
+                    .reply()
+                    .is_some_and(|reply| reply.code == INTERNAL_ERROR) =>
+            {
+                if broken_since.get_or_insert(tried_at).elapsed() >= BROKEN_TIME {
+                    return Err(cannot_open_queues(directory, &fault));
+                }
+            }
             // The broker may still be starting.
             Err(_) => {}
         }
@@ -223,6 +240,14 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
         thread::sleep(POLL_INTERVAL);
     }
     Ok(false)
+}
+
+fn cannot_open_queues(directory: &Directory, fault: &Fault) -> Fault {
+    let text = format!(
+        "RabbitMQ runs but cannot open its queues: {fault}. Run `worker broker stop`, and try again. If that fails \
+         in the same way"
+    );
+    with_remedy(Kind::Unreachable, &text, directory.path(), Unusable::Data)
 }
 
 /// Stops RabbitMQ's processes, and waits until they have exited. Sends TERM first, and KILL if they are still running

@@ -8,6 +8,9 @@ use work_queue::base::system::memory;
 /// RabbitMQ's default `disk_free_limit`. Below it, the broker accepts no tasks.
 const MIN_FREE_BYTES: u64 = 50_000_000;
 
+/// The room without which the broker is not started. A start that fills the disk can damage the broker's data.
+pub(super) const MIN_START_BYTES: u64 = 5_000_000;
+
 /// The lowest threshold for the memory alarm. An idle RabbitMQ takes up to 180 MB, and would never accept a task if the
 /// threshold were below that size.
 pub(super) const MIN_ALARM_BYTES: u64 = 256 << 20;

@@ -26,6 +26,9 @@ pub(super) struct State {
     pub password: String,
     /// The RabbitMQ installation that wrote the broker's data.
     pub installation: Installation,
+    /// Whether the broker's first start is still incomplete, so that no command has used its data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
 }
 
 impl State {
@@ -34,6 +37,7 @@ impl State {
             address,
             password: secret()?,
             installation,
+            is_new: true,
         })
     }
 

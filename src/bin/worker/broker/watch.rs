@@ -4,12 +4,14 @@
 use super::directory::Directory;
 use super::flags::Flag;
 use super::{Lifetime, failure, resources};
+use crate::disk::{NoRoom, RoomWait, has_room};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use work_queue::base::private_broker::is_running;
 use work_queue::base::{
-    Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, sleep_until, spawn,
+    Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, is_interrupted, sleep_until,
+    spawn,
 };
 use work_queue::output::{Report, Verbosity};
 
@@ -195,6 +197,17 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         if is_running(path).unwrap_or(true) {
             alarms.explain_new(path, report);
             continue;
+        }
+
+        // A full disk makes the broker crash, and is no reason to give the broker up.
+        let wait = RoomWait {
+            must_stop: &|| is_interrupted(interrupt) || Flag::Stopped.is_set(path),
+            warn: &|text| report.warn_always(&text),
+        };
+        match wait.until(path, || has_room(path, resources::MIN_START_BYTES)) {
+            Ok(()) => {}
+            Err(NoRoom::Stopped) => continue,
+            Err(NoRoom::TimedOut(fault)) => return Some(Loss::Failed(fault)),
         }
 
         if let Err(fault) = restarts.attempt(path, report) {

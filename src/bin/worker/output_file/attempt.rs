@@ -12,6 +12,7 @@ use super::stamp::{Role, Stamp};
 use super::target::{Survey, Target};
 use super::warning::Warning;
 use super::{parent, shown, tree};
+use crate::disk::{self, NoRoom, RoomWait};
 use memchr::memmem;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -29,11 +30,14 @@ pub enum Start<'a> {
     Run(Box<Attempt<'a>>),
 }
 
+#[derive(Debug)]
 pub enum CannotStart {
     /// The input cannot run until the user has acted, for this reason.
     Blocked(String),
     /// The attempt's directory cannot be created.
     Disk(io::Error),
+    /// The output's disk has stayed full.
+    NoRoom(NoRoom),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,6 +72,26 @@ pub struct Attempt<'a> {
 }
 
 impl<'a> Attempt<'a> {
+    /// Like [`Self::start`], but waits while the output's disk is full.
+    pub fn start_with_room(
+        target: &'a Target<'a>,
+        wait: RoomWait<'_>,
+        warnings: &mut Vec<Warning>,
+    ) -> Result<Start<'a>, CannotStart> {
+        // A disk that takes no output may still take an attempt's directory.
+        if disk::is_room_awaited() {
+            target.await_room(wait).map_err(CannotStart::NoRoom)?;
+        }
+
+        match Self::start(target, warnings) {
+            Err(CannotStart::Disk(error)) if disk::is_full(&error) => {
+                target.await_room(wait).map_err(CannotStart::NoRoom)?;
+                Self::start(target, warnings)
+            }
+            started => started,
+        }
+    }
+
     /// Decides whether the command must run for `target`, and if so, prepares its directory. The caller must
     /// [`finish`](Self::finish) the attempt.
     pub fn start(
@@ -88,6 +112,9 @@ impl<'a> Attempt<'a> {
             }
             Decision::Skip(skip) => {
                 warnings.extend(warning_for(skip, target));
+                let size = before.output.map_or(0, |output| output.version.size);
+                target.settings.sizes.on_output(size);
+
                 leftovers.remove();
                 staging::remove_hidden_directory_if_unused(&target.path);
                 return Ok(Start::Skip(skip));
@@ -295,6 +322,7 @@ impl<'a> Attempt<'a> {
         leftovers::supersede_all(self.target, after);
         tree::sync(parent(&self.target.path)).map_err(cannot_store)?;
 
+        self.target.settings.sizes.on_output(result.version.size);
         warnings.extend(self.changed_input(&result, after));
 
         // Without a stamp, the new output may already count as outdated.

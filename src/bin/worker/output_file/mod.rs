@@ -7,7 +7,7 @@
 //! `target` finds an input's output and gathers the facts for the first rule. An `attempt` lets the command write into
 //! a `staging` directory, and a rename commits the result, after any `extras`. `leftovers` applies the second rule to
 //! the directories of attempts that have ended. The only state is in those directories and in the stamp, so a second
-//! delivery of a task is harmless.
+//! delivery of a task is harmless. `room` decides whether a full disk or the input is to blame for a failed write.
 
 mod attempt;
 mod extras;
@@ -15,6 +15,7 @@ mod file_info;
 mod inventory;
 mod leftovers;
 mod mark;
+mod room;
 mod rules;
 mod settings;
 mod staging;
@@ -27,6 +28,7 @@ mod warning;
 mod tests;
 
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
+pub use room::Fit;
 pub use rules::Skip;
 pub use settings::{ExtraFiles, OutputSettings};
 pub use staging::{is_attempts_name, mentions_attempts};

@@ -1,8 +1,10 @@
 //! The options that apply to all outputs of a worker.
 
+use super::room::Sizes;
 use super::short_digest;
 use crate::template::OutputTemplate;
 use std::ffi::OsString;
+use std::sync::Arc;
 
 /// What happens to the files that a command creates beside `{out}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -19,6 +21,7 @@ pub struct OutputSettings {
     /// Whether the command gets the values from which the output's name is built. If it does not, a column that names
     /// the output is only a destination, and no input file.
     pub(super) passes_name: bool,
+    pub(super) sizes: Arc<Sizes>,
     pub is_forced: bool,
     pub extra_files: Option<ExtraFiles>,
     /// Whether the command gets copies of the input files, as under `--transfer`.
@@ -31,6 +34,7 @@ impl OutputSettings {
             command_digest: short_digest(command.join("\0".as_ref()).as_encoded_bytes()),
             passes_name: template.has_placeholders_of(command),
             template,
+            sizes: Arc::default(),
             is_forced: false,
             extra_files: None,
             works_on_copies: false,

@@ -279,6 +279,15 @@ impl Launcher<'_> {
         self.supervisor.on_tick();
         self.abandoned.release_expired();
         self.show_traffic();
+
+        let full_disk = self
+            .job
+            .files
+            .as_ref()
+            .and_then(|files| files.take_full_disk());
+        if let Some((fault, outcomes)) = full_disk.zip(self.outcomes.as_ref()) {
+            outcomes.report_full_disk(&fault);
+        }
     }
 
     /// Fails if stdout has failed, because workers would acknowledge tasks whose output is lost.

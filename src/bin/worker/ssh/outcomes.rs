@@ -8,6 +8,7 @@ use crossbeam_channel::Receiver;
 use rangemap::RangeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
+use work_queue::base::Fault;
 
 /// The minimum time between two messages that tell the hosts which inputs are finished. Without it, each short task
 /// would cost a message to every host.
@@ -67,6 +68,11 @@ impl<'a> Outcomes<'a> {
     pub fn report_hosts(&self, fates: HostFates) {
         self.sink
             .report(&Progress::Hosts(fates), &Output::default());
+    }
+
+    pub fn report_full_disk(&self, fault: &Fault) {
+        self.sink
+            .report(&Progress::FullDisk(fault.to_string()), &Output::default());
     }
 
     /// Returns when the hosts should next be told about newly finished inputs, or `None` if there are no such inputs.

@@ -19,6 +19,8 @@ pub enum TransferError {
     Disk(String),
     /// The receiving machine is out of descriptors or memory for now.
     Shortage(String),
+    /// The disk of the user's machine was full. That machine halts the job if the disk stays full.
+    NoRoomForOutput,
     /// The base files cannot be fetched, so no input can run on this host.
     NoBase(String),
 }

@@ -2,7 +2,7 @@
 
 use super::error::TransferError;
 use super::link::{Channel, Stream};
-use super::messages::{CommandReport, Reply, Request};
+use super::messages::{CommandReport, Reply, Request, Verdict};
 use super::tree::{Entry, Header, Source, receive_files};
 use super::{HostFiles, Server, TransferSettings};
 use crate::fuzz::check;
@@ -130,7 +130,7 @@ impl Rig {
 }
 
 fn send_entries(stream: &mut Stream<'_>, entries: &[Entry]) -> Result<(), TransferError> {
-    stream.send(&CommandReport::Succeeded)?;
+    stream.send(&CommandReport::Succeeded { size: 0 })?;
     for entry in entries {
         stream.send(entry)?;
         if matches!(entry, Entry::File(_)) {
@@ -177,7 +177,10 @@ fn an_honest_host_makes_the_output_and_its_extra_files() {
         file("a.log"),
     ];
 
-    assert_eq!(rig.give_back(&tree).receive(), Ok(AttemptEnd::Created));
+    assert_eq!(
+        rig.give_back(&tree).receive(),
+        Ok(Verdict::Ended(AttemptEnd::Created))
+    );
     assert_eq!(rig.names(), ["a.in", "a.log", "a.out", "secret"]);
     assert_eq!(rig.read("a.out/y"), "forged");
 }
@@ -221,7 +224,7 @@ fn a_host_that_returns_other_names_changes_nothing() {
 
         let end = rig.give_back(&tree).receive();
         assert!(
-            matches!(end, Ok(AttemptEnd::Failed { .. })),
+            matches!(end, Ok(Verdict::Ended(AttemptEnd::Failed { .. }))),
             "{tree:?}: {end:?}"
         );
         assert_eq!(rig.names(), ["a.in", "secret"], "{tree:?}");
@@ -243,7 +246,7 @@ fn only_a_session_with_a_lease_commits() {
         }
         if gets_lease_back {
             rig.has_lease.store(true, Ordering::SeqCst);
-            assert_eq!(stream.receive(), Ok(AttemptEnd::Created));
+            assert_eq!(stream.receive(), Ok(Verdict::Ended(AttemptEnd::Created)));
         }
 
         let expected = if gets_lease_back { 3 } else { 2 };
@@ -296,7 +299,7 @@ fn fuzz_returned_trees_reach_nothing_beyond_the_output() {
         tree.extend((0..7).map(|_| Entry::End));
 
         let rig = Rig::new();
-        let _ = rig.give_back(&tree).receive::<AttemptEnd>();
+        let _ = rig.give_back(&tree).receive::<Verdict>();
         let mut names = rig.names();
         names.retain(|name| name != "a.out");
         prop_assert_eq!(names, ["a.in", "secret"]);

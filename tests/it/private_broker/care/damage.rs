@@ -90,3 +90,24 @@ fn a_history_that_does_not_start_is_repaired_or_can_be_deleted() {
         r#"[<<"later.history">>,<<"stray.history">>]"#
     );
 }
+
+#[test]
+fn a_broker_that_runs_without_its_queues_is_reported_at_once_with_the_remedy() {
+    let owner = Owner::new();
+    owner.worker("run --retries 0 false ::: a").expect(1);
+    owner.worker("broker stop").expect(0);
+
+    // RabbitMQ 3 waits for ever during its start without the first file, and any version refuses logins without the
+    // second.
+    let vhost = "cd state/work-queue/broker/*/data/*/msg_stores/vhosts/*";
+    for damage in [
+        "truncate -s 0 .config recovery.dets",
+        "rm -r msg_store_persistent; touch msg_store_persistent",
+    ] {
+        shell(&owner, &format!("{vhost}; {damage}")).expect(0);
+        let started = owner.start("broker").ended();
+        let is_unharmed = started.status.success() && damage.contains(".config");
+        assert!(is_unharmed || steps(&started).contains("mv "), "{started}");
+        owner.worker("broker stop").expect(0);
+    }
+}

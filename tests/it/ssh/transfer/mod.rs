@@ -9,6 +9,9 @@ mod failures;
 /// The fixture: a user, and hosts with disks of their own.
 mod fleet;
 
+/// A full disk on the user's machine.
+mod full_disk;
+
 /// What reaches a host, and where it is kept there.
 mod inputs;
 

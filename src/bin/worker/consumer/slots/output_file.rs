@@ -3,6 +3,7 @@
 use super::slot::Slot;
 use crate::consumer::core::{CannotRun, ExitStatus};
 use crate::consumer::run_output::RunOutput;
+use crate::disk::{self, NoRoom, RoomWait};
 use crate::output_file::{
     Attempt, AttemptEnd, CannotStart, CommandEnd, OutputSettings, Skip, Start, Target, Warning,
 };
@@ -13,6 +14,8 @@ use work_queue::task::{Task, headers};
 
 const MADE_TWICE: &str = "another attempt has made the same output at the same time; instead of running this command \
     line twice, add a worker with `worker --job NAME`, so that each input runs once";
+
+pub(super) const DISK_WAS_FULL: &str = "the disk of its output was full";
 
 const OTHER_COMMAND: &str = "an output is up to date, but another command has made it; to make such \
     files again, use --force";
@@ -30,15 +33,22 @@ pub(super) fn make(
         Err(reason) => return Ok(ExitStatus::Impossible(reason).into()),
     };
 
+    let wait = RoomWait {
+        must_stop: &|| slot.is_draining() || slot.control().is_interrupted(),
+        warn: &|text| slot.outbox().warn_always(text),
+    };
+
     let mut warnings = Vec::new();
-    let result = match Attempt::start(&target, &mut warnings) {
+    let result = match Attempt::start_with_room(&target, wait, &mut warnings) {
         Ok(Start::Skip(skip)) => Ok(skipped(slot, skip)),
         Ok(Start::Run(attempt)) => {
             let result = run(attempt.path());
-            finish(slot, *attempt, result, &mut warnings)
+            let result = finish(slot, *attempt, result, &mut warnings);
+            result.and_then(|run| excuse_if_disk_is_full(&target, wait, run))
         }
+        Err(CannotStart::NoRoom(end)) => Err(without_room(end)),
         Err(CannotStart::Blocked(reason)) => Ok(ExitStatus::Impossible(reason).into()),
-        Err(CannotStart::Disk(error)) if is_shortage(&error) => {
+        Err(CannotStart::Disk(error)) if is_shortage(&error) || disk::is_full(&error) => {
             Err(CannotRun::ForNow(error.to_string()))
         }
         Err(CannotStart::Disk(error)) => {
@@ -51,6 +61,32 @@ pub(super) fn make(
         print_warning(slot, warning);
     }
     result
+}
+
+/// Returns `run`, unless it has failed on a full disk. Such an attempt does not count, and runs again once there is room.
+fn excuse_if_disk_is_full(
+    target: &Target<'_>,
+    wait: RoomWait<'_>,
+    run: RunOutput,
+) -> Result<RunOutput, CannotRun> {
+    let outcome = &run.outcome;
+    let may_run_again = matches!(
+        outcome.status,
+        ExitStatus::Exit(1..) | ExitStatus::Refused(_)
+    );
+    if !may_run_again || !target.is_disk_full(disk::mentions_full_disk(&outcome.stderr)) {
+        return Ok(run);
+    }
+
+    target.await_room(wait).map_err(without_room)?;
+    Err(CannotRun::ForNow(DISK_WAS_FULL.to_owned()))
+}
+
+fn without_room(end: NoRoom) -> CannotRun {
+    match end {
+        NoRoom::Stopped => CannotRun::ForNow(DISK_WAS_FULL.to_owned()),
+        NoRoom::TimedOut(fault) => CannotRun::Ever(fault),
+    }
 }
 
 pub(super) fn skipped(slot: &Slot, skip: Skip) -> RunOutput {

@@ -124,6 +124,9 @@ fn status_of(
         TransferError::Failed(reason) => Ok(ExitStatus::Refused(reason)),
         TransferError::Interrupted => Ok(ExitStatus::Refused(INTERRUPTED.to_owned())),
         TransferError::Closed => Err(CannotRun::ForNow(INTERRUPTED.to_owned())),
+        TransferError::NoRoomForOutput => {
+            Err(CannotRun::ForNow(output_file::DISK_WAS_FULL.to_owned()))
+        }
         TransferError::Shortage(reason) => Err(CannotRun::ForNow(reason)),
         // An input that has failed before may fit on no host. It fails, or it would drive all hosts out of the job.
         TransferError::Disk(reason) if has_been_tried && client.has_room() => {

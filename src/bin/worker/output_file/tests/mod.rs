@@ -26,6 +26,6 @@ fn start<'a>(target: &'a Target<'a>, warnings: &mut Vec<Warning>) -> Attempt<'a>
         Ok(Start::Run(attempt)) => *attempt,
         Ok(Start::Skip(skip)) => panic!("skipped: {skip:?}"),
         Err(CannotStart::Blocked(reason)) => panic!("{reason}"),
-        Err(CannotStart::Disk(error)) => panic!("{error}"),
+        Err(error) => panic!("{error:?}"),
     }
 }

@@ -136,7 +136,7 @@ impl World {
         let mut warnings = Vec::new();
 
         match Attempt::start(&target, &mut warnings) {
-            Err(CannotStart::Disk(error)) => panic!("{error}"),
+            Err(error) => panic!("{error:?}"),
             Err(CannotStart::Blocked(_)) => return,
             Ok(Start::Skip(_)) => {}
             Ok(Start::Run(attempt)) => {

@@ -10,13 +10,13 @@ use crate::run::line::options::RunOptions;
 use crate::run::output::stdout;
 use crate::run::output::tally::Tally;
 use crate::sink::{
-    InputCheck, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
-    WantedFiles,
+    Halt, InputCheck, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
+    Waker, WantedFiles,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
 use std::ops::Range;
-use work_queue::base::{Fault, InterruptHandle, WhenInterrupted, interrupt_handle};
+use work_queue::base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle};
 use work_queue::output::{Report, Verbosity, stdout_fault};
 
 pub struct PrintingSink<'a> {
@@ -38,7 +38,9 @@ pub struct Results {
     membership: Membership,
     arrivals: Arrivals,
     tally: Tally,
-    /// The error of the first failed write to stdout or to the job's state directory.
+    /// Whether outputs can still be printed, and their successes recorded.
+    can_record: bool,
+    /// The error of the first failed write, whether to stdout, an output's disk or the job's state directory.
     fault: Option<Fault>,
 }
 
@@ -52,6 +54,7 @@ impl Results {
             membership: membership.map_err(|error| job.cannot_write(&error))?,
             arrivals: Arrivals::new(job),
             tally: Tally::default(),
+            can_record: true,
             fault: None,
         })
     }
@@ -125,18 +128,19 @@ impl<'a> PrintingSink<'a> {
     /// Prints a task's `output`, and returns whether stdout could be written. After a write error, the tasks stay in
     /// the queue for other workers.
     fn print(&self, output: &Output) -> bool {
-        let fault = &mut self.results.borrow_mut().fault;
-        if fault.is_none() && !output.stdout.is_empty() {
+        let results = &mut *self.results.borrow_mut();
+        if results.can_record && !output.stdout.is_empty() {
             let is_meter = output.stdout.ends_with_return();
             let printed = stdout::print(&self.report, is_meter, |to| output.stdout.copy_to(to));
             if let Err(error) = printed {
-                *fault = Some(stdout_fault(&error));
+                results.can_record = false;
+                results.fault.get_or_insert(stdout_fault(&error));
                 let _ = self.notices.0.send(Notice::Closed);
             }
         }
 
         stdout::print_stderr(&self.report, &output.stderr);
-        fault.is_none()
+        results.can_record
     }
 
     /// Looks for the output file of `outcome`, if a remote host has made it and the job's run is on this machine.
@@ -176,6 +180,7 @@ impl<'a> PrintingSink<'a> {
             return true;
         };
 
+        results.can_record = false;
         results.fault.get_or_insert(self.job.cannot_write(&error));
         let _ = self.notices.0.send(Notice::Closed);
         false
@@ -231,6 +236,11 @@ impl OutcomeSink for PrintingSink<'_> {
             Progress::Lines(_) | Progress::Retry(..) => drop(self.print(output)),
             Progress::Hosts(fates) => self.results.borrow_mut().tally.hosts.extend(fates),
             Progress::Transferred(bytes) => self.results.borrow_mut().tally.transferred.add(*bytes),
+            Progress::FullDisk(text) => {
+                let fault = Fault::new(Kind::InputOutput, text);
+                self.results.borrow_mut().fault.get_or_insert(fault);
+                let _ = self.notices.0.send(Notice::Halt(Halt::Drain));
+            }
             // `Suspect` reports that a persistent command may have given wrong replies. It needs no handling here,
             // because the worker also returns that fact when it ends, and the exit code follows from that.
             Progress::Added | Progress::Started(..) | Progress::Suspect(_) => {}

@@ -74,15 +74,19 @@ impl JobLog {
         }))
     }
 
-    /// Appends the line of the task at `position`, which has printed `received` bytes.
-    pub fn add(&mut self, position: u64, attempt: &Attempt, received: u64) -> Result<(), Fault> {
+    pub fn file(&self) -> &joblog::JobLog {
+        &self.file
+    }
+
+    /// Returns the line of the task at `position`, which has printed `received` bytes.
+    pub fn line(&self, position: u64, attempt: &Attempt, received: u64) -> String {
         let body = TaskBody {
             bytes: attempt.body.clone(),
             size: attempt.body_size,
         };
         let command = self.command_line(position, attempt, &body);
 
-        self.file.add_row(&Row {
+        joblog::format_row(&Row {
             number: position,
             host: Some(&attempt.host),
             started: attempt.started,

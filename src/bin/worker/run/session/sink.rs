@@ -1,6 +1,7 @@
 //! Records the outcomes of a running job in its ledger, for the workers and the thread that sends the inputs. `state`
-//! prints or stores each output as the ledger decides.
+//! prints or stores each output as the ledger decides, and waits for `room` if a disk is full.
 
+mod room;
 mod state;
 
 pub use state::SIGNAL_DELAY;
@@ -25,6 +26,7 @@ use crate::sink::{
     Receipt, TaskOutcome, Waker, WantedFiles,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use room::Room;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -68,6 +70,7 @@ struct State {
     has_printed: bool,
     report: Report,
     signal: WhenInterrupted,
+    room: Room,
     subscriber: Option<(Sender<Notice>, Waker)>,
     /// Whether the job counts as finished once every input has an outcome. False if the queue may have other tasks too.
     may_end_job: bool,
@@ -153,6 +156,7 @@ impl LedgerSink {
             halting: Halting::new(options.run.halt()),
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),
+            room: Room::new(signal, report),
             subscriber: None,
             may_end_job: true,
             was_complete: false,
@@ -213,7 +217,7 @@ impl LedgerSink {
 
         state.update(|state| {
             for entry in entries {
-                state.journal.append(&entry, &Output::default())?;
+                state.append(&entry, &Output::default())?;
                 state.ledger.apply(&entry);
             }
             state.print_due()
@@ -431,6 +435,9 @@ impl OutcomeSink for LedgerSink {
             }
             Progress::Hosts(fates) => state.observed.tally.hosts.extend(fates),
             Progress::Transferred(bytes) => state.observed.tally.transferred.add(*bytes),
+            Progress::FullDisk(text) => {
+                state.fail(Halt::Drain, Fault::new(Kind::InputOutput, text))
+            }
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke_suspects(positions)),
             Progress::Retry(input, failure) => state.on_retry(*input, failure.as_deref(), output),

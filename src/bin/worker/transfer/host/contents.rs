@@ -58,3 +58,15 @@ pub(super) fn is_same(before: &Metadata, now: &Metadata) -> bool {
     let content = |file: &Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
     before.mode() == now.mode() && (now.is_dir() || content(before) == content(now))
 }
+
+/// Returns the number of bytes in the file at `path`, or in all files below it.
+pub(super) fn size_of_tree(path: &Path) -> u64 {
+    let entries = Contents::of(path)
+        .0
+        .into_values()
+        .chain(path.symlink_metadata());
+    entries
+        .filter(Metadata::is_file)
+        .map(|file| file.len())
+        .sum()
+}

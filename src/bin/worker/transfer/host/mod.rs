@@ -104,6 +104,7 @@ impl Client {
             Reply::Skip(skip) => return Ok(Fetched::Skip(skip)),
             Reply::Impossible(reason) => return Err(TransferError::Impossible(reason)),
             Reply::Failed(reason) => return Err(TransferError::Failed(reason)),
+            Reply::NoRoom => return Err(TransferError::NoRoomForOutput),
         }
 
         let directory = Subdirectory::create(&self.scratch)?;

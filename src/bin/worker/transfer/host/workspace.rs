@@ -1,12 +1,12 @@
 //! The directory in which one attempt's command runs on a host, and the return of what the command has made.
 
 use super::base::Base;
-use super::contents::Contents;
+use super::contents::{Contents, size_of_tree};
 use super::scratch::Subdirectory;
 use crate::output_file::{AttemptEnd, ExtraFiles, enumerated, remove_tree, shown};
 use crate::transfer::error::TransferError;
 use crate::transfer::link::{MustStop, Stream};
-use crate::transfer::messages::CommandReport;
+use crate::transfer::messages::{CommandReport, Verdict};
 use crate::transfer::names::{below_directory, is_extra_of};
 use crate::transfer::settings::TransferSettings;
 use crate::transfer::tree::{Destination, send_files};
@@ -224,11 +224,20 @@ impl<'a> Workspace<'a> {
             started: self.started,
         };
 
-        self.stream.send(&CommandReport::Succeeded)?;
+        let size = names
+            .iter()
+            .map(|name| size_of_tree(&directory.join(name)))
+            .sum();
+        self.stream.send(&CommandReport::Succeeded { size })?;
         match send_files(&mut self.stream, &directory, &names, destination) {
             // The user's machine says why before it closes the stream early.
-            Ok(()) | Err(TransferError::Closed) => self.stream.receive(),
-            Err(error) => Err(error),
+            Ok(()) | Err(TransferError::Closed) => {}
+            Err(error) => return Err(error),
+        }
+
+        match self.stream.receive()? {
+            Verdict::Ended(end) => Ok(end),
+            Verdict::NoRoom => Err(TransferError::NoRoomForOutput),
         }
     }
 }

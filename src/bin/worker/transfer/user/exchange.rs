@@ -1,13 +1,14 @@
 //! Answers one request of a host.
 
 use super::{Server, hint};
+use crate::disk::RoomWait;
 use crate::output_file::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Start, Target, Warning,
+    Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Fit, Start, Target, Warning,
 };
 use crate::sink::{ListedInput, Listing};
 use crate::transfer::error::TransferError;
 use crate::transfer::link::Stream;
-use crate::transfer::messages::{CommandReport, Reply, Request};
+use crate::transfer::messages::{CommandReport, Reply, Request, Verdict};
 use crate::transfer::names;
 use crate::transfer::tree::{Destination, Source, receive_files, send_files};
 use std::ffi::OsStr;
@@ -132,7 +133,11 @@ impl Exchange<'_> {
         body: &[u8],
         warnings: &mut Vec<Warning>,
     ) -> Result<(), TransferError> {
-        let attempt = match Attempt::start(target, warnings) {
+        let attempt = match self.waiting(|wait| Attempt::start_with_room(target, wait, warnings)) {
+            Err(CannotStart::NoRoom(end)) => {
+                self.server.on_no_room(end);
+                return self.stream.send(&Reply::NoRoom);
+            }
             Ok(Start::Run(attempt)) => attempt,
             Ok(Start::Skip(skip)) => return self.stream.send(&Reply::Skip(skip)),
             Err(CannotStart::Blocked(reason)) => return self.refuse(reason),
@@ -158,37 +163,92 @@ impl Exchange<'_> {
             }
         };
 
-        let command_end = self.run_on_host(&names);
-        if command_end != Ok(CommandEnd::Succeeded) {
+        let Ok(Some(size)) = self.run_on_host(&names) else {
             // The host reports a failed command or a broken transfer itself, so no reply is due.
             attempt.discard();
             return Ok(());
-        }
+        };
 
         // Receive and commit the output, and tell the host how that has ended.
-        let end = match self.receive_output(attempt.path()) {
-            Ok(()) => attempt.finish(CommandEnd::Succeeded, warnings),
+        let verdict = match self.receive_with_room(target, attempt.path(), size) {
+            Ok(()) => Verdict::Ended(attempt.finish(CommandEnd::Succeeded, warnings)),
             Err(error) => {
                 attempt.discard();
-                failure_reply(error, target)?
+                self.verdict_after(error, target, size)?
             }
         };
-        self.stream.send(&end)
+        self.stream.send(&verdict)
     }
 
-    /// Sends the input's files with these `names`, and waits until its command has ended.
-    fn run_on_host(&mut self, names: &[PathBuf]) -> Result<CommandEnd, TransferError> {
+    /// Calls `work` with the means to wait for room on this machine's disk for as long as the host waits too.
+    fn waiting<T>(&self, work: impl FnOnce(RoomWait<'_>) -> T) -> T {
+        work(RoomWait {
+            must_stop: &|| !self.stream.is_open(),
+            warn: &|text| self.server.warn_always(&text),
+        })
+    }
+
+    /// Receives an output of this `size` into `staged`. While the disk is full, the output waits on its host.
+    fn receive_with_room(
+        &mut self,
+        target: &Target<'_>,
+        staged: &Path,
+        size: u64,
+    ) -> Result<(), TransferError> {
+        match self.waiting(|wait| target.await_room_for(size, wait)) {
+            Ok(Fit::Fits) => self.receive_output(staged),
+            Ok(Fit::TooLarge(reason)) => Err(TransferError::Impossible(reason)),
+            Err(end) => {
+                self.server.on_no_room(end);
+                Err(TransferError::NoRoomForOutput)
+            }
+        }
+    }
+
+    /// Returns what the host is told if the output of `target`, which has this `size`, has not arrived because of
+    /// `error`.
+    fn verdict_after(
+        &self,
+        error: TransferError,
+        target: &Target<'_>,
+        size: u64,
+    ) -> Result<Verdict, TransferError> {
+        let (reason, obstacle) = match error {
+            TransferError::Disk(_) if target.is_disk_full(true) => {
+                if let Err(end) = self.waiting(|wait| target.await_room(wait)) {
+                    self.server.on_no_room(end);
+                }
+                return Ok(Verdict::NoRoom);
+            }
+            TransferError::NoRoomForOutput => return Ok(Verdict::NoRoom),
+            TransferError::Disk(reason) => {
+                target.on_misfit(size);
+                (reason, None)
+            }
+            TransferError::Impossible(reason) => (reason, Some("make room for it".to_owned())),
+            TransferError::Failed(reason) | TransferError::Shortage(reason) => (reason, None),
+            other => return Err(other),
+        };
+
+        let reason = Some(format!("cannot bring back its output `{target}`: {reason}"));
+        Ok(Verdict::Ended(AttemptEnd::Failed { reason, obstacle }))
+    }
+
+    /// Sends the input's files with these `names`, and waits until its command has ended. Returns the size of the
+    /// output that follows, or `None` if the command has failed.
+    fn run_on_host(&mut self, names: &[PathBuf]) -> Result<Option<u64>, TransferError> {
         self.stream.send(&Reply::Run)?;
         self.send_files(names)?;
 
-        let CommandReport::Failed { stderr } = self.stream.receive()? else {
-            return Ok(CommandEnd::Succeeded);
+        let stderr = match self.stream.receive()? {
+            CommandReport::Succeeded { size } => return Ok(Some(size)),
+            CommandReport::Failed { stderr } => stderr,
         };
         let sent = names::outermost(names.iter().chain(self.server.settings.base()));
         if let Some(name) = hint::missed_file(&stderr, &self.server.directory, &sent) {
             self.server.suggest_base_file(name);
         }
-        Ok(CommandEnd::Failed)
+        Ok(None)
     }
 
     /// Receives the output into `staged`, and its extra files beside it. Returns once they may be committed.
@@ -217,18 +277,5 @@ impl Exchange<'_> {
 
     fn refuse(&mut self, reason: String) -> Result<(), TransferError> {
         self.stream.send(&Reply::Impossible(reason))
-    }
-}
-
-/// Returns what the host is told if the output of `target` has not arrived because of `error`.
-fn failure_reply(error: TransferError, target: &Target<'_>) -> Result<AttemptEnd, TransferError> {
-    match error {
-        TransferError::Failed(reason)
-        | TransferError::Disk(reason)
-        | TransferError::Shortage(reason) => Ok(AttemptEnd::Failed {
-            reason: Some(format!("cannot bring back its output `{target}`: {reason}")),
-            obstacle: None,
-        }),
-        other => Err(other),
     }
 }

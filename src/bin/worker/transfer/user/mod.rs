@@ -10,6 +10,7 @@ mod hint;
 use super::link::{Channel, FilePacket, Stream};
 use super::settings::TransferSettings;
 use super::traffic::Traffic;
+use crate::disk::NoRoom;
 use crate::output_file::{Warning, shown};
 use crate::sink::{ByteCounts, InputCheck};
 use crossbeam_channel::Receiver;
@@ -40,6 +41,8 @@ pub struct Server {
     traffic: Arc<Traffic>,
     printer: Mutex<Printer>,
     threads: Mutex<Vec<JoinHandle<()>>>,
+    /// The error of a disk that has stayed full, until the launcher takes it.
+    full_disk: Mutex<Option<Fault>>,
 }
 
 /// Prints warnings, and remembers which were printed.
@@ -88,6 +91,7 @@ impl Server {
                 suggested: BTreeSet::new(),
             }),
             threads: Mutex::default(),
+            full_disk: Mutex::default(),
         }))
     }
 
@@ -118,6 +122,17 @@ impl Server {
         }
     }
 
+    /// Returns an error if the disk of the outputs has stayed full, so that the job must halt.
+    pub fn take_full_disk(&self) -> Option<Fault> {
+        lock(&self.full_disk).take()
+    }
+
+    fn on_no_room(&self, end: NoRoom) {
+        if let NoRoom::TimedOut(fault) = end {
+            *lock(&self.full_disk) = Some(fault);
+        }
+    }
+
     fn warn(&self, warning: &Warning) {
         let printer = &mut *lock(&self.printer);
         let count = printer.counts.entry(warning.into()).or_default();
@@ -126,6 +141,10 @@ impl Server {
         if let Some(text) = warning.text_for(*count) {
             printer.report.warn_always(&text);
         }
+    }
+
+    fn warn_always(&self, text: &str) {
+        lock(&self.printer).report.warn_always(text);
     }
 
     fn suggest_base_file(&self, name: PathBuf) {

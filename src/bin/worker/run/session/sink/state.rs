@@ -2,7 +2,6 @@
 
 use super::{Later, State};
 use crate::run::job::destination;
-use crate::run::job::ledger::format::Size;
 use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Step};
 use crate::run::job::progress::arrivals::Arrival;
@@ -20,13 +19,17 @@ pub const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
 impl State {
     /// Runs `change`, and then compacts the journal (the file of outcomes) and reserves space for it as needed. Halts
-    /// the job if `change` cannot write the journal, or if the disk is nearly full.
+    /// the job if `change` cannot write the journal, or if the disk stays nearly full.
     pub(super) fn update(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) {
         if self.is_closed {
             return;
         }
 
-        let (error, halt) = match change(self).map(|()| self.journal.maintain(&self.ledger)) {
+        let maintained = change(self).map(|()| {
+            let maintain = || self.journal.maintain(&self.ledger);
+            self.room.retry(self.job.path(), maintain)
+        });
+        let (error, halt) = match maintained {
             Ok(Ok(())) => return,
             Ok(Err(error)) => (error, Halt::Drain),
             Err(error) => {
@@ -36,6 +39,11 @@ impl State {
             }
         };
         self.fail(halt, self.job.cannot_write(&error));
+    }
+
+    pub(super) fn append(&mut self, entry: &Entry, output: &Output) -> io::Result<()> {
+        let append = || self.journal.append(entry, output);
+        self.room.retry(self.job.path(), append)
     }
 
     /// Counts `length` further inputs of the job's new list, of which `to_run` have not succeeded.
@@ -124,7 +132,7 @@ impl State {
         output: &Output,
     ) -> io::Result<()> {
         self.log(position, outcome, output);
-        self.journal.append(entry, output)?;
+        self.append(entry, output)?;
         self.mark_attempt_completed(position);
 
         // If stdout can no longer be written, the task's output has been stored for the job's next run. Print the
@@ -242,7 +250,7 @@ impl State {
 
     fn revoke(&mut self, position: u64) -> io::Result<()> {
         let entry = Entry::settled(position, Ending::Dead);
-        self.journal.append(&entry, &Output::default())?;
+        self.append(&entry, &Output::default())?;
         self.ledger.apply(&entry);
         Ok(())
     }
@@ -297,10 +305,14 @@ impl State {
     /// Adds the outcome to the `--joblog` file. Call this before the outcome is stored in the job's state, so that a
     /// crash may repeat a line of the log but never skips a line.
     fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &Output) {
-        let Some((joblog, attempt)) = self.joblog.as_mut().zip(outcome.attempt.as_ref()) else {
+        let Some((joblog, attempt)) = self.joblog.as_ref().zip(outcome.attempt.as_ref()) else {
             return;
         };
-        if let Err(fault) = joblog.add(position, attempt, output.stdout.size().unwrap_or(0)) {
+
+        let line = joblog.line(position, attempt, output.stdout.size().unwrap_or(0));
+        let file = joblog.file();
+        if let Err(error) = self.room.retry(file.path(), || file.try_append(&line)) {
+            let fault = file.cannot_write(&error);
             self.fail(Halt::Drain, fault);
         }
     }
@@ -310,9 +322,8 @@ impl State {
         if !output.stdout.is_empty() {
             self.before_output();
             let is_meter = output.stdout.ends_with_return();
-            if let Err(error) =
-                stdout::print(&self.report, is_meter, |to| output.stdout.copy_to(to))
-            {
+            let print = || stdout::print(&self.report, is_meter, |to| output.stdout.copy_to(to));
+            if let Err(error) = self.room.retry_stdout(print) {
                 self.lose_stdout(&error);
                 return false;
             }
@@ -324,14 +335,15 @@ impl State {
 
     pub(super) fn print_due(&mut self) -> io::Result<()> {
         while let Some((position, ending)) = self.ledger.next_due() {
-            let has_stdout = |size: Size| size.total > size.stderr;
-            if !self.has_printed && has_stdout(self.journal.held(position)?.1) {
+            let size = self.journal.held(position)?.1;
+            if size.total > size.stderr {
                 self.before_output();
             }
 
-            let (mut output, size) = self.journal.held(position)?;
-            let printed = stdout::print_held(&self.report, &mut output, size);
-            drop(output);
+            let printed = self.room.retry_stdout(|| {
+                let (mut output, size) = self.journal.held(position)?;
+                stdout::print_held(&self.report, &mut output, size)
+            });
             if let Err(error) = printed {
                 self.lose_stdout(&error);
                 break;
@@ -340,7 +352,7 @@ impl State {
             self.count_partial_output(position, ending, size.total > size.stderr);
             self.held_errors.remove(&position);
             let entry = Entry::settled(position, ending);
-            self.journal.append(&entry, &Output::default())?;
+            self.append(&entry, &Output::default())?;
             self.journal.release(size);
             self.ledger.apply(&entry);
         }
@@ -390,7 +402,7 @@ impl State {
         }
     }
 
-    fn fail(&mut self, halt: Halt, fault: Fault) {
+    pub(super) fn fail(&mut self, halt: Halt, fault: Fault) {
         // Warn now, because the error itself is printed only after the running tasks have ended.
         if halt == Halt::Drain && self.halt.is_none() {
             let text = format!("{fault}; starting no further input");
@@ -404,6 +416,7 @@ impl State {
     fn halt(&mut self, halt: Halt) {
         if Some(halt) > self.halt {
             self.halt = Some(halt);
+            self.room.on_halt();
             self.notify(Notice::Halt(halt));
         }
     }

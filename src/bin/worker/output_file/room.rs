@@ -1,0 +1,119 @@
+//! Tells a full disk from an output that is too large. A full disk makes the inputs wait, and a large output fails only
+//! its own input.
+//!
+//! A disk counts as full if it has no room for an output of the usual size, which is the mean of the job's outputs.
+
+use super::target::Target;
+use crate::disk::{self, NoRoom, RoomWait};
+use indicatif::DecimalBytes;
+use std::sync::Mutex;
+use work_queue::base::lock;
+
+/// If this many outputs in a row are too large, their size counts as usual.
+const MAX_MISFITS: u32 = 10;
+
+/// The sizes of the outputs that this process has stored, or has found up to date.
+#[derive(Debug, Default)]
+pub(super) struct Sizes(Mutex<Counts>);
+
+#[derive(Debug, Default)]
+struct Counts {
+    outputs: u64,
+    bytes: u64,
+    /// How many outputs have been too large since the last one that was stored, and the size of the latest.
+    misfits: u32,
+    misfit_size: u64,
+}
+
+impl Sizes {
+    pub fn on_output(&self, size: u64) {
+        let counts = &mut *lock(&self.0);
+        counts.outputs += 1;
+        counts.bytes = counts.bytes.saturating_add(size);
+        counts.misfits = 0;
+    }
+
+    fn on_misfit(&self, size: u64) {
+        let counts = &mut *lock(&self.0);
+        counts.misfits += 1;
+        counts.misfit_size = size;
+    }
+
+    fn usual(&self) -> u64 {
+        let counts = lock(&self.0);
+        if counts.misfits >= MAX_MISFITS {
+            counts.misfit_size
+        } else {
+            counts.bytes / counts.outputs.max(1)
+        }
+    }
+}
+
+/// Whether a disk has room for an output of a known size.
+pub enum Fit {
+    Fits,
+    /// The disk is not full, but this output is too large for it. The text has both figures.
+    TooLarge(String),
+}
+
+impl Target<'_> {
+    /// Whether the output's disk is full. `is_suspected` says that a write has just reported that.
+    pub fn is_disk_full(&self, is_suspected: bool) -> bool {
+        // Without such a report, the last outputs may just have been large.
+        let needed = if is_suspected {
+            self.settings.sizes.usual()
+        } else {
+            0
+        };
+        !disk::has_room(&self.path, needed)
+    }
+
+    /// Waits while the output's disk is full.
+    pub fn await_room(&self, wait: RoomWait<'_>) -> Result<(), NoRoom> {
+        wait.until(&self.path, || !self.is_disk_full(true))
+    }
+
+    /// Waits until the disk has room for an output of this `size`, or is no longer full.
+    pub fn await_room_for(&self, size: u64, wait: RoomWait<'_>) -> Result<Fit, NoRoom> {
+        let too_little = || disk::free_bytes(&self.path).filter(|free| *free < size);
+        wait.until(&self.path, || {
+            too_little().is_none() || !self.is_disk_full(true)
+        })?;
+
+        let Some(free) = too_little() else {
+            return Ok(Fit::Fits);
+        };
+        self.on_misfit(size);
+        Ok(Fit::TooLarge(format!(
+            "it has {}, and its disk has only {} free",
+            DecimalBytes(size),
+            DecimalBytes(free)
+        )))
+    }
+
+    /// Records that an output of this `size` has not fitted on a disk that is not full.
+    pub fn on_misfit(&self, size: u64) {
+        self.settings.sizes.on_misfit(size);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_usual_size_is_the_mean_until_many_outputs_in_a_row_are_too_large() {
+        let sizes = Sizes::default();
+        assert_eq!(sizes.usual(), 0);
+        sizes.on_output(10);
+        sizes.on_output(30);
+
+        for _ in 0..MAX_MISFITS {
+            assert_eq!(sizes.usual(), 20);
+            sizes.on_misfit(500);
+        }
+        assert_eq!(sizes.usual(), 500);
+        sizes.on_output(20);
+        assert_eq!(sizes.usual(), 20);
+    }
+}

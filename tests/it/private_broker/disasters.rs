@@ -1,0 +1,167 @@
+use super::owner::{Owner, START_DEADLINE};
+use crate::env::{self, Ended};
+use std::fs;
+use std::process::Command;
+
+/// Writes a file, a line of stdout and a line of the job log for each input. The inputs above 40 wait for `../go`.
+const JOB: &str = "job() {
+    worker run --resume -q job -j 2 --joblog log '[ {} -le 40 ] || until [ -e ../go ]; do sleep 0.05; done
+        seq 1000 > {}.file; echo {} >> ../ran; echo {}' ::: $(seq 50) >> out
+}
+await() { until [ $(cat $2 2> /dev/null | wc -l) -ge $1 ]; do sleep 0.01; done; }
+results() { echo $(cat *.file | wc -l) $(sort -u out | wc -l) $(cut -f 1 log | sort -u | wc -l); }
+";
+
+/// What `results` prints after the whole job.
+const WHOLE: &str = "50000 50 51\n";
+
+/// Runs `line` as `owner`, with both commands on `PATH` and the state in `disk`.
+fn run_as(owner: &Owner, line: &[&str]) -> Ended {
+    let mut command = Command::new(line[0]);
+    command.args(&line[1..]);
+
+    let path = std::env::var("PATH").unwrap();
+    let mut command = owner.adopt(command);
+    command.env("PATH", format!("{}:{path}", env::bin_dir().display()));
+    command.env("XDG_STATE_HOME", owner.path("disk/state"));
+    env::spawn(command).ended_within(START_DEADLINE)
+}
+
+/// Boots a machine whose disk has the working directory and the state, runs `script`, and cuts the power.
+fn boot(owner: &Owner, script: &str) -> Ended {
+    let machine = env::root().join("scripts/lib/power-cut");
+    let script = format!("{JOB}{script}");
+    run_as(owner, &[machine.to_str().unwrap(), ".", &script]).expect(0)
+}
+
+fn starts(owner: &Owner) -> usize {
+    fs::read_to_string(owner.path("ran"))
+        .unwrap()
+        .lines()
+        .count()
+}
+
+#[test]
+fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    // The kernel has written the ledger, and the end of stdout is torn. The broker has only just been created.
+    let torn = r"printf '4\0\0' >> out; sync out state/*/broker/*/jobs/*/ledger";
+    boot(&owner, &format!("job & await 40 out; {torn}"));
+
+    // This run gets a checkpoint, which covers every input that can run.
+    let checkpoint =
+        r#"until sed -n 3p $ledger | grep -q "0$(wc -c < $ledger)$"; do sleep 0.1; done"#;
+    let second = boot(
+        &owner,
+        &format!(
+            "ledger=$(echo state/*/broker/*/jobs/*/ledger); job &
+            until [ $(worker jobs | awk '$3 == \"running\" {{ print $4 }}') = 40 ]; do sleep 0.1; done 2> /dev/null
+            {checkpoint}"
+        ),
+    );
+    second.says("the machine has restarted").says("twice");
+
+    let before = starts(&owner);
+    let third = boot(&owner, "touch ../go; job && results");
+    assert_eq!(
+        (third.stdout.as_str(), starts(&owner)),
+        (WHOLE, before + 10)
+    );
+
+    // The cut came right after the end of that call.
+    let fourth = boot(&owner, "job && results");
+    assert_eq!(
+        (fourth.stdout.as_str(), starts(&owner)),
+        (WHOLE, before + 10)
+    );
+}
+
+#[test]
+fn the_successes_of_an_added_worker_need_a_checkpoint_too() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    // The run's own slots are stuck with the first two inputs. The history is on the disk, unlike the files.
+    let job = r#"job() {
+        worker run --resume -q job -j 2 '[ {} -gt 2 ] || until [ -e ../go ]; do touch ../stuck{}; sleep 0.05; done
+            seq 1000 > {}.file; echo {} >> ../ran' ::: $(seq 20)
+    }"#;
+    let first = "job & until [ -e ../stuck1 -a -e ../stuck2 ]; do sleep 0.05; done
+        worker --job job -j 2 & await 18 ../ran; sleep 1.2
+        find state -type f -exec sync {} + 2> /dev/null; true";
+    boot(&owner, &format!("{job}; {first}"));
+
+    let second = boot(
+        &owner,
+        &format!("{job}; touch ../go; job && cat *.file | wc -l"),
+    );
+    assert_eq!(second.stdout, "20000\n");
+}
+
+#[test]
+fn output_files_and_the_brokers_tasks_survive_a_power_cut() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    // A cut during the first start leaves files that RabbitMQ cannot open.
+    let unfinished = "worker broker & until ls state/*/broker/*/data/*/*/*/names.dets; do sleep 0.02; done 2> /dev/null
+        touch other; sync other";
+    boot(&owner, unfinished);
+
+    let send = "export AMQP_URL=$(worker broker)
+        seq 20 | new_task -q dead -f - && worker -q dead --retries 0 --max-tasks 20 -- false > /dev/null 2>&1
+        seq 20 | new_task -q delayed --delay 1h -f -
+        { seq 1000; head -c 99999 /dev/zero | tr '\\0' x; } | new_task -q waiting -f -
+        sleep 3
+        worker run --output {}.file 'seq 1000 > {out}; : {}' ::: $(seq 20)";
+    boot(&owner, send);
+
+    let count = "export AMQP_URL=$(worker broker); cat *.file | wc -l
+        for queue in dead waiting; do worker --status -q $queue; done
+        timeout 3 worker wait -q delayed; echo $?";
+    let counted = boot(&owner, count).stdout;
+    for expected in ["20000\n", "dead 20\n", "ready 1001,", "\n124\n"] {
+        assert!(counted.contains(expected), "{counted}");
+    }
+}
+
+#[test]
+fn a_run_and_its_broker_come_through_a_full_disk() {
+    if !env::may_unshare(&["--map-root-user", "--mount"]) {
+        return;
+    }
+    let owner = Owner::new();
+
+    // The retries need a new delay queue, whose files the broker cannot write.
+    let script = r#"mkdir disk; mount -t tmpfs -o size=120m none disk; trap 'worker broker stop; cat errors >&2' EXIT
+        worker run 'touch started; until [ -e go ]; do sleep 0.05; done; test $TASK_ATTEMPT -gt 1 -a -n {}' ::: a b 2> errors &
+        until [ -e started ]; do sleep 0.05; done
+        cat /dev/zero > disk/filler 2> /dev/null; touch go
+        for _ in $(seq 100); do grep -q 'waiting up to a minute' errors && break; sleep 0.1; done
+        grep -q 'waiting up to a minute' errors || kill -9 -- -$(cat disk/state/*/broker/*/broker.pid)
+        until grep -q 'waiting up to a minute' errors; do sleep 0.05; done
+        worker broker; echo $?
+        rm disk/filler; wait $!"#;
+    let line = [
+        "unshare",
+        "--map-root-user",
+        "--mount",
+        "bash",
+        "-c",
+        script,
+    ];
+
+    let ended = run_as(&owner, &line)
+        .expect(0)
+        .says("/disk is full")
+        .says("2 done");
+    assert_eq!(ended.stdout, "74\n");
+}

@@ -1,0 +1,108 @@
+use super::User;
+use crate::env::{self, Ended};
+
+const NAMESPACES: [&str; 3] = ["unshare", "--map-root-user", "--mount"];
+
+/// Mounts a disk of 1 MB. `fill` fills it, and `room_later` empties it once the run in the background waits for room.
+const PRELUDE: &str = r#"worker() { "$0" "$@"; }
+mkdir disk; mount -t tmpfs -o size=1m tmpfs disk; trap 'cat errors >&2' EXIT
+fill() { cat /dev/zero >> disk/filler 2> /dev/null; }
+room_later() { until grep -qs 'waiting up to a minute' errors; do sleep 0.05; done; rm disk/filler; wait $!; }
+"#;
+
+/// Runs `script`, or returns `None` if this user may not mount a disk.
+fn with_small_disk(user: &User, script: &str) -> Option<Ended> {
+    if !env::may_unshare(&NAMESPACES[1..]) {
+        return None;
+    }
+
+    let script = format!("{PRELUDE}{script}");
+    let wrapper = [&NAMESPACES[..], &["bash", "-c", &script]].concat();
+    let running = env::spawn(user.wrapped(&wrapper, &user.command("")));
+    Some(running.ended_within(4 * env::DEADLINE))
+}
+
+#[test]
+fn each_write_of_a_run_waits_for_room_and_fails_no_input() {
+    for (line, result) in [
+        (
+            "-k 'seq {} 2000' ::: 1 2 3 >> disk/out",
+            "grep -c '^2000$' disk/out",
+        ),
+        (
+            "--output disk/{} 'seq 9000 > {out}; : {}' ::: 1 2 3",
+            "ls disk | wc -l",
+        ),
+        (
+            "--output disk/{}.out cp {} {out} ::: list 1 2",
+            "ls disk | wc -l",
+        ),
+    ] {
+        let script = format!(
+            "seq 9000 | tee list 1 > 2; fill
+            worker run --retries 0 {line} 2> errors & room_later || exit
+            {result}"
+        );
+        let Some(ended) = with_small_disk(&User::new(), &script) else {
+            return;
+        };
+
+        let ended = ended.expect(0).says("/disk is full").says("3 done");
+        assert_eq!(ended.stdout, "3\n", "{ended}");
+    }
+}
+
+#[test]
+fn the_job_log_waits_for_room_and_has_no_half_line() {
+    let script = r#"
+        worker run -j 1 --joblog disk/log "until [ -e go ]; do sleep 0.02; done # {} $(seq -s ' ' 700)" ::: 1 2 3 2> errors &
+        until [ -s disk/log ]; do sleep 0.02; done
+        fill; touch go; room_later && grep -c '^[123]\s.* 700$' disk/log && wc -l < disk/log"#;
+    if let Some(ended) = with_small_disk(&User::new(), script) {
+        assert_eq!(ended.expect(0).stdout, "3\n4\n");
+    }
+}
+
+#[test]
+fn after_a_minute_without_room_the_inputs_stay_unfinished_and_the_same_line_continues() {
+    let script = r#"
+        job() { worker run -j 2 --retries 0 --output disk/{} 'echo {} >> ran; head -c 100000 /dev/zero > {out}' ::: $(seq 30); }
+        job 2> errors; echo "$? $(grep -c failed errors) $(( $(wc -l < ran) < 15 ))"
+        mount -o remount,size=4m disk && job && ls -A disk | wc -l"#;
+    let Some(ended) = with_small_disk(&User::new(), script) else {
+        return;
+    };
+
+    let ended = ended.expect(0).says("no room was made within a minute");
+    assert_eq!(ended.stdout, "74 0 1\n30\n", "{ended}");
+}
+
+#[test]
+fn one_output_that_is_too_large_fails_only_its_input() {
+    let script = "worker run -j 1 --retries 0 --output disk/{} 'head -c {} /dev/zero > {out}' ::: 10 5000000 20 2> errors";
+    let Some(ended) = with_small_disk(&User::new(), script) else {
+        return;
+    };
+
+    let ended = ended.expect(1).says("2 done, 1 failed");
+    assert!(!ended.stderr.contains("waiting up to"), "{ended}");
+}
+
+#[test]
+fn a_full_state_directory_stops_the_starts_and_costs_no_repeat() {
+    // The run notices the full disk only after about 4500 inputs, when it must extend the ledger's reserve.
+    let script = r#"export XDG_STATE_HOME=$PWD/disk; seq 6000 > list
+        echoes='until [ -e go ]; do sleep 0.02; done; while read -r line; do echo "$line"; done'
+        worker run -q full-$PPID -j 2 --file list --lines sh -c "$echoes" > out 2> errors &
+        until grep -qrs '"sent": [0-9]' disk; do sleep 0.02; done
+        fill; touch go; wait $!; echo "$? $(( $(wc -l < out) < 6000 ))"
+        rm disk/filler; worker run --resume full-$PPID >> out && worker delete --yes -q full-$PPID > /dev/null
+        wc -l < out"#;
+    let Some(ended) = with_small_disk(&User::new(), script) else {
+        return;
+    };
+
+    let ended = ended.expect(0).says("disk/work-queue/jobs/");
+    let ended = ended.says("waiting up to a minute").says("6000 done");
+    assert_eq!(ended.stdout, "74 1\n6000\n", "{ended}");
+}
