@@ -54,6 +54,8 @@ spec:
           args:
             - worker
             - --log-format=json
+            # A classic queue can lose its latest tasks in a power cut.
+            - --queue-type=quorum
             - --until-done
             - --timeout=5m
             - --circuit-breaker=10m

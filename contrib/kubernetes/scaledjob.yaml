@@ -71,6 +71,8 @@ spec:
             args:
               - worker
               - --log-format=json
+              # A classic queue can lose its latest tasks in a power cut.
+              - --queue-type=quorum
               - --max-tasks=1
               - --exit-when-empty
               - --retry-for=5m

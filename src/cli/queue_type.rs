@@ -13,7 +13,7 @@ impl ValueEnum for QueueType {
         Some(match self {
             Self::Classic => PossibleValue::new("classic").help("On one node"),
             Self::Quorum => {
-                PossibleValue::new("quorum").help("Replicated over the nodes of a cluster")
+                PossibleValue::new("quorum").help("Synced to disk, and replicated in a cluster")
             }
         })
     }
