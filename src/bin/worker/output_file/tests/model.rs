@@ -136,8 +136,8 @@ impl World {
         let mut warnings = Vec::new();
 
         match Attempt::start(&target, &mut warnings) {
-            Err(error) => panic!("{error:?}"),
             Err(CannotStart::Blocked(_)) => return,
+            Err(error) => panic!("{error:?}"),
             Ok(Start::Skip(_)) => {}
             Ok(Start::Run(attempt)) => {
                 let deleted = self.run_command(attempt.path(), effect);
