@@ -134,6 +134,23 @@ fn output_files_and_the_brokers_tasks_survive_a_power_cut() {
 }
 
 #[test]
+fn a_stream_and_a_quorum_queue_work_after_a_cut_right_after_their_declaration() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+    let send = r#"new_task --quiet -u "$(worker broker)" -q quorum --queue-type quorum task"#;
+
+    boot(
+        &owner,
+        &format!("worker broker; job & {send} & await 1 ../ran"),
+    );
+
+    let second = boot(&owner, &format!("touch ../go; job && {send} && results"));
+    assert_eq!(second.stdout, WHOLE);
+}
+
+#[test]
 fn a_run_and_its_broker_come_through_a_full_disk() {
     if !env::may_unshare(&["--map-root-user", "--mount"]) {
         return;

@@ -67,16 +67,27 @@ spawn(fun() ->
     Sync(rabbit_global_counters:overview(), #{}, os:system_time(second))
 end).
 
-% Deletes the streams whose coordinator a kill has lost, so that they can be declared anew. With Mnesia, RabbitMQ writes the
-% coordinator's name to disk only some time after the first stream, and AMQP cannot delete such a stream.
+% Deletes the streams whose coordinator a kill or a power cut has lost, so that they can be declared anew. RabbitMQ writes
+% the coordinator's name to disk only some time after the first stream, and AMQP cannot delete such a stream.
 spawn(fun() ->
     IsLost = fun(Stream) ->
         ra_directory:uid_of(coordination, rabbit_stream_coordinator) =:= undefined orelse
             rabbit_stream_coordinator:members(maps:get(name, amqqueue:get_type_state(Stream))) =:= {error, not_found}
     end,
-    Queues = try ets:tab2list(rabbit_durable_queue) catch error:badarg -> [] end,
-    [rabbit_amqqueue:internal_delete(amqqueue:get_name(Queue), <<"worker">>)
-     || Queue <- Queues, amqqueue:get_type(Queue) =:= rabbit_stream_queue, IsLost(Queue)]
+    % RabbitMQ 3.10 takes a queue's name, and later versions take the queue.
+    Delete = fun(Queue) ->
+        [catch rabbit_amqqueue:internal_delete(Form, <<"worker">>) || Form <- [Queue, amqqueue:get_name(Queue)]]
+    end,
+    % Mnesia lists a lost stream only in this table, which Khepri does not have.
+    Queues = try ets:tab2list(rabbit_durable_queue) catch error:badarg -> rabbit_amqqueue:list() end,
+    [Delete(Queue) || Queue <- Queues, amqqueue:get_type(Queue) =:= rabbit_stream_queue, IsLost(Queue)]
+end).
+
+% Gives a leader to each quorum queue that RabbitMQ has forgotten in the same way. 3.10 starts it anew, without an election.
+spawn(fun() ->
+    Servers = [amqqueue:get_pid(Queue) || Queue <- rabbit_amqqueue:list(), amqqueue:get_type(Queue) =:= rabbit_quorum_queue],
+    Second(),
+    [catch ra:trigger_election(Server) || {Name, _} = Server <- Servers, ra_leaderboard:lookup_leader(Name) =:= undefined]
 end).
 
 % Stops an idle broker. The listeners' counters reveal connections that have come and gone between two checks.
