@@ -64,6 +64,11 @@ mod output_safety;
 /// How `--output` knows whether a file is up to date, and `--force`.
 mod output_stamps;
 
+/// Nightly scripts in which nothing is wrong.
+mod ordinary_days;
+/// `--output` with `-q NAME`, called again.
+mod output_names;
+
 /// Workers that join a running job.
 mod joining;
 

@@ -258,7 +258,6 @@ fn the_only_copy_of_a_moved_input_is_kept_and_named() {
     user.write("a", "only");
     let line = "worker run --output out/{} 'mv {} {out} && test -e go' ::: a";
     user.bash(line).expect(1).says("is kept in `out/.wq-");
-    user.bash(line).expect(1).says("is kept in `out/.wq-");
     user.bash("echo new > a; touch go");
     user.bash(line).expect(0);
     assert_eq!(copies(), "only\n");

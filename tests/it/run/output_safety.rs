@@ -15,12 +15,90 @@ fn files_that_a_failed_command_has_moved_out_of_a_directory_are_kept() {
         'mkdir {out} && mv {}/deep/2 {out} && test -e go && mv {}/1 {out}' ::: cards";
 
     user.bash(line).expect(1).says("is kept in `out/.wq-");
-    user.bash(line).expect(1).says("is kept in `out/.wq-");
 
     user.bash("mv out/.wq-*/*/cards/2 cards/deep; touch go")
         .expect(0);
     user.bash(line).expect(0);
     assert_eq!(stdout(&user, "ls -A out; cat out/cards/*"), "cards\n1\n2\n");
+}
+
+#[test]
+fn an_input_that_has_lost_a_file_fails_in_that_call_and_runs_in_the_next() {
+    let user = User::new();
+    user.bash("mkdir project; touch project/main.c project/main.o");
+    let line = "worker run --quiet --backoff 1ms --output {}.log \
+        'echo {} | tee -a ran > {out}; rm -f {}/*.o; test -e go' ::: project";
+
+    user.bash(line).expect(1).says("is kept in `.wq-");
+    assert_eq!(user.ran(), "project");
+
+    user.write("go", "");
+    assert_eq!(user.bash(line).expect(0).stderr, "");
+    assert_eq!(
+        stdout(&user, "cat project.log .wq-*/*/project.log"),
+        "project\nproject\n"
+    );
+}
+
+#[test]
+fn the_next_call_reports_what_a_killed_attempt_has_taken_and_runs_its_input() {
+    let user = User::new();
+    user.bash("mkdir d; echo only > d/1; touch d/2");
+    let script = "mkdir {out} && mv $(ls -d {}/* | head -n 1) {out} && echo {} >> ran && until [ -e go ]; do sleep 0.02; done";
+    let call = || {
+        let mut command = user.command("run --quiet --output out/{}");
+        command.args([script, ":::", "d"]);
+        env::spawn(command)
+    };
+
+    let mut killed = call();
+    user.wait_until_ran("d");
+    killed.kill();
+
+    user.write("go", "");
+    call().ended().expect(0).says("is kept in `out/.wq-");
+    assert_eq!(stdout(&user, "cat out/.wq-*/*/d/1; ls out/d"), "only\n2\n");
+}
+
+#[test]
+fn an_output_whose_input_was_consumed_is_set_aside_unless_forced() {
+    let user = User::new();
+    let call = |content: &str, option: &str| {
+        let line = format!(
+            "echo {content} > a; worker run --quiet {option} --output out/{{}} mv {{}} {{out}} ::: a"
+        );
+        user.bash(&line).expect(0)
+    };
+
+    call("first", "");
+    call("second", "").says("the old `out/a` may be the only copy");
+    assert_eq!(call("third", "--force").stderr, "");
+    assert_eq!(stdout(&user, "cat out/a out/.wq-*/*/a"), "third\nfirst\n");
+}
+
+#[test]
+fn an_empty_result_is_no_marker_for_a_later_change() {
+    let user = User::new();
+    let line = "touch a; worker run --quiet --output {}.errors ': > {out}; sleep 0.05; echo late >> {}' ::: a";
+
+    user.bash(line)
+        .expect(0)
+        .says("`a` changed while its command ran");
+}
+
+#[test]
+fn only_a_column_that_no_other_input_names_is_reported_as_changed() {
+    let user = User::new();
+    let call = |rows: &str| {
+        let line = "worker run --quiet -j 1 --force --colsep , --output {1}.log 'echo row | tee -a {2} > {out}'";
+        user.bash(&format!("touch a b db other; {line} ::: {rows}"))
+            .expect(0)
+    };
+
+    assert_eq!(call("a,db b,db").stderr, "");
+    call("a,db b,other")
+        .says("`db` changed")
+        .says("`other` changed");
 }
 
 #[test]
@@ -73,8 +151,30 @@ fn kept_extra_files_replace_only_their_earlier_versions() {
     );
 
     let edited = user.bash(&format!("echo mine > out/a1.ts; echo third > a; {line}"));
-    edited.expect(1).says("would replace `out/a1.ts`");
-    assert_eq!(stdout(&user, "cat out/*"), "newer\nnewer\nmine\n");
+    edited
+        .expect(0)
+        .says("the old `out/a1.ts` may be the only copy");
+    assert_eq!(
+        stdout(&user, "cat out/* out/.wq-*/*/*"),
+        "third\nthird\nthird\nmine\n"
+    );
+}
+
+#[test]
+fn an_extra_file_replaces_neither_an_input_nor_a_file_of_another_output() {
+    let user = User::new();
+    let call = "worker run -j 1 --retries 0 --extra-files keep --output";
+
+    let shared = user.bash(&format!(
+        "{call} out/{{}} 'echo {{}} | tee {{out}} > {{out//}}/index' ::: a b"
+    ));
+    shared.expect(1).says("would replace `out/index`");
+
+    let own = user.bash(&format!(
+        "echo input > c.ts; {call} {{.}}.m3u8 'touch {{out}} {{out.}}.ts' ::: c.ts"
+    ));
+    own.expect(1).says("would replace `c.ts`");
+    assert_eq!(stdout(&user, "cat out/index c.ts"), "a\ninput\n");
 }
 
 #[test]
@@ -90,9 +190,9 @@ fn a_smaller_set_leaves_no_extra_file_of_the_older_one() {
 }
 
 #[test]
-fn extra_files_outlast_their_input() {
+fn extra_files_outlast_their_input_unless_the_option_says_otherwise() {
     let user = User::new();
-    let line = "echo only > a; worker run --quiet --extra-files delete --output out/{} \
+    let line = "echo only > a; worker run --quiet --output out/{} \
         'mv {} {out}.part && touch {out}' ::: a";
 
     user.bash(line).expect(0).says("is kept in `out/.wq-");
@@ -208,8 +308,15 @@ fn editing_in_place_is_reported_in_every_spelling() {
         "--output link/{} cp {} {out} ::: a",
         "--force --output ../work/{} cp {} {out} ::: a",
     ] {
-        let ended = user.worker(&format!("run --quiet {words}"));
+        let ended = user.worker(&format!("run {words}"));
         ended.expect(0).says("cannot edit a file in place");
+
+        let quiet = user.worker(&format!("run --quiet {words}")).expect(0);
+        assert_eq!(
+            quiet.stderr.is_empty(),
+            !words.contains("--force"),
+            "{quiet}"
+        );
     }
 }
 

@@ -39,17 +39,26 @@ fn an_input_from_the_future_runs_once_or_is_reported() {
 }
 
 #[test]
-fn an_edited_output_follows_the_times() {
+fn an_edited_output_is_set_aside_when_its_input_changes() {
     let user = User::new();
     user.bash(&format!("echo 1 > a; {COPY}; echo edited > a.out"))
         .expect(0);
+    user.bash(COPY).expect(0).says("1 up to date");
 
-    user.bash(&format!("touch -d -1day a; {COPY}"))
-        .expect(0)
-        .says("1 up to date");
-    user.bash(&format!("touch -d +1day a; {COPY}"))
-        .expect(0)
-        .says("1 done");
+    let changed = user.bash(&format!("touch -d -1day a; {COPY}"));
+    changed.expect(0).says("1 done").says("is kept in `.wq-");
+    assert_eq!(stdout(&user, "cat a.out .wq-*/*/a.out"), "1\nedited\n");
+}
+
+#[test]
+fn touch_makes_an_output_up_to_date() {
+    let user = User::new();
+    user.bash(&format!(
+        "echo 1 > a; {COPY}; echo 22 > a; touch -d +1min a.out"
+    ))
+    .expect(0);
+
+    user.bash(COPY).expect(0).says("1 up to date");
 }
 
 #[test]
@@ -105,30 +114,29 @@ fn another_command_is_counted_and_force_keeps_the_old_file_until_it_succeeds() {
 }
 
 #[test]
-fn force_keeps_an_output_whose_input_is_gone() {
+fn force_sets_aside_an_output_whose_input_is_gone() {
     let user = User::new();
     let line = "--output {}.out 'cat {} | sort > {out}; rm -f {}' ::: a";
     user.bash(&format!("echo only > a; {COPY}; rm a")).expect(0);
 
     let forced = user.bash(&format!("worker run --force {line}"));
-    forced
-        .expect(1)
-        .says("a file from which it was made is gone");
-    assert_eq!(stdout(&user, "cat a.out"), "only\n");
+    forced.expect(0).says("may be the only copy");
+    assert_eq!(stdout(&user, "cat .wq-*/*/a.out"), "only\n");
 }
 
 #[test]
-fn force_keeps_an_output_into_which_its_input_was_moved() {
+fn force_sets_aside_an_output_into_which_its_input_was_moved() {
     let user = User::new();
     let line = "--output {}.done 'mkdir {out} && mv {}/* {out}' ::: inbox";
     user.bash(&format!("mkdir inbox; touch inbox/1; worker run {line}"))
         .expect(0);
 
     let forced = user.bash(&format!("touch inbox/2; worker run --force {line}"));
-    forced
-        .expect(1)
-        .says("a file from which it was made is gone");
-    assert_eq!(stdout(&user, "ls inbox.done; ls inbox"), "1\n2\n");
+    forced.expect(0).says("may be the only copy");
+    assert_eq!(
+        stdout(&user, "ls .wq-*/*/inbox.done; ls inbox.done"),
+        "1\n2\n"
+    );
 }
 
 #[test]
@@ -141,7 +149,7 @@ fn a_column_that_only_names_the_output_is_no_input_file() {
 }
 
 #[test]
-fn only_force_replaces_a_directory_and_only_one_that_was_made_here() {
+fn only_force_replaces_a_directory_and_sets_aside_one_that_was_not_made_here() {
     let user = User::new();
     let line = "--output out/{} 'mkdir {out}; cp {} {out}/copy' :::";
     user.bash(&format!(
@@ -150,16 +158,21 @@ fn only_force_replaces_a_directory_and_only_one_that_was_made_here() {
     .expect(0);
 
     let changed = user.bash(&format!("echo 22 > a; worker run --quiet {line} a"));
-    changed.expect(0).says("the input of `out/a` has changed");
+    let changed = changed
+        .expect(0)
+        .says("`a` has changed, but its output `out/a`");
+    assert!(!changed.stderr.contains("--force"), "{changed}");
     assert_eq!(stdout(&user, "ls out/a"), "copy\nnotes\n");
 
     let forced = user.bash(&format!(
         "mkdir out/b; touch b out/b/mine; worker run --force {line} a b"
     ));
-    forced.expect(1).says("--force does not replace `out/b`");
+    forced
+        .expect(0)
+        .says("the old `out/b` may be the only copy");
     assert_eq!(
-        stdout(&user, "ls -A out; cat out/a/*; ls out/b"),
-        "a\nb\n22\nmine\n"
+        stdout(&user, "cat out/a/*; ls out/b; ls out/.wq-*/*/b"),
+        "22\ncopy\nmine\n"
     );
 }
 

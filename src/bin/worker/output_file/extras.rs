@@ -1,33 +1,23 @@
-//! Moves the files that a command has created beside `{out}` to the output's directory, for `--extra-files keep`.
+//! Stamps the files that a command has created beside `{out}`, and finds the older files that they replace.
 
-use super::file_info::FileInfo;
+use super::file_info::{FileInfo, Version};
+use super::rules::{self, Facts, Fate, Found};
 use super::stamp::{Role, Stamp};
-use super::target::Target;
-use super::{name_digest, parent, tree};
+use super::target::{Survey, Target};
+use super::{name_digest, tree};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::io;
 use std::path::{Path, PathBuf};
 
-/// The extra files of a successful attempt.
+/// The extra files that a successful attempt keeps.
 pub(super) struct Extras<'a> {
     pub target: &'a Target<'a>,
-    /// The attempt's directory.
-    pub directory: &'a Path,
     pub files: &'a [PathBuf],
-    /// The first extra file of the output that this attempt replaces.
-    pub first_replaced_extra: Option<OsString>,
+    pub old_output: Facts,
+    pub inputs: &'a Survey,
 }
 
 impl Extras<'_> {
-    /// Returns a file that has the final name of an extra file, and may not be replaced.
-    pub fn file_in_the_way(&self) -> Option<PathBuf> {
-        let mut destinations = self.files.iter().map(|file| self.destination(file));
-        destinations.find(|path| {
-            FileInfo::of_entry(path).is_some_and(|file| !self.is_earlier_version(path, &file))
-        })
-    }
-
     /// Stamps the files, which allows a later attempt at this output to replace them.
     pub fn stamp(&self) {
         for (index, path) in self.files.iter().enumerate() {
@@ -35,7 +25,7 @@ impl Extras<'_> {
                 let stamp = Stamp {
                     role: Role::Extra,
                     maker: name_digest(&self.target.path),
-                    own: file.version,
+                    own: version_of(path, &file),
                     inputs: Vec::new(),
                     next: self.name(index + 1),
                 };
@@ -49,57 +39,87 @@ impl Extras<'_> {
         Some(self.files.get(index)?.file_name()?.to_owned())
     }
 
-    /// Gives the files their final names, and then lets `publish_output` do the same for the output. If any step fails,
-    /// all files return to where they were.
-    pub fn commit(&self, publish_output: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        if self.files.is_empty() && self.first_replaced_extra.is_none() {
-            return publish_output();
-        }
+    /// Returns the extra files of the old output, and whatever else has the name of a new extra file, each with its
+    /// fate. Fails with the path of a file that must stay.
+    pub fn older_files(&self) -> Result<Vec<(PathBuf, Fate)>, PathBuf> {
+        let mut older = Vec::new();
+        for path in self.paths_in_stamp_chains() {
+            let Some(file) = FileInfo::of_entry(&path) else {
+                continue;
+            };
 
-        let mut moves = Vec::new();
-        let result = self.move_files(&mut moves).and_then(|()| publish_output());
-
-        if result.is_err() {
-            for (from, to) in moves.iter().rev() {
-                let _ = tree::move_to_free_name(to, from);
-            }
+            // The new files are sorted by name.
+            let successor = self
+                .files
+                .binary_search_by_key(&path.file_name(), |new| new.file_name())
+                .map(|index| &self.files[index]);
+            let fate = match successor {
+                _ if self.is_unchanged_extra(&path, &file) => self.fate_of_old_set(),
+                Err(_) => continue,
+                Ok(_) if self.must_stay(&path, &file) => return Err(path),
+                Ok(new) if self.is_unstamped_extra(&path, &file, new) => self.fate_of_old_set(),
+                // A remote host must not be able to displace a file of the user's.
+                Ok(_) if self.is_from_host() && Stamp::read(&path, Role::Extra).is_none() => {
+                    return Err(path);
+                }
+                Ok(_) => Fate::SetAside,
+            };
+            older.push((path, fate));
         }
-        result
+        Ok(older)
     }
 
-    /// Moves the earlier versions into the attempt's directory, and the new files out of it. Notes each move in `moves`.
-    fn move_files(&self, moves: &mut Vec<(PathBuf, PathBuf)>) -> io::Result<()> {
-        for file in self.files {
-            tree::sync_all(file)?;
-        }
-
-        for earlier in self.earlier_versions() {
-            let aside = tree::set_aside(&earlier, self.directory)?;
-            moves.push((earlier, aside));
-        }
-
-        // Another input's attempt may have taken a name since the check.
-        for file in self.files {
-            let destination = self.destination(file);
-            tree::move_to_free_name(file, &destination)?;
-            moves.push((file.clone(), destination));
-        }
-        tree::sync(parent(&self.target.path))
+    fn is_from_host(&self) -> bool {
+        self.target.settings.works_on_copies
     }
 
-    /// Lists the existing files that must make way for the new extra files: the extra files of earlier attempts and, if
-    /// there are any, the earlier output.
-    fn earlier_versions(&self) -> Vec<PathBuf> {
-        let mut earlier = Vec::from_iter(self.paths_in_stamp_chains());
-        earlier.retain(|path| {
-            FileInfo::of_entry(path).is_some_and(|file| self.is_earlier_version(path, &file))
-        });
+    fn fate_of_old_set(&self) -> Fate {
+        // An empty output may be the marker of a set that is not empty.
+        let found = match self.old_output.found {
+            Found::EmptyFile => Found::File,
+            other => other,
+        };
+        rules::fate_of_old_output(Facts {
+            found,
+            ..self.old_output
+        })
+    }
 
-        // An existing output proves that its extra files are complete, so it must be moved away before any of them.
-        if !earlier.is_empty() && self.target.path.symlink_metadata().is_ok() {
-            earlier.insert(0, self.target.path.clone());
+    /// Whether the `file` at `path` is what an earlier attempt at this output has put there.
+    fn is_unchanged_extra(&self, path: &Path, file: &FileInfo) -> bool {
+        let Some(stamp) = Stamp::read(path, Role::Extra) else {
+            return false;
+        };
+
+        // `--force` replaces a directory as a whole, as it does an output.
+        let is_forced_directory = file.is_directory() && self.target.settings.is_forced;
+        stamp.maker == name_digest(&self.target.path)
+            && (is_forced_directory || stamp.own.matches(version_of(path, file)))
+    }
+
+    /// Whether the `file` at `path` is an input file, contains one, or belongs to another output.
+    fn must_stay(&self, path: &Path, file: &FileInfo) -> bool {
+        let mut sources = self.inputs.sources.iter();
+        if sources.any(|source| tree::contains(path, &source.path)) {
+            return true;
         }
-        earlier
+
+        if let Some(stamp) = Stamp::read(path, Role::Extra) {
+            return stamp.maker != name_digest(&self.target.path);
+        }
+
+        // Without stamps, only its time shows that another input has just made the file.
+        let is_new = file.version.modified >= self.target.settings.started_at;
+        Stamp::read(path, Role::Output).is_some()
+            || (is_new && self.old_output.found == Found::Nothing)
+    }
+
+    /// Whether the `file` at `path` counts as part of an old output that has no stamp. A directory does only if `new`,
+    /// which replaces it, has all of its entries.
+    fn is_unstamped_extra(&self, path: &Path, file: &FileInfo, new: &Path) -> bool {
+        let has_unstamped_output =
+            self.old_output.found != Found::Nothing && self.old_output.origin.is_none();
+        has_unstamped_output && (!file.is_directory() || tree::has_all_names_of(new, path))
     }
 
     /// Returns the paths at which extra files of earlier attempts may be.
@@ -110,11 +130,10 @@ impl Extras<'_> {
             .iter()
             .map(|file| self.destination(file))
             .collect();
-        pending.extend(
-            self.first_replaced_extra
-                .iter()
-                .map(|name| self.destination(name.as_ref())),
-        );
+        if self.old_output.found != Found::Nothing {
+            let first = Stamp::read(&self.target.path, Role::Output).and_then(|stamp| stamp.next);
+            pending.extend(first.map(|name| self.destination(name.as_ref())));
+        }
 
         // Each stamp names the next file of its set. Follow these chains, visiting each file once.
         let mut seen = BTreeSet::new();
@@ -133,18 +152,13 @@ impl Extras<'_> {
             .path
             .with_file_name(file.file_name().unwrap_or_default())
     }
+}
 
-    fn is_earlier_version(&self, path: &Path, file: &FileInfo) -> bool {
-        let Some(stamp) = Stamp::read(path, Role::Extra) else {
-            return false;
-        };
-
-        // A directory may hold the user's later work, so the rule for an output that is a directory applies.
-        let is_replaceable = if file.is_directory() {
-            self.target.settings.is_forced
-        } else {
-            stamp.own == file.version
-        };
-        stamp.maker == name_digest(&self.target.path) && is_replaceable
+/// Returns the version that the stamp of the extra `file` at `path` records.
+fn version_of(path: &Path, file: &FileInfo) -> Version {
+    if file.is_directory() {
+        tree::version(path)
+    } else {
+        file.version
     }
 }

@@ -15,6 +15,16 @@ pub(super) struct Version {
     pub modified: i128,
 }
 
+impl Version {
+    /// Whether both describe one version of a file, even if a copy has cut one time to whole seconds or a finer unit.
+    pub fn matches(self, other: Self) -> bool {
+        let is_cut_from = |cut, exact| cut == cut_like(exact, cut, SECOND);
+        self.size == other.size
+            && (is_cut_from(self.modified, other.modified)
+                || is_cut_from(other.modified, self.modified))
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FileInfo {
     pub kind: FileType,
@@ -121,15 +131,38 @@ pub(super) fn is_older(output: i128, input: i128) -> bool {
     } else {
         2 * SECOND
     };
+    output < cut_like(input, output, coarsest)
+}
 
+/// Cuts `time` to the precision that `model` seems to have, which is at most `coarsest`.
+fn cut_like(time: i128, model: i128, coarsest: i128) -> i128 {
     let units = [coarsest, SECOND, 10_000_000, 1_000_000, 1000, 100];
-    let unit = units.into_iter().find(|unit| output % unit == 0);
-    output < input - input.rem_euclid(unit.unwrap_or(1))
+    let unit = units.into_iter().find(|unit| model % unit == 0);
+    time - time.rem_euclid(unit.unwrap_or(1))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_that_a_copy_has_cut_is_the_same_time() {
+        let version = |size, modified| Version { size, modified };
+        let exact = version(1, 7_123_456_789);
+
+        for (other, is_same) in [
+            (exact, true),
+            (version(1, 7 * SECOND), true),
+            (version(1, 7_123_456_700), true),
+            (version(2, 7 * SECOND), false),
+            (version(1, 6 * SECOND), false),
+            (version(1, 8 * SECOND), false),
+            (version(1, 7_123_456_788), false),
+        ] {
+            assert_eq!(exact.matches(other), is_same, "{other:?}");
+            assert_eq!(other.matches(exact), is_same, "{other:?}");
+        }
+    }
 
     #[test]
     fn a_time_that_a_tool_has_kept_is_not_older() {

@@ -3,17 +3,17 @@
 use super::file_info::FileInfo;
 use super::inventory::{Inventory, loss_by_count};
 use super::mark::Mark;
-use super::rules::{self, Disposal, Loss, Remains};
+use super::rules::{self, Fate, Loss, Remains};
 use super::target::{Survey, Target};
 use super::warning::Warning;
 use super::{shown, staging};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// Files from a failed attempt that the user must deal with before the input can run again.
+/// Why an input fails without a retry.
 pub(super) enum Obstacle {
-    /// An attempt's directory, which may hold the only copy of an input file.
-    Kept(PathBuf),
+    /// An attempt may have taken files from its input, so another attempt would make an output that lacks them.
+    LostFiles,
     /// The output, which may be incomplete: a command wrote directly to it instead of to `{out}`, and then failed.
     StrayOutput(PathBuf),
     /// A file that has the name of one of the attempt's extra files.
@@ -23,11 +23,8 @@ pub(super) enum Obstacle {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Kept(directory) => write!(
-                f,
-                "a file of its input is gone, so what the command wrote is kept in `{}`, and may be \
-                 incomplete; put the missing files back, or empty that directory",
-                shown(directory)
+            Self::LostFiles => f.write_str(
+                "a file of its input is gone, perhaps into `.wq-…` beside the output; put it back before the next call",
             ),
             Self::StrayOutput(output) => write!(
                 f,
@@ -37,12 +34,19 @@ impl fmt::Display for Obstacle {
             ),
             Self::InTheWay(file) => write!(
                 f,
-                "an extra file would replace `{}`, which may be yours or another output's; move the older extra \
-                 files away, or give each output a directory of its own",
+                "an extra file would replace `{}`, which is yours or another output's; move it away, or give each \
+                 output a directory of its own",
                 shown(file)
             ),
         }
     }
+}
+
+/// Whether an earlier attempt at a task may have been cut off.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    First,
+    Repeated,
 }
 
 /// The directories of earlier attempts that hold nothing of value. They are judged before a new command starts, because
@@ -56,6 +60,7 @@ impl Leftovers {
     pub fn inspect(
         target: &Target<'_>,
         now: &Survey,
+        delivery: Delivery,
         warnings: &mut Vec<Warning>,
     ) -> Result<Self, Obstacle> {
         let mut worthless = Vec::new();
@@ -69,11 +74,18 @@ impl Leftovers {
                 return Err(Obstacle::StrayOutput(target.path.clone()));
             }
 
-            match disposal_of(&directory, target, now) {
-                Disposal::Delete => worthless.push(directory),
-                Disposal::Keep if matches!(mark, Some(Mark::Kept(_))) => {}
-                Disposal::Keep => warnings.push(Warning::KeptAttempt(keep(&directory, target))),
-                Disposal::KeepAndBlock => return Err(block(&directory, target)),
+            let remains = remains_of(&directory, target, now);
+            if rules::fate_of_attempt(remains) == Fate::Delete {
+                worthless.push(directory);
+                continue;
+            }
+            if mark == Some(Mark::Kept(0)) {
+                continue;
+            }
+
+            warnings.push(keep(&directory, Mark::Kept(0), target));
+            if remains.loss == Loss::Name && delivery == Delivery::Repeated {
+                return Err(Obstacle::LostFiles);
             }
         }
         Ok(Self { worthless })
@@ -99,25 +111,16 @@ pub(super) fn supersede_all(target: &Target<'_>, now: &Survey) {
     for directory in staging::list(&target.path) {
         if staging::is_locked(&directory) {
             staging::supersede(&directory);
-        } else if disposal_of(&directory, target, now) == Disposal::Delete {
+        } else if rules::fate_of_attempt(remains_of(&directory, target, now)) == Fate::Delete {
             staging::evict(&directory);
         }
     }
     staging::remove_hidden_directory_if_unused(&target.path);
 }
 
-/// Keeps an attempt's `directory` for good, and returns the path under which the user finds it.
-pub(super) fn keep(directory: &Path, target: &Target<'_>) -> PathBuf {
-    as_typed(&staging::set_mark(directory, Mark::Kept(0)), target)
-}
-
-/// Keeps an attempt's `directory` for good, and lets it block the input until its files are back.
-pub(super) fn block(directory: &Path, target: &Target<'_>) -> Obstacle {
-    let kept = match Mark::of(directory) {
-        Some(Mark::Started(sources)) => staging::set_mark(directory, Mark::Kept(sources)),
-        _ => directory.to_owned(),
-    };
-    Obstacle::Kept(as_typed(&kept, target))
+/// Keeps an attempt's `directory` for good under this `mark`, and returns the warning that tells the user.
+pub(super) fn keep(directory: &Path, mark: Mark, target: &Target<'_>) -> Warning {
+    Warning::KeptAttempt(as_typed(&staging::set_mark(directory, mark), target))
 }
 
 /// Returns when the directory entry `path` was last modified.
@@ -125,28 +128,27 @@ pub(super) fn modified(path: &Path) -> Option<i128> {
     FileInfo::of_entry(path).map(|entry| entry.version.modified)
 }
 
-/// Applies the rule for deleting to the `directory` of another attempt.
-fn disposal_of(directory: &Path, target: &Target<'_>, now: &Survey) -> Disposal {
+/// Gathers the facts about the `directory` of another attempt.
+fn remains_of(directory: &Path, target: &Target<'_>, now: &Survey) -> Remains {
     let loss_since = |sources| match Inventory::load(&staging::inventory_of(directory)) {
         Some(inventory) => inventory.loss(now, &target.path),
         None => loss_by_count(sources, now),
     };
     let loss = match Mark::of(directory) {
-        Some(Mark::Stray(_)) | None => return Disposal::Delete,
+        Some(Mark::Stray(_)) | None => Loss::Nothing,
         Some(Mark::Started(sources)) => loss_since(sources),
         // The user was told that the directory is kept, so it stays even if the input files seem to be back.
         Some(Mark::Kept(0)) => Loss::Content,
         Some(Mark::Kept(sources)) => loss_since(sources).max(Loss::Content),
     };
 
-    rules::dispose(Remains {
+    Remains {
         has_files: staging::has_files(directory),
         loss,
-        is_output_complete: false,
-    })
+    }
 }
 
 /// Spells the path of an attempt's `directory` as the user has spelled the output's directory.
-fn as_typed(directory: &Path, target: &Target<'_>) -> PathBuf {
+pub(super) fn as_typed(directory: &Path, target: &Target<'_>) -> PathBuf {
     staging::attempts_of(&target.path).join(directory.file_name().unwrap_or_default())
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 pub(super) enum Mark {
     /// An attempt has started in this directory. The number is how many files and directories its input named.
     Started(usize),
-    /// The user was told that this directory may hold the only copy of an input file, so only the user may empty it.
-    /// The number is that of `Started`, or 0 if further attempts may run.
+    /// The user was told that this directory may hold the only copy of a file, so only the user may empty it. The
+    /// number is 0, or that of `Started` until the next attempt at an interrupted input has seen the directory.
     Kept(usize),
     /// The command wrote directly to the output file instead of to the temporary path `{out}`, and then failed, so the
     /// file may be incomplete. The number is the modification time of that version of the file.

@@ -1,13 +1,14 @@
 //! Implements `--output`, which ensures that the output file of an input is either complete or absent.
 //!
-//! Two rules protect the user's files, and `rules` has both as pure functions. An output is made again exactly if its
-//! input files have changed, which its `stamp` shows. What a command has written is deleted only if running the command
-//! again would bring it back, which the `inventory` of its input files shows.
+//! `rules` has the decisions as pure functions. An input runs if its files have changed, which the output's `stamp`
+//! shows. A file that may be the only copy of something is set aside instead of deleted. For an old output the stamp
+//! shows that too, and for a failed attempt the `inventory` of its input files does.
 //!
-//! `target` finds an input's output and gathers the facts for the first rule. An `attempt` lets the command write into
-//! a `staging` directory, and a rename commits the result, after any `extras`. `leftovers` applies the second rule to
-//! the directories of attempts that have ended. The only state is in those directories and in the stamp, so a second
-//! delivery of a task is harmless. `room` decides whether a full disk or the input is to blame for a failed write.
+//! `target` finds an input's output and gathers the facts. An `attempt` lets the command write into a `staging`
+//! directory, and a `replacement` commits the result with any `extras`. `leftovers` deals with the directories of
+//! attempts that have ended. The only state is in those directories and in the stamp, so a second delivery of a task is
+//! harmless. `room` decides whether a full disk or the input is to blame for a failed write, and `sharing` whether a
+//! changed file deserves a `warning`.
 
 mod attempt;
 mod extras;
@@ -15,9 +16,11 @@ mod file_info;
 mod inventory;
 mod leftovers;
 mod mark;
+mod replacement;
 mod room;
 mod rules;
 mod settings;
+mod sharing;
 mod staging;
 mod stamp;
 mod target;
@@ -28,6 +31,7 @@ mod warning;
 mod tests;
 
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
+pub use leftovers::Delivery;
 pub use room::Fit;
 pub use rules::Skip;
 pub use settings::{ExtraFiles, OutputSettings};

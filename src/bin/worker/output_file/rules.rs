@@ -1,10 +1,11 @@
-//! The two rules of `--output`, without I/O: [`judge`] decides whether an output is made, and [`dispose`] whether the
-//! files of an attempt may be deleted.
+//! The rules of `--output`, without I/O: [`judge`] decides whether an input runs, [`fate_of_old_output`] what happens to
+//! the output that it replaces, and [`fate_of_attempt`] what happens to the other files of its attempt.
 
 /// What exists under the output's final name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
     Nothing,
+    EmptyFile,
     File,
     EmptyDirectory,
     Directory,
@@ -25,17 +26,36 @@ pub(super) enum Inputs {
     Changed,
 }
 
+/// What has happened to an output since it was stamped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Condition {
+    Unchanged,
+    /// Only its time differs, although that may hide an edit.
+    Touched,
+    Edited,
+}
+
 /// What the stamp of an output says.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {
     pub inputs: Inputs,
     pub is_same_command: bool,
+    /// Whether something that the input named was lost while the command ran.
+    pub has_consumed: bool,
+    pub condition: Condition,
+}
+
+impl Origin {
+    /// Whether the output is still what the command has made.
+    pub fn is_intact(&self) -> bool {
+        self.condition == Condition::Unchanged
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Facts {
     pub found: Found,
-    /// `None` if the output has no stamp, or was edited or touched after it was stamped.
+    /// `None` if the output has no stamp.
     pub origin: Option<Origin>,
     pub is_older_than_input: bool,
     /// Whether the output is itself a file that the command would read.
@@ -49,7 +69,8 @@ pub(super) struct Facts {
 pub(super) enum Decision {
     Make,
     Skip(Skip),
-    Refuse(Refusal),
+    /// `--force` would replace a directory that contains the input.
+    Refuse,
 }
 
 /// Why an input succeeds without running.
@@ -62,15 +83,6 @@ pub enum Skip {
     InPlace,
     /// The input has changed, but the output is a directory, which may hold the user's later work.
     StaleDirectory,
-}
-
-/// Why `--force` does not replace an output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
-    /// A file from which the output was made is gone, so the output could not be made again.
-    InputGone,
-    UnstampedDirectory,
-    HoldsInput,
 }
 
 /// Decides whether the command must run to make the output, or whether the input is skipped or refused.
@@ -86,38 +98,26 @@ pub(super) fn judge(facts: Facts) -> Decision {
         return Decision::Skip(skip);
     }
 
-    if facts.is_forced {
-        judge_with_force(facts)
+    if facts.is_forced && facts.holds_input {
+        Decision::Refuse
+    } else if facts.is_forced {
+        Decision::Make
     } else {
         judge_without_force(facts)
     }
 }
 
-/// With `--force`, an existing output is made again, unless that could destroy data.
-fn judge_with_force(facts: Facts) -> Decision {
-    let is_stamped = facts.origin.is_some();
-    let is_input_gone = facts
-        .origin
-        .is_some_and(|origin| origin.inputs == Inputs::Fewer);
-
-    if facts.found.is_directory() && !is_stamped {
-        Decision::Refuse(Refusal::UnstampedDirectory)
-    } else if is_input_gone {
-        Decision::Refuse(Refusal::InputGone)
-    } else if facts.holds_input {
-        Decision::Refuse(Refusal::HoldsInput)
-    } else {
-        Decision::Make
-    }
-}
-
 /// Without `--force`, only a stale file is made again. A directory may hold the user's later work.
 fn judge_without_force(facts: Facts) -> Decision {
-    let is_stale = match facts.origin {
+    // As under make, `touch` decides whether an output is up to date.
+    let origin = facts
+        .origin
+        .filter(|origin| origin.condition != Condition::Touched);
+    let is_stale = match origin {
         Some(origin) => origin.inputs == Inputs::Changed,
         None => facts.is_older_than_input,
     };
-    let is_from_other_command = facts.origin.is_some_and(|origin| !origin.is_same_command);
+    let is_from_other_command = origin.is_some_and(|origin| !origin.is_same_command);
 
     if is_stale && facts.found.is_directory() {
         Decision::Skip(Skip::StaleDirectory)
@@ -136,7 +136,7 @@ fn protect_input(facts: Facts) -> Option<Skip> {
     if !facts.is_input {
         return None;
     }
-    let Some(origin) = facts.origin else {
+    let Some(origin) = facts.origin.filter(Origin::is_intact) else {
         return Some(Skip::InPlace);
     };
 
@@ -145,6 +145,29 @@ fn protect_input(facts: Facts) -> Option<Skip> {
         Inputs::Fewer if origin.is_same_command => Some(Skip::UpToDate),
         Inputs::Fewer => Some(Skip::InPlace),
         Inputs::Same | Inputs::Changed => None,
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    Delete,
+    /// The files may be the only copy of something, so they stay in a hidden directory beside the output.
+    SetAside,
+}
+
+/// Decides what happens to the existing output when the new output is complete.
+pub(super) fn fate_of_old_output(facts: Facts) -> Fate {
+    let may_be_only_copy = match (facts.found, facts.origin) {
+        (Found::Nothing | Found::EmptyFile | Found::EmptyDirectory, _) => false,
+        (found, None) => found.is_directory(),
+        (_, Some(origin)) if facts.is_forced => origin.inputs == Inputs::Fewer,
+        (_, Some(origin)) => origin.has_consumed || !origin.is_intact(),
+    };
+
+    if may_be_only_copy {
+        Fate::SetAside
+    } else {
+        Fate::Delete
     }
 }
 
@@ -164,23 +187,13 @@ pub(super) struct Remains {
     /// Whether the attempt's directory still has any file.
     pub has_files: bool,
     pub loss: Loss,
-    pub is_output_complete: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Disposal {
-    Delete,
-    Keep,
-    /// Keep the directory, and run no further attempt, whose output would lack the missing input files.
-    KeepAndBlock,
 }
 
 /// Decides what happens to the directory of an attempt that has ended.
-pub(super) fn dispose(remains: Remains) -> Disposal {
-    match remains.loss {
-        _ if !remains.has_files => Disposal::Delete,
-        Loss::Nothing => Disposal::Delete,
-        Loss::Name if !remains.is_output_complete => Disposal::KeepAndBlock,
-        Loss::Name | Loss::Content => Disposal::Keep,
+pub(super) fn fate_of_attempt(remains: Remains) -> Fate {
+    if remains.has_files && remains.loss != Loss::Nothing {
+        Fate::SetAside
+    } else {
+        Fate::Delete
     }
 }

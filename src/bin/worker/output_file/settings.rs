@@ -1,10 +1,13 @@
 //! The options that apply to all outputs of a worker.
 
 use super::room::Sizes;
+use super::sharing::Sharing;
 use super::short_digest;
+use super::warning::Warning;
 use crate::template::OutputTemplate;
 use std::ffi::OsString;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 /// What happens to the files that a command creates beside `{out}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -22,6 +25,9 @@ pub struct OutputSettings {
     /// the output is only a destination, and no input file.
     pub(super) passes_name: bool,
     pub(super) sizes: Arc<Sizes>,
+    pub(super) sharing: Arc<Sharing>,
+    /// When this process started, in nanoseconds since 1970.
+    pub(super) started_at: i128,
     pub is_forced: bool,
     pub extra_files: Option<ExtraFiles>,
     /// Whether the command gets copies of the input files, as under `--transfer`.
@@ -35,10 +41,19 @@ impl OutputSettings {
             passes_name: template.has_placeholders_of(command),
             template,
             sizes: Arc::default(),
+            sharing: Arc::default(),
+            started_at: UNIX_EPOCH
+                .elapsed()
+                .map_or(0, |time| time.as_nanos().try_into().unwrap_or(0)),
             is_forced: false,
             extra_files: None,
             works_on_copies: false,
         }
+    }
+
+    /// Returns the warnings that are still due when the last input has ended.
+    pub fn last_warnings(&self) -> Vec<Warning> {
+        self.sharing.release()
     }
 
     pub fn template(&self) -> &OutputTemplate {

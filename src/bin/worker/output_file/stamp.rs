@@ -1,7 +1,7 @@
 //! The extended attribute in which a file remembers what it was made from. docs/formats.md describes its text.
 
 use super::file_info::{FileInfo, Version};
-use super::rules::Inputs;
+use super::rules::{Condition, Inputs};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use rustix::fs::{XattrFlags, lgetxattr, lsetxattr};
 use rustix::io::Errno;
@@ -18,6 +18,12 @@ const FORMAT: &str = "1";
 
 /// The longest stamp in bytes, which has room for about 100 input files. ext4 stores no more than 4 kB per file.
 const MAX_SIZE: usize = 4000;
+
+/// Stands last among the inputs of a stamp if something that the input named was lost while the command ran.
+pub(super) const CONSUMED: Version = Version {
+    size: 0,
+    modified: 0,
+};
 
 const OWNER_WRITES: u32 = 0o200;
 
@@ -82,12 +88,24 @@ impl Stamp {
         }
     }
 
+    /// Returns what has happened to the stamped output, which `file` describes. The size and time of a directory say
+    /// little about its content, so a directory counts as unchanged.
+    pub fn condition_of(&self, file: &FileInfo) -> Condition {
+        if file.is_directory() || self.own.matches(file.version) {
+            Condition::Unchanged
+        } else if self.own.size == file.version.size {
+            Condition::Touched
+        } else {
+            Condition::Edited
+        }
+    }
+
     /// Compares the `current` input files with the stamped ones. The stamp has no names, so the files are matched by
     /// their order.
     pub fn compare(&self, current: &[Version]) -> Inputs {
         let mut unmatched = self.inputs.iter();
         for version in current {
-            if !unmatched.any(|stamped| stamped == version) {
+            if !unmatched.any(|stamped| stamped.matches(*version)) {
                 return Inputs::Changed;
             }
         }

@@ -1,15 +1,13 @@
 //! The `--output` file of an input, and the facts that decide whether that file is made.
 
-use super::settings::OutputSettings;
-
 use super::file_info::{FileInfo, Version, is_older};
-use super::rules::{self, Decision, Facts, Found, Origin};
-use super::stamp::{Role, Stamp};
+use super::rules::{self, Condition, Decision, Facts, Found, Origin};
+use super::settings::OutputSettings;
+use super::stamp::{CONSUMED, Role, Stamp};
 use super::{parent, shown, tree};
 use crate::template::OUT_COLUMN;
 use std::ffi::OsStr;
 use std::fmt;
-
 use std::path::{Path, PathBuf};
 use work_queue::base::escape;
 
@@ -18,7 +16,7 @@ pub struct Target<'a> {
     pub(super) path: PathBuf,
     /// The values of the input that may name files: the whole input, and its columns or fields.
     names: Vec<PathBuf>,
-    body: &'a [u8],
+    pub(super) body: &'a [u8],
 }
 
 /// An existing file or directory that an input names.
@@ -135,9 +133,14 @@ impl<'a> Target<'a> {
 
     /// Gathers what `rules::judge` needs to decide whether the command must run.
     pub(super) fn facts(&self, survey: &Survey) -> Facts {
+        self.facts_about(survey.output.as_ref(), survey)
+    }
+
+    /// Like [`Self::facts`], for an `output` that may be newer than the `survey`.
+    pub(super) fn facts_about(&self, output: Option<&FileInfo>, survey: &Survey) -> Facts {
         let is_input = !survey.own_inputs.is_empty();
         let is_forced = self.settings.is_forced;
-        let Some(output) = &survey.output else {
+        let Some(output) = output else {
             return Facts {
                 found: Found::Nothing,
                 origin: None,
@@ -168,7 +171,9 @@ impl<'a> Target<'a> {
     }
 
     fn classify(&self, output: &FileInfo) -> Found {
-        if output.is_file() {
+        if output.is_file() && output.version.size == 0 {
+            Found::EmptyFile
+        } else if output.is_file() {
             Found::File
         } else if !output.is_directory() {
             Found::Nothing
@@ -179,7 +184,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Returns how `output` was made, if it has a valid stamp of its own.
+    /// Returns how `output` was made, if it has a stamp of its own.
     fn origin(&self, output: &FileInfo, survey: &Survey) -> Option<Origin> {
         // An output that is a link to an input file has the stamp of that file, if any.
         let is_linked_to_output = |source: &Source| source.file.identity == output.identity;
@@ -187,10 +192,12 @@ impl<'a> Target<'a> {
             return None;
         }
 
-        let stamp = valid_stamp(&self.path, output)?;
+        let stamp = Stamp::read(&self.path, Role::Output)?;
         Some(Origin {
             inputs: stamp.compare(&survey.input_versions()),
             is_same_command: stamp.maker == self.settings.command_digest,
+            has_consumed: stamp.inputs.last() == Some(&CONSUMED),
+            condition: stamp.condition_of(output),
         })
     }
 
@@ -223,7 +230,7 @@ impl fmt::Display for Target<'_> {
 /// To whom an existing file belongs, as far as its stamp shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
-    /// The file has no valid stamp.
+    /// The file has no stamp, or has changed since.
     User,
     /// The file was made from no other file, as a download is.
     Itself,
@@ -234,17 +241,14 @@ pub enum Owner {
 /// Returns to whom the file at `path` belongs, or `None` if it does not exist.
 pub fn owner_of(path: &Path) -> Option<Owner> {
     let file = FileInfo::of(path)?;
-    Some(match valid_stamp(path, &file) {
+    let stamp = Stamp::read(path, Role::Output)
+        .filter(|stamp| stamp.condition_of(&file) == Condition::Unchanged);
+
+    Some(match stamp {
         None => Owner::User,
         Some(stamp) if stamp.inputs.is_empty() => Owner::Itself,
         Some(_) => Owner::OtherInput,
     })
-}
-
-/// Returns the stamp of the output at `path`, unless the `file` has changed since. A directory keeps its stamp, because
-/// its size and time say little about its content.
-fn valid_stamp(path: &Path, file: &FileInfo) -> Option<Stamp> {
-    Stamp::read(path, Role::Output).filter(|stamp| file.is_directory() || stamp.own == file.version)
 }
 
 /// Whether two paths are spellings of one name in one directory.

@@ -1,12 +1,13 @@
 //! Syncs, moves and removes what a command has written, which may be a tree with any permissions.
 
+use super::file_info::{FileInfo, Version};
 use super::{new_id, parent};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, File, FileType, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The permissions with which the owner of a directory can empty it or move it.
 const OWNER: u32 = 0o700;
@@ -98,22 +99,15 @@ pub(super) fn exchange(new: &Path, old: &Path) -> io::Result<()> {
     }
 
     // Not every file system can exchange two names in one step.
-    let aside = set_aside(old, parent(new))?;
+    let aside = parent(new).join(new_id());
+    replace(old, &aside)?;
     replace(new, old).inspect_err(|_| drop(replace(&aside, old)))
-}
-
-/// Moves `path` to a new name in `directory`, and returns that name.
-pub(super) fn set_aside(path: &Path, directory: &Path) -> io::Result<PathBuf> {
-    let aside = directory.join(new_id());
-    replace(path, &aside)?;
-    Ok(aside)
 }
 
 /// Renames `from` to `to`, and fails if `to` exists, as far as the file system can promise that.
 pub(super) fn move_to_free_name(from: &Path, to: &Path) -> io::Result<()> {
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
         Ok(()) => Ok(()),
-
         Err(_) if to.symlink_metadata().is_ok() => Err(Errno::EXIST.into()),
         Err(_) => replace(from, to),
     }
@@ -147,6 +141,31 @@ pub(super) fn has_files(root: &Path, ignored: &Path) -> bool {
     walked.is_err() && root.exists()
 }
 
+/// Returns the number of entries below the directory `root`, and the latest time of a file among them.
+pub(super) fn version(root: &Path) -> Version {
+    let mut version = Version {
+        size: 0,
+        modified: 0,
+    };
+    let _ = walk(root, |path, _| {
+        version.size += 1;
+        if let Some(file) = FileInfo::of_entry(path).filter(FileInfo::is_file) {
+            version.modified = version.modified.max(file.version.modified);
+        }
+        Ok(())
+    });
+    version
+}
+
+/// Whether each name below the directory `other` also exists below `root`.
+pub(super) fn has_all_names_of(root: &Path, other: &Path) -> bool {
+    let walked = walk(other, |path, _| {
+        let relative = path.strip_prefix(other).unwrap_or(path);
+        root.join(relative).symlink_metadata().map(drop)
+    });
+    walked.is_ok()
+}
+
 /// Removes the directory `root` as far as possible. Links are not followed.
 pub fn remove(root: &Path) {
     let removed = fs::remove_dir(root).or_else(|_| fs::remove_dir_all(root));
@@ -162,7 +181,7 @@ pub fn remove(root: &Path) {
 }
 
 /// Visits `root` and all that is below it, each directory before its entries are read.
-fn walk(root: &Path, visit: impl Fn(&Path, FileType) -> io::Result<()>) -> io::Result<()> {
+fn walk(root: &Path, mut visit: impl FnMut(&Path, FileType) -> io::Result<()>) -> io::Result<()> {
     let mut pending = vec![(root.to_owned(), root.symlink_metadata()?.file_type())];
     while let Some((path, kind)) = pending.pop() {
         visit(&path, kind)?;

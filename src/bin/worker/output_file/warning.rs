@@ -1,4 +1,4 @@
-//! The warnings of `--output`. Each means that a file may not be what the user expects, so `--quiet` shows them too.
+//! The warnings of `--output`. Nearly all mean that a file may not be what the user expects, so `--quiet` shows them.
 
 use super::shown;
 use std::fmt;
@@ -14,8 +14,12 @@ const MAX_REPORTED_FILES: u64 = 10;
 pub enum Warning {
     /// An input was skipped because it is its own output.
     InPlace(PathBuf),
-    /// This output is a directory whose input has changed.
-    StaleDirectory(PathBuf),
+    InPlaceWithForce(PathBuf),
+    /// The output is a directory whose input has changed.
+    StaleDirectory {
+        input: PathBuf,
+        output: PathBuf,
+    },
     InputChanged {
         input: PathBuf,
         output: PathBuf,
@@ -26,16 +30,32 @@ pub enum Warning {
     ExtrasDeleted(Vec<PathBuf>),
     /// This directory of an attempt may hold the only copy of an input file.
     KeptAttempt(PathBuf),
+    /// A new output has replaced `file`, and perhaps further files, which are now in `directory`.
+    SetAside {
+        file: PathBuf,
+        directory: PathBuf,
+    },
 }
 
 impl Warning {
+    /// Whether this is only a note, which `--quiet` hides. A project without stamps causes it on every call.
+    pub fn is_note(&self) -> bool {
+        matches!(self, Self::InPlace(_))
+    }
+
     /// Returns what to print if this is warning number `count` of its kind.
     pub fn text_for(&self, count: u64) -> Option<String> {
         if count < self.limit() || count == 1 {
             Some(self.to_string())
         } else if count == self.limit() {
+            let others = match self {
+                Self::KeptAttempt(_) | Self::SetAside { .. } => {
+                    ", and `find . -path '*/.wq-*.kept-*'` lists all such files"
+                }
+                _ => "",
+            };
             Some(format!(
-                "{self}; further warnings of this kind are left out"
+                "{self}; further warnings of this kind are left out{others}"
             ))
         } else {
             None
@@ -45,10 +65,14 @@ impl Warning {
     /// Returns how many warnings of this kind are printed.
     fn limit(&self) -> u64 {
         match self {
-            Self::InPlace(_) | Self::NeverUpToDate(_) | Self::ExtrasDeleted(_) => 1,
-            Self::StaleDirectory(_) | Self::InputChanged { .. } | Self::KeptAttempt(_) => {
-                MAX_REPORTED_FILES
-            }
+            Self::InPlace(_)
+            | Self::InPlaceWithForce(_)
+            | Self::NeverUpToDate(_)
+            | Self::ExtrasDeleted(_) => 1,
+            Self::StaleDirectory { .. }
+            | Self::InputChanged { .. }
+            | Self::KeptAttempt(_)
+            | Self::SetAside { .. } => MAX_REPORTED_FILES,
         }
     }
 }
@@ -56,16 +80,17 @@ impl Warning {
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::InPlace(file) => write!(
+            Self::InPlace(file) | Self::InPlaceWithForce(file) => write!(
                 f,
                 "`{}` is skipped because it is its own output, which exists; --output cannot edit a file in \
                  place, so give the result another name or directory",
                 shown(file)
             ),
-            Self::StaleDirectory(output) => write!(
+            Self::StaleDirectory { input, output } => write!(
                 f,
-                "the input of `{}` has changed, but an output directory is not made again, because you may have \
-                 added files to it; delete the directory, or use --force",
+                "`{}` has changed, but its output `{}` is a directory, to which you may have added files; to make it \
+                 again, move that directory away",
+                shown(input),
                 shown(output)
             ),
             Self::InputChanged { input, output } => write!(
@@ -92,6 +117,12 @@ impl fmt::Display for Warning {
                 f,
                 "an input file has changed or gone, so what its command wrote is kept in `{}`; check that \
                  directory before you delete it",
+                shown(directory)
+            ),
+            Self::SetAside { file, directory } => write!(
+                f,
+                "the old `{}` may be the only copy of its content, so it is kept in `{}`",
+                shown(file),
                 shown(directory)
             ),
         }

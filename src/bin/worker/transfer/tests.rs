@@ -40,6 +40,7 @@ impl Rig {
         let template = OutputTemplate::new(template.as_bytes(), Syntax::Standard);
         let mut output = OutputSettings::new(template, &[]);
         output.extra_files = Some(ExtraFiles::Keep);
+        output.works_on_copies = true;
         let settings = TransferSettings {
             syntax: Syntax::Standard,
             extra_files: output.extra_files,

@@ -34,6 +34,7 @@ pub use shell::Shell;
 use super::core::{DeliveredTask, Moment, StopSignal};
 use super::inbox::Outbox;
 use super::run_output::RunOutput;
+use crate::output_file::OutputSettings;
 use crossbeam_channel::{Sender, unbounded};
 use process::control::{Control, Controls};
 use process::watchdog::Watchdog;
@@ -263,6 +264,15 @@ impl Slots {
             StopSignal::Kill => Signal::KILL,
         };
         Control::stop_all(&self.controls, signal);
+    }
+
+    /// Returns the warnings of `--output` that are still due when the last command has ended.
+    pub fn last_warnings(&self) -> Vec<String> {
+        let settings = self.shared.command.output().into_iter();
+        let warnings = settings.flat_map(OutputSettings::last_warnings);
+        warnings
+            .filter_map(|warning| self.shared.text_of(&warning))
+            .collect()
     }
 
     /// Tells the slots that no more tasks will come. Returns how many slots will report that their persistent command

@@ -131,7 +131,7 @@ fn attempt(
     }
 
     if let Some(settings) = slot.command().output() {
-        return output_file::make(slot, settings, &job.task, |staged| {
+        return output_file::make(slot, settings, job, |staged| {
             let paths = Paths {
                 staged: Some(staged),
                 directory: None,

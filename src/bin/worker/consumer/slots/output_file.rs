@@ -1,11 +1,13 @@
 //! Runs a slot's command under `--output`, and turns what happened to the file into the attempt's outcome.
 
 use super::slot::Slot;
-use crate::consumer::core::{CannotRun, ExitStatus};
+use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus};
+use crate::consumer::inbox::Incoming;
 use crate::consumer::run_output::RunOutput;
 use crate::disk::{self, NoRoom, RoomWait};
 use crate::output_file::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, OutputSettings, Skip, Start, Target, Warning,
+    Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, OutputSettings, Skip, Start, Target,
+    Warning,
 };
 use crate::sink::OutputRemark;
 use rustix::io::Errno;
@@ -20,15 +22,15 @@ pub(super) const DISK_WAS_FULL: &str = "the disk of its output was full";
 const OTHER_COMMAND: &str = "an output is up to date, but another command has made it; to make such \
     files again, use --force";
 
-/// Creates the `--output` file of `task`, unless the file is up to date. The closure `run` runs the command, and is
+/// Creates the `--output` file of `job`, unless the file is up to date. The closure `run` runs the command, and is
 /// given the temporary path to which the command must write (the placeholder `{out}`).
 pub(super) fn make(
     slot: &Slot,
     settings: &OutputSettings,
-    task: &Task,
+    job: &DeliveredTask,
     run: impl FnOnce(&Path) -> Result<RunOutput, CannotRun>,
 ) -> Result<RunOutput, CannotRun> {
-    let target = match target_of(settings, task) {
+    let target = match target_of(settings, &job.task) {
         Ok(target) => target,
         Err(reason) => return Ok(ExitStatus::Impossible(reason).into()),
     };
@@ -38,8 +40,13 @@ pub(super) fn make(
         warn: &|text| slot.outbox().warn_always(text),
     };
 
+    let delivery = match headers::redeliveries(&job.task, job.redelivered) {
+        0 => Delivery::First,
+        _ => Delivery::Repeated,
+    };
+
     let mut warnings = Vec::new();
-    let result = match Attempt::start_with_room(&target, wait, &mut warnings) {
+    let result = match Attempt::start_with_room(&target, delivery, wait, &mut warnings) {
         Ok(Start::Skip(skip)) => Ok(skipped(slot, skip)),
         Ok(Start::Run(attempt)) => {
             let result = run(attempt.path());
@@ -47,7 +54,7 @@ pub(super) fn make(
             result.and_then(|run| excuse_if_disk_is_full(&target, wait, run))
         }
         Err(CannotStart::NoRoom(end)) => Err(without_room(end)),
-        Err(CannotStart::Blocked(reason)) => Ok(ExitStatus::Impossible(reason).into()),
+        Err(CannotStart::Refused(reason)) => Ok(ExitStatus::Impossible(reason).into()),
         Err(CannotStart::Disk(error)) if is_shortage(&error) || disk::is_full(&error) => {
             Err(CannotRun::ForNow(error.to_string()))
         }
@@ -121,7 +128,7 @@ fn finish(
 
     let was_interrupted = refuse_if_interrupted(slot, &mut run);
     if was_interrupted {
-        attempt.finish(CommandEnd::Failed, warnings);
+        attempt.finish(CommandEnd::Interrupted, warnings);
         return Ok(run);
     }
 
@@ -176,9 +183,10 @@ pub(super) fn correct_outcome(
 }
 
 fn print_warning(slot: &Slot, warning: &Warning) {
-    let count = slot.count_warning(warning.into());
-    if let Some(text) = warning.text_for(count) {
-        slot.outbox().warn_always(text);
+    match slot.text_of(warning) {
+        Some(text) if warning.is_note() => slot.outbox().send(Incoming::Note(text)),
+        Some(text) => slot.outbox().warn_always(text),
+        None => {}
     }
 }
 

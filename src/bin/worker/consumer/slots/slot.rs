@@ -9,6 +9,7 @@ use super::ready::ReadyQueue;
 use crate::consumer::core::{CannotRun, DeliveredTask, ExitStatus, Input};
 use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{OutputStream, RunOutput};
+use crate::output_file::Warning;
 use rustix::process::Signal;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -59,6 +60,19 @@ impl Shared {
             has_read_stdin: AtomicBool::new(false),
             warnings: Mutex::default(),
         }
+    }
+
+    /// Counts `warning`, and returns its text unless there have been too many of its kind.
+    pub fn text_of(&self, warning: &Warning) -> Option<String> {
+        warning.text_for(self.count_warning(warning.into()))
+    }
+
+    /// Notes that the warning with this `key` applies once more, and returns how often it has applied in any slot.
+    fn count_warning(&self, key: &'static str) -> u64 {
+        let mut warnings = lock(&self.warnings);
+        let count = warnings.entry(key).or_default();
+        *count += 1;
+        *count
     }
 }
 
@@ -114,16 +128,14 @@ impl Slot {
         lock(&self.shared.warnings).contains_key(text)
     }
 
-    fn is_new_warning(&self, text: &'static str) -> bool {
-        self.count_warning(text) == 1
+    /// Whether the warning with this `text` or key applies for the first time.
+    pub fn is_new_warning(&self, text: &'static str) -> bool {
+        self.shared.count_warning(text) == 1
     }
 
-    /// Notes that the warning with this `key` applies once more, and returns how often it has applied in any slot.
-    pub fn count_warning(&self, key: &'static str) -> u64 {
-        let mut warnings = lock(&self.shared.warnings);
-        let count = warnings.entry(key).or_default();
-        *count += 1;
-        *count
+    /// Counts `warning`, and returns its text unless there have been too many of its kind.
+    pub fn text_of(&self, warning: &Warning) -> Option<String> {
+        self.shared.text_of(warning)
     }
 
     /// Whether the worker is stopping, so that it waits only for its running tasks.

@@ -85,7 +85,7 @@ fn send_back<'a>(
         output_file::correct_outcome(slot, end, CommandEnd::Succeeded, run);
     }
     if let Some(warning) = warning {
-        if slot.count_warning(FILES_LEFT) == 1 {
+        if slot.is_new_warning(FILES_LEFT) {
             slot.outbox().warn_always(warning);
         }
     }

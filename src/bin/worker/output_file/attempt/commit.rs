@@ -1,24 +1,20 @@
 //! Commits the result of a successful command: stamps it, and gives it its final name.
 
-use super::{Attempt, Output};
+use super::Attempt;
 use crate::output_file::extras::Extras;
-use crate::output_file::file_info::{FileInfo, Version};
-use crate::output_file::rules::{Decision, Disposal, Found, Loss};
+use crate::output_file::file_info::{FileInfo, Version, is_older};
+use crate::output_file::mark::Mark;
+use crate::output_file::replacement::Replacement;
+use crate::output_file::rules::{self, Decision, Fate, Found, Loss};
 use crate::output_file::settings::ExtraFiles;
-use crate::output_file::stamp::{Role, Stamp};
-use crate::output_file::target::Survey;
+use crate::output_file::stamp::{CONSUMED, Role, Stamp};
+use crate::output_file::target::{Source, Survey};
 use crate::output_file::warning::Warning;
 use crate::output_file::{leftovers, parent, shown, staging, tree};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
-
-/// Stands in a stamp for the files that the command has taken out of an input directory.
-const TAKEN_FILES: Version = Version {
-    size: 0,
-    modified: 0,
-};
 
 impl Attempt<'_> {
     /// Stamps the command's result, gives it its final name, and cleans up. A stamp records how a file was made. Extra
@@ -44,10 +40,22 @@ impl Attempt<'_> {
             return Err(CommitError::Other(describe_missing_result(&extras)));
         };
 
-        let kept_extras = self.extras_to_keep(&extras, after);
-        if let Some(file) = kept_extras.file_in_the_way() {
-            return Err(CommitError::InTheWay(file));
-        }
+        // The old output is judged as it is now, because the user may have edited it while the command ran.
+        let old_output = self.target.facts_about(after.output.as_ref(), &self.before);
+        let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
+        let kept_extras = Extras {
+            target: self.target,
+            files: if keeps_extras { &extras } else { &[] },
+            old_output,
+            inputs: after,
+        };
+        let replacement = Replacement {
+            target: self.target,
+            staging: &self.staging,
+            old_output: rules::fate_of_old_output(old_output),
+            old_extras: kept_extras.older_files().map_err(CommitError::InTheWay)?,
+            new_extras: kept_extras.files,
+        };
 
         // A stamp allows a later attempt to replace an extra file. So the extra files are stamped only if no input file
         // is lost: otherwise one of them may be an input file that the command has moved.
@@ -60,8 +68,8 @@ impl Attempt<'_> {
         let first_extra = kept_extras.name(0);
         let is_stamped = self.stamp(&result, after, loss, first_extra);
 
-        self.rename_into_place(&kept_extras, after)
-            .map_err(cannot_store)?;
+        self.check_for_new_directory(after).map_err(cannot_store)?;
+        warnings.extend(replacement.commit().map_err(cannot_store)?);
 
         // Remove the directories of this attempt and of the other attempts. This precedes the last sync, so that the
         // sync covers the removals too.
@@ -71,32 +79,13 @@ impl Attempt<'_> {
         tree::sync(parent(&self.target.path)).map_err(cannot_store)?;
 
         self.target.settings.sizes.on_output(result.version.size);
-        warnings.extend(self.changed_input(&result, after));
+        warnings.extend(self.warn_of_change(&result, after));
 
         // Without a stamp, the new output may already count as outdated.
         if !is_stamped && self.judge_unforced() == Decision::Make {
             warnings.push(Warning::NeverUpToDate(self.target.path.clone()));
         }
         Ok(())
-    }
-
-    /// Returns the extra files that are committed with the output: all of `extras` under `--extra-files keep`, and
-    /// otherwise none.
-    fn extras_to_keep<'b>(&'b self, extras: &'b [PathBuf], after: &Survey) -> Extras<'b> {
-        // An existing output is replaced together with its own extra files, whose chain starts in its stamp.
-        let first_replaced_extra = if after.output.is_some() {
-            Stamp::read(&self.target.path, Role::Output).and_then(|stamp| stamp.next)
-        } else {
-            None
-        };
-
-        let keeps_extras = self.target.settings.extra_files == Some(ExtraFiles::Keep);
-        Extras {
-            target: self.target,
-            directory: self.staging.directory(),
-            files: if keeps_extras { extras } else { &[] },
-            first_replaced_extra,
-        }
     }
 
     /// Stamps the command's `result`, and returns whether that was possible.
@@ -108,11 +97,11 @@ impl Attempt<'_> {
         first_extra: Option<OsString>,
     ) -> bool {
         let inputs = if self.target.settings.works_on_copies {
-            // The command cannot have edited an input file, so any change must make the output outdated.
-            self.versions_to_stamp(&self.before, loss)
+            // The command cannot have touched an input file, so any change must make the output outdated.
+            self.before.input_versions()
         } else {
             // A command that edits its input must not run twice.
-            self.versions_to_stamp(after, loss)
+            self.versions_after_command(result, after, loss)
         };
 
         let stamp = Stamp {
@@ -125,83 +114,88 @@ impl Attempt<'_> {
         stamp.write(self.path(), result)
     }
 
-    /// Returns the versions of the input files in `survey`, and of the files that the command has consumed. A consumed
-    /// file in a stamp shows that the output cannot be made again.
-    fn versions_to_stamp(&self, survey: &Survey, loss: Loss) -> Vec<Version> {
+    /// Returns the versions of the input files, and a sign if `result` may be the only copy of anything.
+    fn versions_after_command(
+        &self,
+        result: &FileInfo,
+        after: &Survey,
+        loss: Loss,
+    ) -> Vec<Version> {
         // A consumed file keeps its version from before the command.
         let mut version_by_position = BTreeMap::new();
-        for input in self.before.input_files().chain(survey.input_files()) {
+        for input in self.before.input_files().chain(after.input_files()) {
             version_by_position.insert(input.index, input.file.version);
         }
         let mut versions: Vec<_> = version_by_position.into_values().collect();
 
-        // If a file is gone although all input files remain, it was taken out of an input directory.
-        let is_any_file_gone = loss == Loss::Name;
-        let all_inputs_remain = versions.len() == survey.input_files().count();
-        if is_any_file_gone && all_inputs_remain {
-            versions.push(TAKEN_FILES);
+        // A log that was truncated or rotated has lost its content, unlike one that has grown.
+        let has_lost_content = self.changes(result, after).any(|(old, new)| {
+            new.file.version.size < old.file.version.size || new.file.identity != old.file.identity
+        });
+        if loss == Loss::Name || has_lost_content {
+            versions.push(CONSUMED);
         }
         versions
     }
 
-    /// Syncs the result and renames it, after the `extras` that are to be kept.
-    fn rename_into_place(&self, extras: &Extras<'_>, after: &Survey) -> io::Result<()> {
-        let output = &self.target.path;
-        tree::sync_all(self.path())?;
-
-        // A directory that has appeared or was filled during the attempt is not the one that `--force` may replace.
+    /// Fails if a directory with the output's name has appeared or was filled during the attempt.
+    fn check_for_new_directory(&self, after: &Survey) -> io::Result<()> {
         let is_directory = after.output.is_some_and(|found| found.is_directory());
-        let replaces_directory = is_directory && self.found == Found::Directory;
-        if is_directory && !replaces_directory && !tree::is_empty(output) {
+        if is_directory && self.found != Found::Directory && !tree::is_empty(&self.target.path) {
             return Err(io::Error::other("a directory with that name has appeared"));
         }
-
-        let rename = || {
-            if replaces_directory && output.exists() {
-                tree::exchange(self.path(), output)
-            } else {
-                tree::replace(self.path(), output)
-            }
-        };
-        extras.commit(rename)
+        Ok(())
     }
 
-    /// Removes the attempt's directory after the commit, unless its `extras` may be the only copy of an input file.
+    /// Removes the attempt's directory after the commit. If the user has not said what happens to its `extras`, and they
+    /// may be the only copy of an input file, sets them aside instead.
     fn dispose_of_extras(&self, extras: &[PathBuf], after: &Survey, warnings: &mut Vec<Warning>) {
-        let choice = self.target.settings.extra_files;
-        if extras.is_empty() || choice == Some(ExtraFiles::Keep) {
+        let has_files = extras
+            .iter()
+            .any(|extra| !extra.is_dir() || staging::has_files(extra));
+        if !has_files || self.target.settings.extra_files.is_some() {
             staging::remove(self.staging.directory());
             return;
         }
 
-        let has_files = extras
-            .iter()
-            .any(|extra| !extra.is_dir() || staging::has_files(extra));
-        let disposal = self.dispose(after, Output::Complete, warnings);
+        let remains = self.remains(after);
+        self.dispose(remains, Mark::Kept(0), warnings);
 
-        if choice.is_none() && has_files && disposal == Disposal::Delete {
+        if rules::fate_of_attempt(remains) == Fate::Delete {
             let names = extras.iter().filter_map(|extra| extra.file_name());
             warnings.push(Warning::ExtrasDeleted(names.map(PathBuf::from).collect()));
         }
     }
 
-    /// Returns a warning if an input file has changed while the command ran. An empty `result` is a marker that the
-    /// command has run, which shows that the command itself has edited the file.
-    fn changed_input(&self, result: &FileInfo, after: &Survey) -> Option<Warning> {
-        if result.is_file() && result.version.size == 0 {
-            return None;
-        }
+    /// Returns the warnings that are due now because input files have changed while the command ran.
+    fn warn_of_change(&self, result: &FileInfo, after: &Survey) -> Vec<Warning> {
+        let sharing = &self.target.settings.sharing;
+        let warnings = self.changes(result, after).filter_map(|(_, input)| {
+            let warning = Warning::InputChanged {
+                input: input.path.clone(),
+                output: self.target.path.clone(),
+            };
+            sharing.unless_shared(self.target.body, &input.path, warning)
+        });
+        warnings.collect()
+    }
 
-        let changed = after.input_files().find(|input| {
-            let earlier = self
-                .before
-                .input_files()
-                .find(|earlier| earlier.index == input.index);
-            earlier.is_some_and(|earlier| earlier.file.version != input.file.version)
-        })?;
-        Some(Warning::InputChanged {
-            input: changed.path.clone(),
-            output: self.target.path.clone(),
+    /// Returns each input file that has changed while the command ran, as it was before and after. An empty `result`
+    /// that is not older than the file is a marker, which shows that the command itself has edited the file.
+    fn changes<'b>(
+        &'b self,
+        result: &'b FileInfo,
+        after: &'b Survey,
+    ) -> impl Iterator<Item = (&'b Source, &'b Source)> {
+        let is_empty = result.is_file() && result.version.size == 0;
+
+        after.input_files().filter_map(move |new| {
+            let mut earlier = self.before.input_files();
+            let old = earlier.find(|old| old.index == new.index)?;
+
+            let is_marked =
+                is_empty && !is_older(result.version.modified, new.file.version.modified);
+            Some((old, new)).filter(|_| old.file.version != new.file.version && !is_marked)
         })
     }
 }

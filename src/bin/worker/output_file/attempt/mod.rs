@@ -3,9 +3,9 @@
 mod commit;
 
 use super::inventory::Inventory;
-use super::leftovers::{self, Leftovers, Obstacle};
+use super::leftovers::{self, Delivery, Leftovers, Obstacle};
 use super::mark::Mark;
-use super::rules::{self, Decision, Disposal, Facts, Found, Refusal, Remains, Skip};
+use super::rules::{self, Decision, Facts, Fate, Found, Loss, Remains, Skip};
 use super::staging::{self, Staging};
 use super::target::{Survey, Target};
 use super::warning::Warning;
@@ -23,8 +23,8 @@ pub enum Start<'a> {
 
 #[derive(Debug)]
 pub enum CannotStart {
-    /// The input cannot run until the user has acted, for this reason.
-    Blocked(String),
+    /// The input fails without a retry, for this reason.
+    Refused(String),
     /// The attempt's directory cannot be created.
     Disk(io::Error),
     /// The output's disk has stayed full.
@@ -35,6 +35,8 @@ pub enum CannotStart {
 pub enum CommandEnd {
     Succeeded,
     Failed,
+    /// The worker has stopped the command, and its task will be delivered again.
+    Interrupted,
 }
 
 #[derive(Debug, serde::Deserialize, PartialEq, Eq, serde::Serialize)]
@@ -46,7 +48,7 @@ pub enum AttemptEnd {
     Failed {
         /// Why the output of a successful command was not committed.
         reason: Option<String>,
-        /// What the user must deal with before the input can run again.
+        /// Why the input must not be retried.
         obstacle: Option<String>,
     },
 }
@@ -66,6 +68,7 @@ impl<'a> Attempt<'a> {
     /// Like [`Self::start`], but waits while the output's disk is full.
     pub fn start_with_room(
         target: &'a Target<'a>,
+        delivery: Delivery,
         wait: RoomWait<'_>,
         warnings: &mut Vec<Warning>,
     ) -> Result<Start<'a>, CannotStart> {
@@ -74,10 +77,10 @@ impl<'a> Attempt<'a> {
             target.await_room(wait).map_err(CannotStart::NoRoom)?;
         }
 
-        match Self::start(target, warnings) {
+        match Self::start(target, delivery, warnings) {
             Err(CannotStart::Disk(error)) if disk::is_full(&error) => {
                 target.await_room(wait).map_err(CannotStart::NoRoom)?;
-                Self::start(target, warnings)
+                Self::start(target, delivery, warnings)
             }
             started => started,
         }
@@ -87,22 +90,27 @@ impl<'a> Attempt<'a> {
     /// [`finish`](Self::finish) the attempt.
     pub fn start(
         target: &'a Target<'a>,
+        delivery: Delivery,
         warnings: &mut Vec<Warning>,
     ) -> Result<Start<'a>, CannotStart> {
         // Look at the input's files as they are before the command, and at what earlier attempts have left.
         let before = target.survey();
-        let leftovers = Leftovers::inspect(target, &before, warnings).map_err(|obstacle| {
-            CannotStart::Blocked(format!("after an earlier attempt, {obstacle}"))
-        })?;
+        warnings.extend(target.settings.sharing.observe(target.body, &before));
+        let leftovers =
+            Leftovers::inspect(target, &before, delivery, warnings).map_err(|obstacle| {
+                CannotStart::Refused(format!("after an earlier attempt, {obstacle}"))
+            })?;
 
         let facts = target.facts(&before);
         match rules::judge(facts) {
             Decision::Make => {}
-            Decision::Refuse(refusal) => {
-                return Err(CannotStart::Blocked(explain(refusal, target)));
+            Decision::Refuse => {
+                return Err(CannotStart::Refused(format!(
+                    "--force does not replace `{target}`, because this directory contains the input"
+                )));
             }
             Decision::Skip(skip) => {
-                warnings.extend(warning_for(skip, target));
+                warnings.extend(warning_for(skip, target, &before));
                 let size = before.output.map_or(0, |output| output.version.size);
                 target.settings.sizes.on_output(size);
 
@@ -177,32 +185,22 @@ impl<'a> Attempt<'a> {
     /// attempt has completed that output first (has superseded this attempt). Removes what is no longer needed.
     pub fn finish(self, command: CommandEnd, warnings: &mut Vec<Warning>) -> AttemptEnd {
         let after = self.target.survey();
-        if command == CommandEnd::Failed || self.is_superseded() {
-            return self.finish_uncommitted(None, &after, warnings);
+        let mut commit_error = None;
+        if command == CommandEnd::Succeeded && !self.is_superseded() {
+            let had_output = !matches!(self.found, Found::Nothing | Found::EmptyDirectory);
+            match self.commit(&after, warnings) {
+                Ok(()) if had_output => return AttemptEnd::Replaced,
+                Ok(()) => return AttemptEnd::Created,
+                Err(error) => commit_error = Some(error),
+            }
         }
 
-        let had_older_output = matches!(self.found, Found::File | Found::Directory);
-        match self.commit(&after, warnings) {
-            Ok(()) if had_older_output => AttemptEnd::Replaced,
-            Ok(()) => AttemptEnd::Created,
-            Err(error) => self.finish_uncommitted(Some(error), &after, warnings),
-        }
-    }
-
-    /// Ends an attempt that has not committed its output, and cleans up. `commit_error` is `None` if no commit was
-    /// tried.
-    fn finish_uncommitted(
-        &self,
-        commit_error: Option<CommitError>,
-        after: &Survey,
-        warnings: &mut Vec<Warning>,
-    ) -> AttemptEnd {
         // Another attempt may have finished at any time, even while this attempt tried to commit.
         let end = if self.is_superseded() {
-            self.dispose(after, Output::Complete, warnings);
+            self.dispose(self.remains(&after), Mark::Kept(0), warnings);
             AttemptEnd::Superseded
         } else {
-            self.fail(commit_error, after, warnings)
+            self.fail(command, commit_error, &after, warnings)
         };
 
         self.leftovers.remove();
@@ -210,10 +208,10 @@ impl<'a> Attempt<'a> {
         end
     }
 
-    /// Disposes of the attempt's directory after the command or the commit has failed. Returns the failure, with any
-    /// obstacle that the user must remove before the input can run again.
+    /// Disposes of the attempt's directory after the `command` or the commit has failed, and returns the failure.
     fn fail(
         &self,
+        command: CommandEnd,
         commit_error: Option<CommitError>,
         after: &Survey,
         warnings: &mut Vec<Warning>,
@@ -226,15 +224,20 @@ impl<'a> Attempt<'a> {
                 (Some(text), Some(Obstacle::InTheWay(file)))
             }
         };
-
         let stray_output = self.mark_stray_output();
-        let kept_directory = match self.dispose(after, Output::Missing, warnings) {
-            Disposal::KeepAndBlock => Some(leftovers::block(self.staging.directory(), self.target)),
-            Disposal::Keep | Disposal::Delete => None,
+
+        // An interrupted input cannot fail now, so the mark lets its next delivery fail.
+        let remains = self.remains(after);
+        let has_taken_files = remains.has_files && remains.loss == Loss::Name;
+        let mark = match command {
+            CommandEnd::Interrupted if has_taken_files => Mark::Kept(self.before.count()),
+            _ => Mark::Kept(0),
         };
+        self.dispose(remains, mark, warnings);
 
         // Only one obstacle is reported.
-        let obstacle = kept_directory.or(stray_output).or(file_in_the_way);
+        let lost_files = Some(Obstacle::LostFiles).filter(|_| has_taken_files);
+        let obstacle = lost_files.or(stray_output).or(file_in_the_way);
         AttemptEnd::Failed {
             reason,
             obstacle: obstacle.map(|obstacle| obstacle.to_string()),
@@ -268,24 +271,20 @@ impl<'a> Attempt<'a> {
         })
     }
 
-    /// Applies the rule for deleting to the attempt's directory. Blocking the input is left to the caller.
-    fn dispose(&self, after: &Survey, output: Output, warnings: &mut Vec<Warning>) -> Disposal {
-        let directory = self.staging.directory();
-        let disposal = rules::dispose(Remains {
-            has_files: staging::has_files(directory),
+    fn remains(&self, after: &Survey) -> Remains {
+        Remains {
+            has_files: staging::has_files(self.staging.directory()),
             loss: self.inventory.loss(after, &self.target.path),
-            is_output_complete: output == Output::Complete,
-        });
-
-        match disposal {
-            Disposal::Delete => staging::remove(directory),
-            Disposal::Keep => warnings.push(Warning::KeptAttempt(leftovers::keep(
-                directory,
-                self.target,
-            ))),
-            Disposal::KeepAndBlock => {}
         }
-        disposal
+    }
+
+    /// Deletes the attempt's directory, or keeps it under `mark` with a warning.
+    fn dispose(&self, remains: Remains, mark: Mark, warnings: &mut Vec<Warning>) {
+        let directory = self.staging.directory();
+        match rules::fate_of_attempt(remains) {
+            Fate::Delete => staging::remove(directory),
+            Fate::SetAside => warnings.push(leftovers::keep(directory, mark, self.target)),
+        }
     }
 
     /// Records for later attempts if the failed command has written to the final name, where it may have left half a
@@ -294,7 +293,8 @@ impl<'a> Attempt<'a> {
         let output = &self.target.path;
         let time = leftovers::modified(output).filter(|time| Some(*time) != self.found_time)?;
 
-        let is_committed = self.target.facts(&self.target.survey()).origin.is_some();
+        let origin = self.target.facts(&self.target.survey()).origin;
+        let is_committed = origin.is_some_and(|origin| origin.is_intact());
         if is_committed || tree::is_empty(output) {
             return None;
         }
@@ -304,26 +304,20 @@ impl<'a> Attempt<'a> {
     }
 }
 
-/// The state of the output when an attempt ends.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Output {
-    Complete,
-    Missing,
-}
-
-fn warning_for(skip: Skip, target: &Target<'_>) -> Option<Warning> {
+fn warning_for(skip: Skip, target: &Target<'_>, survey: &Survey) -> Option<Warning> {
+    let output = target.path.clone();
     match skip {
         Skip::UpToDate | Skip::OtherCommand => None,
-        Skip::InPlace => Some(Warning::InPlace(target.path.clone())),
-        Skip::StaleDirectory => Some(Warning::StaleDirectory(target.path.clone())),
+        Skip::InPlace if target.settings.is_forced => Some(Warning::InPlaceWithForce(output)),
+        Skip::InPlace => Some(Warning::InPlace(output)),
+        Skip::StaleDirectory => {
+            let newest = survey
+                .input_files()
+                .max_by_key(|input| input.file.version.modified)?;
+            Some(Warning::StaleDirectory {
+                input: newest.path.clone(),
+                output,
+            })
+        }
     }
-}
-
-fn explain(refusal: Refusal, target: &Target<'_>) -> String {
-    let reason = match refusal {
-        Refusal::InputGone => "a file from which it was made is gone",
-        Refusal::UnstampedDirectory => "nothing shows that --output has made this directory",
-        Refusal::HoldsInput => "this directory contains the input",
-    };
-    format!("--force does not replace `{target}`, because {reason}; to make it again, move it away")
 }

@@ -24,6 +24,8 @@ enum Effect {
     Rotates,
     /// Deletes an input file, after copying it beside `{out}`.
     Deletes,
+    /// Moves an input file to `{out}`.
+    Consumes,
     /// The user changes an input file while the command runs.
     IsOvertaken,
 }
@@ -36,6 +38,8 @@ enum Step {
         is_old: bool,
     },
     DeletesOutput,
+    /// The user writes the output, which changes its size.
+    EditsOutput,
     /// A call, whose worker is killed if `end` is `None`.
     Calls {
         effect: Effect,
@@ -53,6 +57,7 @@ fn step() -> impl Strategy<Value = Step> {
         Effect::Moves,
         Effect::Rotates,
         Effect::Deletes,
+        Effect::Consumes,
         Effect::IsOvertaken,
     ];
     let ends = vec![Some(true), Some(true), Some(false), None];
@@ -67,6 +72,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         2 => (0..3u8, any::<bool>()).prop_map(|(file, is_old)| Step::Writes { file, is_old }),
         1 => Just(Step::DeletesOutput),
+        1 => Just(Step::EditsOutput),
         5 => call.prop_map(|(effect, end, is_forced, extra_files)| Step::Calls { effect, end, is_forced, extra_files }),
     ]
 }
@@ -81,6 +87,9 @@ struct World {
     precious: BTreeSet<String>,
     /// Whether a warning has said that the current output may be out of date.
     has_warned: bool,
+    is_edited: bool,
+    /// The deleted files stay open, so that the history does not depend on when the disk reuses an inode number.
+    deleted: Vec<File>,
 }
 
 impl World {
@@ -95,6 +104,8 @@ impl World {
             versions: 0,
             precious: BTreeSet::new(),
             has_warned: false,
+            is_edited: false,
+            deleted: Vec::new(),
         };
 
         for file in 0..3 {
@@ -111,11 +122,33 @@ impl World {
         }
     }
 
+    /// Notes that the user has agreed to lose the content of `path`.
+    fn give_up(&mut self, path: &Path) {
+        if let Ok(content) = fs::read_to_string(path) {
+            self.precious.remove(&content);
+        }
+    }
+
+    fn output(&self) -> PathBuf {
+        self.input.with_extension("out")
+    }
+
+    fn edit_output(&mut self) {
+        if !self.output().exists() {
+            return;
+        }
+        self.give_up(&self.output());
+
+        self.versions += 1;
+        let content = format!("the user's own edit, number {:04}", self.versions);
+        fs::write(self.output(), &content).unwrap();
+        self.precious.insert(content);
+        self.is_edited = true;
+    }
+
     /// Gives the user's file `path` a new content. The older content is the user's to overwrite.
     fn write(&mut self, path: &Path, is_old: bool) {
-        if let Ok(older) = fs::read_to_string(path) {
-            self.precious.remove(&older);
-        }
+        self.give_up(path);
 
         self.versions += 1;
         let content = format!("content {:04}", self.versions);
@@ -135,12 +168,19 @@ impl World {
         let target = target(settings, &input);
         let mut warnings = Vec::new();
 
-        match Attempt::start(&target, &mut warnings) {
-            Err(CannotStart::Blocked(_)) => return,
+        // `--force` replaces an output that can be made again. Without stamps every call does, with its extra files.
+        if settings.is_forced || !self.has_attributes {
+            self.give_up(&self.output());
+        }
+        if !self.has_attributes && self.output().exists() {
+            self.give_up(&self.input.with_extension("extra"));
+        }
+
+        match Attempt::start(&target, Delivery::First, &mut warnings) {
             Err(error) => panic!("{error:?}"),
             Ok(Start::Skip(_)) => {}
             Ok(Start::Run(attempt)) => {
-                let deleted = self.run_command(attempt.path(), effect);
+                let content = self.run_command(attempt.path(), effect);
                 let command = match end {
                     None => return,
                     Some(true) => CommandEnd::Succeeded,
@@ -153,9 +193,15 @@ impl World {
                     return;
                 }
 
-                if let Some(content) = deleted {
+                let deletes_extra = settings.extra_files == Some(ExtraFiles::Delete)
+                    && matches!(effect, Effect::Moves | Effect::Rotates);
+                if let Some(content) =
+                    content.filter(|_| deletes_extra || matches!(effect, Effect::Deletes))
+                {
                     self.precious.remove(&content);
                 }
+
+                self.is_edited = false;
                 self.has_warned = warnings
                     .iter()
                     .any(|warning| matches!(warning, Warning::InputChanged { .. }));
@@ -165,7 +211,7 @@ impl World {
         self.check_output(&target.path);
     }
 
-    /// Does what a command does, and returns the content that it has deleted.
+    /// Does what a command does, and returns the content that it has read.
     fn run_command(&mut self, out: &Path, effect: Effect) -> Option<String> {
         let mut files = (0..3).map(|file| self.input_file(file));
         let file = files.find(|file| file.exists());
@@ -188,12 +234,13 @@ impl World {
             }
             Effect::Deletes => {
                 fs::copy(&file, extra).unwrap();
+                self.deleted.push(File::open(&file).unwrap());
                 fs::remove_file(file).unwrap();
-                return content;
             }
+            Effect::Consumes => fs::rename(file, out).unwrap(),
             Effect::IsOvertaken => self.write(&file, true),
         }
-        None
+        content
     }
 
     /// Checks the output after a call that has succeeded.
@@ -203,7 +250,7 @@ impl World {
             return;
         };
 
-        if self.has_attributes && !self.has_warned {
+        if self.has_attributes && !self.has_warned && !self.is_edited {
             assert_eq!(result, format!("made from {input}"));
         }
     }
@@ -227,6 +274,7 @@ proptest! {
     #![proptest_config(ProptestConfig {
         rng_seed: RngSeed::Fixed(99),
         failure_persistence: None,
+        cases: 1000,
         ..ProptestConfig::default()
     })]
 
@@ -240,7 +288,11 @@ proptest! {
         for step in steps {
             match step {
                 Step::Writes { file, is_old } => world.write(&world.input_file(file), is_old),
-                Step::DeletesOutput => drop(fs::remove_file(world.input.with_extension("out"))),
+                Step::DeletesOutput => {
+                    world.give_up(&world.output());
+                    let _ = fs::remove_file(world.output());
+                }
+                Step::EditsOutput => world.edit_output(),
                 Step::Calls { effect, end, is_forced, extra_files } => {
                     let mut settings = settings("a");
                     settings.is_forced = is_forced;

@@ -1,5 +1,6 @@
 use crate::output_file::rules::{
-    Decision, Disposal, Facts, Found, Inputs, Loss, Origin, Refusal, Remains, Skip, dispose, judge,
+    Condition, Decision, Facts, Fate, Found, Inputs, Loss, Origin, Remains, Skip, fate_of_attempt,
+    fate_of_old_output, judge,
 };
 
 /// Builds the facts that `words` name.
@@ -8,6 +9,7 @@ fn facts(words: &str) -> Facts {
     let choose = |word, found| Some(found).filter(|_| has(word));
 
     let found = choose("file", Found::File)
+        .or(choose("marker", Found::EmptyFile))
         .or(choose("empty", Found::EmptyDirectory))
         .or(choose("directory", Found::Directory));
     let inputs = [
@@ -16,12 +18,19 @@ fn facts(words: &str) -> Facts {
         ("changed", Inputs::Changed),
     ];
     let inputs = inputs.into_iter().find(|(word, _)| has(word));
+    let conditions = [
+        ("touched", Condition::Touched),
+        ("edited", Condition::Edited),
+    ];
+    let condition = conditions.into_iter().find(|(word, _)| has(word));
 
     Facts {
         found: found.unwrap_or(Found::Nothing),
         origin: inputs.map(|(_, inputs)| Origin {
             inputs,
             is_same_command: !has("other-command"),
+            has_consumed: has("consumed"),
+            condition: condition.map_or(Condition::Unchanged, |(_, condition)| condition),
         }),
         is_older_than_input: has("older"),
         is_input: has("listed"),
@@ -49,7 +58,11 @@ fn an_output_is_made_exactly_if_its_inputs_have_changed() {
             Decision::Skip(Skip::OtherCommand),
         ),
         ("file changed other-command", Decision::Make),
-        // Without a stamp, the times decide.
+        ("file changed edited", Decision::Make),
+        ("file same edited older", up_to_date),
+        // Without a stamp, or after `touch`, the times decide.
+        ("file changed touched", up_to_date),
+        ("file same touched older", Decision::Make),
         ("file", up_to_date),
         ("file older", Decision::Make),
         // A directory is never replaced by itself.
@@ -58,25 +71,20 @@ fn an_output_is_made_exactly_if_its_inputs_have_changed() {
         ("directory", up_to_date),
         ("directory older", stale_directory),
         ("directory changed", stale_directory),
-        // `--force` replaces only what can be made again.
+        // `--force` replaces everything but its own input.
         ("force file", Decision::Make),
         ("force file same", Decision::Make),
         ("force empty", Decision::Make),
         ("force directory same", Decision::Make),
-        ("force file fewer", Decision::Refuse(Refusal::InputGone)),
-        (
-            "force directory",
-            Decision::Refuse(Refusal::UnstampedDirectory),
-        ),
-        (
-            "force directory same holds-input",
-            Decision::Refuse(Refusal::HoldsInput),
-        ),
+        ("force file fewer", Decision::Make),
+        ("force directory", Decision::Make),
+        ("force directory same holds-input", Decision::Refuse),
         // A listed file that is its own output.
         ("listed file", in_place),
         ("listed file older", in_place),
         ("listed file force", in_place),
         ("listed empty", in_place),
+        ("listed file same edited force", in_place),
         ("listed file same", up_to_date),
         ("listed file same force", Decision::Make),
         ("listed file fewer force", up_to_date),
@@ -87,23 +95,36 @@ fn an_output_is_made_exactly_if_its_inputs_have_changed() {
 }
 
 #[test]
-fn only_what_can_be_made_again_is_deleted() {
-    for (has_files, loss, is_output_complete, expected) in [
-        (true, Loss::Nothing, false, Disposal::Delete),
-        (true, Loss::Nothing, true, Disposal::Delete),
-        (true, Loss::Content, false, Disposal::Keep),
-        (true, Loss::Content, true, Disposal::Keep),
-        (true, Loss::Name, false, Disposal::KeepAndBlock),
-        (true, Loss::Name, true, Disposal::Keep),
-        (false, Loss::Content, false, Disposal::Delete),
-        (false, Loss::Name, false, Disposal::Delete),
-        (false, Loss::Name, true, Disposal::Delete),
+fn an_old_output_is_set_aside_only_if_it_may_be_the_only_copy() {
+    for (words, expected) in [
+        ("file changed", Fate::Delete),
+        ("file older", Fate::Delete),
+        ("file changed consumed", Fate::SetAside),
+        ("file changed edited", Fate::SetAside),
+        ("file changed touched older", Fate::SetAside),
+        ("marker changed consumed", Fate::Delete),
+        ("force file", Fate::Delete),
+        ("force file changed consumed", Fate::Delete),
+        ("force file same edited", Fate::Delete),
+        ("force file fewer", Fate::SetAside),
+        ("force directory same", Fate::Delete),
+        ("force directory", Fate::SetAside),
+        ("force empty", Fate::Delete),
     ] {
-        let remains = Remains {
-            has_files,
-            loss,
-            is_output_complete,
-        };
-        assert_eq!(dispose(remains), expected, "{remains:?}");
+        assert_eq!(fate_of_old_output(facts(words)), expected, "{words}");
+    }
+}
+
+#[test]
+fn an_attempt_is_deleted_only_if_it_can_be_made_again() {
+    for (has_files, loss, expected) in [
+        (true, Loss::Nothing, Fate::Delete),
+        (true, Loss::Content, Fate::SetAside),
+        (true, Loss::Name, Fate::SetAside),
+        (false, Loss::Content, Fate::Delete),
+        (false, Loss::Name, Fate::Delete),
+    ] {
+        let remains = Remains { has_files, loss };
+        assert_eq!(fate_of_attempt(remains), expected, "{remains:?}");
     }
 }

@@ -301,7 +301,7 @@ impl Summary<'_> {
             let inputs = counted(count, "input");
             lines.push(format!("{inputs} succeeded only after a retry"));
         }
-        lines.extend(self.observed.tally.output_remarks());
+        lines.extend(self.observed.tally.replacement_remark());
         lines.extend(self.observed.tally.transfer_remark());
 
         if let count @ 1.. = self.by_others {
@@ -321,10 +321,12 @@ impl Summary<'_> {
         lines
     }
 
-    /// Returns the summary lines about lost or unused hosts and about restarted inputs. The summary repeats these
-    /// events because their warnings may be far up in a long log.
+    /// Returns the facts that get a summary line of their own: lost or unused hosts, files of another command, and
+    /// restarted inputs. Any warnings about them may be far up in a long log.
     fn incidents(&self) -> Vec<String> {
         let mut lines = self.observed.tally.hosts.remarks();
+        lines.extend(self.observed.tally.other_command_remark());
+
         if let Some(Restarted { count, list }) = &self.observed.restarted {
             lines.push(format!(
                 "{} started again after an interruption; to list them:",

@@ -38,22 +38,24 @@ impl Tally {
         }
     }
 
-    /// Returns what a summary says about the files of `--output`.
-    pub fn output_remarks(&self) -> Vec<String> {
-        let mut remarks = Vec::new();
+    /// Returns what a summary says about the older files of `--output`, if any were replaced.
+    pub fn replacement_remark(&self) -> Option<String> {
         match self.replaced {
-            0 => {}
-            1 => remarks.push("1 file was replaced".to_owned()),
-            count => remarks.push(format!("{count} files were replaced")),
+            0 => None,
+            1 => Some("1 file was replaced".to_owned()),
+            count => Some(format!("{count} files were replaced")),
         }
+    }
 
-        if self.from_other_command > 0 {
-            let files = counted(self.from_other_command, "skipped file");
-            remarks.push(format!(
-                "another command made {files} (--force makes them again)"
-            ));
+    /// Returns the summary's line about the skipped files that another command has made, if there are any.
+    pub fn other_command_remark(&self) -> Option<String> {
+        if self.from_other_command == 0 {
+            return None;
         }
-        remarks
+        let files = counted(self.from_other_command, "skipped file");
+        Some(format!(
+            "another command made {files}; --force makes them again"
+        ))
     }
 
     /// Returns what a summary says about the files of `--transfer`, if any have travelled.

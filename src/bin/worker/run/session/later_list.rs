@@ -411,7 +411,7 @@ fn cancel_earlier_tasks(
 }
 
 /// Waits for the workers on the hosts of the earlier run to exit, and returns whether no worker is left.
-fn await_hosts(config: &admin::Config, report: &Report) -> Result<bool, Fault> {
+pub(super) fn await_hosts(config: &admin::Config, report: &Report) -> Result<bool, Fault> {
     report.note("waiting for the workers of the earlier run, whose commands may still be running");
 
     let deadline = Instant::now() + HOSTS_TIMEOUT;

@@ -1,6 +1,7 @@
 //! Works on a job until it is finished or interrupted.
 //!
 //! - `start` prepares the session of a new job, and `resume` prepares a session for the short form of `--resume`.
+//!   `name_reuse` lets a new job with `--output` replace one of the same name.
 //! - `long_form` finds the job of a whole line, and `later_list` gives it the list. `carry_over` keeps the running
 //!   commands of added workers meanwhile.
 //! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
@@ -15,6 +16,7 @@ mod feed;
 mod halting;
 mod later_list;
 pub(super) mod long_form;
+mod name_reuse;
 mod partial_files;
 pub(super) mod resume;
 mod review;
@@ -40,7 +42,6 @@ use crate::observe::Leftovers;
 use conclusion::Conclusion;
 use ending::{Stop, Verdict};
 use feed::Feed;
-
 use sending::Sending;
 use signals::Signals;
 use sink::LedgerSink;

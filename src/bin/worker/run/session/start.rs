@@ -1,6 +1,7 @@
 //! Starts a new job.
 
 use super::feed::{Feed, OpenList};
+use super::name_reuse::free_name;
 use super::review::{Changes, Repeats, Review};
 use super::signals::Signals;
 use super::{Origin, Session};
@@ -127,6 +128,10 @@ impl NewJob<'_> {
         let broker = self.choose_broker(request, common, report)?;
         let signals = Signals::install()?;
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+
+        if let Some(name) = self.name {
+            free_name(name, &self.record, &broker, &connector, report)?;
+        }
 
         let earlier = broker.store.jobs();
         let (job, lock) = self.create_job(request, &broker, &connector, &earlier, report)?;

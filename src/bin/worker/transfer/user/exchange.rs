@@ -3,7 +3,7 @@
 use super::{Server, hint};
 use crate::disk::RoomWait;
 use crate::output_file::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Fit, Start, Target, Warning,
+    Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, ExtraFiles, Fit, Start, Target, Warning,
 };
 use crate::sink::{ListedInput, Listing};
 use crate::transfer::error::TransferError;
@@ -133,14 +133,17 @@ impl Exchange<'_> {
         body: &[u8],
         warnings: &mut Vec<Warning>,
     ) -> Result<(), TransferError> {
-        let attempt = match self.waiting(|wait| Attempt::start_with_room(target, wait, warnings)) {
+        // An earlier attempt has had only copies of the input files, so it cannot have taken any.
+        let start =
+            |wait: RoomWait<'_>| Attempt::start_with_room(target, Delivery::First, wait, warnings);
+        let attempt = match self.waiting(start) {
             Err(CannotStart::NoRoom(end)) => {
                 self.server.on_no_room(end);
                 return self.stream.send(&Reply::NoRoom);
             }
             Ok(Start::Run(attempt)) => attempt,
             Ok(Start::Skip(skip)) => return self.stream.send(&Reply::Skip(skip)),
-            Err(CannotStart::Blocked(reason)) => return self.refuse(reason),
+            Err(CannotStart::Refused(reason)) => return self.refuse(reason),
             Err(CannotStart::Disk(error)) => {
                 let reason = format!("cannot write beside its output `{target}`: {error}");
                 return self.stream.send(&Reply::Failed(reason));

@@ -11,7 +11,7 @@ use super::link::{Channel, FilePacket, Stream};
 use super::settings::TransferSettings;
 use super::traffic::Traffic;
 use crate::disk::NoRoom;
-use crate::output_file::{Warning, shown};
+use crate::output_file::{OutputSettings, Warning, shown};
 use crate::sink::{ByteCounts, InputCheck};
 use crossbeam_channel::Receiver;
 use exchange::Exchange;
@@ -120,6 +120,15 @@ impl Server {
         for thread in threads {
             let _ = thread.join();
         }
+
+        for warning in self
+            .settings
+            .output
+            .iter()
+            .flat_map(OutputSettings::last_warnings)
+        {
+            self.warn(&warning);
+        }
     }
 
     /// Returns an error if the disk of the outputs has stayed full, so that the job must halt.
@@ -138,8 +147,10 @@ impl Server {
         let count = printer.counts.entry(warning.into()).or_default();
         *count += 1;
 
-        if let Some(text) = warning.text_for(*count) {
-            printer.report.warn_always(&text);
+        match warning.text_for(*count) {
+            Some(text) if warning.is_note() => printer.report.note(&text),
+            Some(text) => printer.report.warn_always(&text),
+            None => {}
         }
     }
 

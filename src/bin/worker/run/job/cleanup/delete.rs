@@ -129,7 +129,11 @@ fn lock_unless_restarted(job: &Job) -> Result<(Lock, Job), Fault> {
 }
 
 /// Deletes the queues of `job` without any message. Succeeds if they are already gone.
-fn delete_remaining_queues(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
+pub fn delete_remaining_queues(
+    job: &Job,
+    connector: &Connector,
+    report: &Report,
+) -> Result<(), Fault> {
     let config = deletion_config(connector, job, report)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
 

@@ -1,6 +1,7 @@
 //! Decides which input of a list may create which `--output` file.
 //!
-//! A listed file of the user's that is its own output owns itself, wherever it stands in the list. Otherwise the first
+//! A listed file of the user's that is its own output owns itself, wherever it stands in the list. Another input
+//! with that output is skipped if the file is up to date by its time, and fails if not. Otherwise the first
 //! input that names an output file owns that file. An owner from an earlier run keeps its file if that input has
 //! succeeded or if the file exists.
 //!
@@ -35,6 +36,8 @@ struct Owner {
     /// Whether this input reserved its `--output` file in an earlier run of the job, and has not succeeded. The file
     /// may exist nevertheless, if it was made just before a crash.
     is_unfinished: bool,
+    /// Whether the input is the file itself.
+    is_listed_file: bool,
 }
 
 /// Maps each `--output` file to the one input that may create it.
@@ -76,6 +79,7 @@ impl Owners {
                 input: claim.input,
                 position: claim.position,
                 is_unfinished: !has_succeeded,
+                is_listed_file: false,
             };
             self.by_name.insert(claim.output, owner);
         }
@@ -104,9 +108,13 @@ impl Owners {
             return false;
         }
 
-        let is_skipped =
-            || Target::new(&self.settings, &record.body).is_ok_and(|target| target.is_skipped());
-        !(self.is_in_workdir && is_skipped())
+        !self.is_skipped(record)
+    }
+
+    /// Whether the input `record` is known to succeed without running.
+    fn is_skipped(&self, record: &ListRecord) -> bool {
+        self.is_in_workdir
+            && Target::new(&self.settings, &record.body).is_ok_and(|target| target.is_skipped())
     }
 
     /// Reserves the `--output` file of each input in `records`, and returns the new claims. If another input has
@@ -138,12 +146,22 @@ impl Owners {
 
     /// Reserves a listed file of the user's for itself, even against an input that has not succeeded in an earlier run.
     fn claim_own_file(&mut self, record: &mut ListRecord) -> Vec<Claim> {
-        if let Some(name) = self.name_of(&record.body) {
-            if self.is_free(as_output(&name)) {
-                self.by_name.remove(&as_output(&name));
-            }
+        let Some(name) = self.name_of(&record.body) else {
+            return Vec::new();
+        };
+        let output = as_output(&name);
+        if self.is_free(output) {
+            self.by_name.remove(&output);
         }
-        self.claim(record)
+
+        // The worker skips this file, so it conflicts with no input that has made it.
+        let claims = self.claim(record);
+        record.same_output_as = None;
+
+        if let Some(owner) = self.by_name.get_mut(&output) {
+            owner.is_listed_file |= !claims.is_empty();
+        }
+        claims
     }
 
     /// Reserves the `--output` file of `record`, and returns the claims to store. If another input has a conflicting
@@ -157,6 +175,7 @@ impl Owners {
             input: short_digest(&record.body),
             position: record.number,
             is_unfinished: false,
+            is_listed_file: false,
         };
 
         let output = as_output(&name);
@@ -164,7 +183,10 @@ impl Owners {
             .rival(&name, output, claimant)
             .or_else(|| self.rival_in_other_case(&name, claimant))
         {
-            record.same_output_as = NonZeroU64::new(rival.position);
+            // Without a stamp, a listed file may well be what this input has made of an earlier list.
+            if !(rival.is_listed_file && self.is_skipped(record)) {
+                record.same_output_as = NonZeroU64::new(rival.position);
+            }
             return Vec::new();
         }
 

@@ -1,6 +1,6 @@
 //! Warns about inputs that `--resume` skips although their files have changed since the inputs succeeded.
 
-use super::fingerprints::{Fingerprint, Fingerprints, NameHash};
+use super::fingerprints::{FileState, Fingerprint, Fingerprints, NameHash};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
 use crate::run::job::ledger::matching::Match;
@@ -11,6 +11,7 @@ use crate::run::job::store::Job;
 use crate::run::line::name::Name;
 use crate::template::Syntax;
 use std::collections::HashMap;
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::mem;
@@ -50,6 +51,7 @@ pub struct Changes {
     unfinished: HashMap<u64, Vec<NamedFile>>,
     /// For each file that an input of this run names, whether it had changed before that input could start.
     changed_before_run: HashMap<NameHash, bool>,
+    users: HashMap<NameHash, Users>,
     /// The skipped inputs with changed files that no warning has named yet.
     changed: Vec<ChangedInput>,
     remedy: Remedy,
@@ -69,6 +71,15 @@ struct InputFiles {
 struct NamedFile {
     path: PathBuf,
     name: NameHash,
+}
+
+/// The sampled inputs that name a file in one of their columns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Users {
+    /// The hash of the only input, which the list may repeat.
+    One(NameHash),
+    /// A change of such a file, which may be a database, says nothing about any of its inputs.
+    Several,
 }
 
 struct ChangedInput {
@@ -104,6 +115,7 @@ impl Changes {
             started: Sample::default(),
             unfinished: HashMap::new(),
             changed_before_run: HashMap::new(),
+            users: HashMap::new(),
             changed: Vec::new(),
             remedy: Remedy::default(),
         }
@@ -134,7 +146,7 @@ impl Changes {
         }
 
         let mut changed_files = Vec::new();
-        for file in self.files.named_by(&record.body) {
+        for file in self.files_of(record) {
             let has_changed = self.check_file(&file, record);
             if has_changed {
                 changed_files.push(file.path);
@@ -151,6 +163,21 @@ impl Changes {
         }
     }
 
+    /// Returns the files that the input `record` may name, and counts it among their users.
+    fn files_of(&mut self, record: &ListRecord) -> Vec<NamedFile> {
+        let files = self.files.named_by(&record.body);
+        let body = Path::new(OsStr::from_bytes(&record.body));
+
+        for file in files.iter().filter(|file| file.path != body) {
+            let only_user = Users::One(NameHash::of(body));
+            let users = self.users.entry(file.name).or_insert(only_user);
+            if *users != only_user {
+                *users = Users::Several;
+            }
+        }
+        files
+    }
+
     /// Returns whether `file`, which the skipped input `record` names, has changed since that input succeeded. A file
     /// without a fingerprint counts as unchanged, and gets a fingerprint for the next run.
     fn check_file(&mut self, file: &NamedFile, record: &ListRecord) -> bool {
@@ -164,7 +191,11 @@ impl Changes {
             return has_changed;
         }
         if let Some(earlier) = earlier {
-            return self.files.fingerprint(&file.path).differs_from(earlier);
+            let state = self.files.state(&file.path);
+            if let Some(upgraded) = state.upgrade_of(earlier) {
+                self.fingerprints.set(file.name, upgraded);
+            }
+            return state.differs_from(earlier);
         }
 
         // There is no fingerprint if the input has succeeded in an earlier release, on an added worker, or in a run
@@ -183,11 +214,11 @@ impl Changes {
         }
 
         // A skipped input further down the list may name the same file, which this input's command may edit by then.
-        let files = self.files.named_by(&record.body);
+        let files = self.files_of(record);
         for file in &files {
             let earlier = self.fingerprints.get(file.name);
             let compare =
-                || earlier.is_some_and(|old| self.files.fingerprint(&file.path).differs_from(old));
+                || earlier.is_some_and(|old| self.files.state(&file.path).differs_from(old));
             self.changed_before_run
                 .entry(file.name)
                 .or_insert_with(compare);
@@ -228,7 +259,13 @@ impl Changes {
 
     /// Reports the changed files that were found since the last call, and renews their fingerprints.
     pub fn warn(&mut self, report: &Report) {
-        let changed = mem::take(&mut self.changed);
+        let mut changed = mem::take(&mut self.changed);
+        let is_shared = |file: &Path| self.users.get(&NameHash::of(file)) == Some(&Users::Several);
+        changed.retain_mut(|input| {
+            input.files.retain(|file| !is_shared(file));
+            !input.files.is_empty()
+        });
+
         let Sample { seen, taken } = self.skipped;
         if changed.is_empty() {
             if taken < seen {
@@ -293,6 +330,10 @@ impl InputFiles {
     }
 
     fn fingerprint(&self, file: &Path) -> Fingerprint {
+        self.state(file).fingerprint
+    }
+
+    fn state(&self, file: &Path) -> FileState {
         let path = self.base.as_deref().unwrap_or(Path::new("")).join(file);
         let metadata = match path.metadata() {
             // A command on another host may just have edited the file. NFS refreshes its cache when a file is opened.
@@ -301,7 +342,7 @@ impl InputFiles {
             }
             metadata => metadata,
         };
-        Fingerprint::of(metadata)
+        FileState::of(metadata)
     }
 }
 

@@ -5,9 +5,10 @@
 //!
 //! 1. The start of the SHA-256 of a file's name, as an input or one of its first eight columns spells it.
 //! 2. 0 if there was no such file, 2 if it was not a regular file, and 4 if the input was sent and its success has not
-//!    been seen. Otherwise the start of the SHA-256 of three little-endian 64-bit numbers: the file's size, and the
-//!    seconds and nanoseconds of its modification time. The lowest bit is not part of that value. It is 1 if a warning
-//!    has reported the file since its last success.
+//!    been seen. Otherwise the upper 44 bits come from the SHA-256 of the file's size and the seconds of its
+//!    modification time, as little-endian 64-bit numbers. The next 19 bits are 0 if that time is a whole second, and
+//!    otherwise depend on its nanoseconds. The lowest bit is 1 if a warning has reported the file since its last
+//!    success. Release 0.8.0 took all upper 63 bits from the SHA-256 of the size, the seconds and the nanoseconds.
 //!
 //! A fingerprint belongs to a file name, not to an input. If the commands of several inputs write to one file that they
 //! all name, the last success therefore renews the fingerprint for all of them.
@@ -34,6 +35,13 @@ pub struct NameHash(u64);
 /// the first write in a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fingerprint(u64);
+
+/// A file as it is now.
+#[derive(Clone, Copy)]
+pub struct FileState {
+    pub fingerprint: Fingerprint,
+    in_older_format: Fingerprint,
+}
 
 #[derive(Default)]
 pub struct Fingerprints {
@@ -65,21 +73,8 @@ impl Fingerprint {
     /// The bit that marks a fingerprint which was taken for a warning, and not after a success.
     const REPORTED: u64 = 1;
 
-    pub fn of(metadata: io::Result<Metadata>) -> Self {
-        let Ok(metadata) = metadata else {
-            return Self::ABSENT;
-        };
-        if !metadata.is_file() {
-            return Self::NO_REGULAR_FILE;
-        }
-
-        let fields = [
-            metadata.len().to_le_bytes(),
-            metadata.mtime().to_le_bytes(),
-            metadata.mtime_nsec().to_le_bytes(),
-        ];
-        Self(short_hash(fields.as_flattened()) & !Self::REPORTED)
-    }
+    /// The bits that depend on the fraction of a second.
+    const FRACTION: u64 = 0xf_fffe;
 
     pub fn exists(self) -> bool {
         self != Self::ABSENT
@@ -89,9 +84,65 @@ impl Fingerprint {
         Self(self.0 | Self::REPORTED)
     }
 
+    /// Whether both belong to one version of a file, even if a copy has cut one time to whole seconds.
+    fn matches(self, other: Self) -> bool {
+        let is_whole_second = |fingerprint: Self| fingerprint.0 & Self::FRACTION == 0;
+        let ignored = if is_whole_second(self) || is_whole_second(other) {
+            Self::FRACTION | Self::REPORTED
+        } else {
+            Self::REPORTED
+        };
+
+        let are_files = self.0 > Self::FRACTION && other.0 > Self::FRACTION;
+        self.reported() == other.reported() || (are_files && self.0 | ignored == other.0 | ignored)
+    }
+}
+
+impl FileState {
+    pub fn of(metadata: io::Result<Metadata>) -> Self {
+        let without_version = |fingerprint| Self {
+            fingerprint,
+            in_older_format: fingerprint,
+        };
+        let Ok(metadata) = metadata else {
+            return without_version(Fingerprint::ABSENT);
+        };
+        if !metadata.is_file() {
+            return without_version(Fingerprint::NO_REGULAR_FILE);
+        }
+
+        let fields = [
+            metadata.len().to_le_bytes(),
+            metadata.mtime().to_le_bytes(),
+            metadata.mtime_nsec().to_le_bytes(),
+        ];
+        let exact = short_hash(fields.as_flattened()) & !Fingerprint::REPORTED;
+        let whole_second = short_hash(fields[..2].as_flattened());
+
+        let fraction = match metadata.mtime_nsec() {
+            0 => 0,
+            _ => (exact & Fingerprint::FRACTION).max(2),
+        };
+        Self {
+            fingerprint: Fingerprint(
+                whole_second & !(Fingerprint::FRACTION | Fingerprint::REPORTED) | fraction,
+            ),
+            in_older_format: Fingerprint(exact),
+        }
+    }
+
     /// Whether the file is new or has changed since it had the `earlier` fingerprint. A file that is gone has not.
-    pub fn differs_from(self, earlier: Self) -> bool {
-        self.exists() && self.reported() != earlier.reported()
+    pub fn differs_from(self, earlier: Fingerprint) -> bool {
+        self.fingerprint.exists()
+            && !self.fingerprint.matches(earlier)
+            && self.in_older_format.reported() != earlier.reported()
+    }
+
+    /// Returns the fingerprint that replaces `earlier`, if that is the same state in the format of release 0.8.0.
+    pub fn upgrade_of(self, earlier: Fingerprint) -> Option<Fingerprint> {
+        let is_older_format = self.in_older_format.reported() == earlier.reported();
+        let upgraded = Fingerprint(self.fingerprint.0 | earlier.0 & Fingerprint::REPORTED);
+        Some(upgraded).filter(|upgraded| is_older_format && *upgraded != earlier)
     }
 }
 
