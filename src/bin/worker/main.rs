@@ -6,8 +6,8 @@
 //! - [`run`]: `worker run`, which composes a sender, workers and a broker into a whole job. `run::job::ledger`
 //!   decides what is printed, and when the job has ended.
 //! - [`consumer`]: consumes tasks and runs them. `consumer::core` makes the decisions, without I/O;
-//!   `consumer::event_loop` carries them out; `consumer::slots` run the commands; `consumer::fleet`
-//!   receives pauses, cancellations and requests.
+//!   `consumer::event_loop` carries them out; `consumer::fleet` receives pauses, cancellations and requests.
+//! - [`slots`]: runs the commands, and collects what they write.
 //! - [`ssh`]: runs workers on other hosts, for `-S`.
 //! - [`transfer`]: carries files to the hosts and back, for `--transfer`.
 //! - [`output_file`]: the files of `--output`. `output_file::rules` decides what is made and what is deleted.
@@ -41,6 +41,7 @@ mod output_file;
 mod requests;
 mod run;
 mod sink;
+mod slots;
 mod ssh;
 mod stderr;
 mod table;
@@ -60,7 +61,7 @@ use std::process::ExitCode;
 use work_queue::cli;
 
 fn main() -> ExitCode {
-    consumer::run_if_watchdog()
+    slots::run_if_watchdog()
         .or_else(entry::run_if_helper)
         .or_else(entry::run_if_new_task)
         .unwrap_or_else(|| cli::main(entry::run))

@@ -2,7 +2,7 @@
 
 use super::core::{DeliveredTask, StopSignal};
 use super::simulator::Simulator;
-use super::slots::Slots;
+use crate::slots::Slots;
 use std::sync::Arc;
 use std::time::Instant;
 use work_queue::base::Fault;

@@ -1,32 +1,21 @@
 //! The channel through which other threads reach the event loop.
 
-use super::core::{CannotRun, Input};
+use super::core::Input;
 use super::fleet::core::Notice;
-use super::run_output::{Lines, RunOutput};
+use crate::slots::{self, SlotMessage};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use work_queue::base::Fault;
 
 /// A message to the event loop.
 pub enum Incoming {
     Input(Input),
-    Note(String),
     Warning(String),
     /// A warning that is shown even with `--quiet`.
     UrgentWarning(String),
     /// A warning that some consumer of the queue does not reply to status requests. It is separate from other warnings
     /// so that it can be passed to `worker -S`, which may know on which SSH host that consumer runs.
     SilentConsumer(String),
-    /// The attempt in this slot finished or could not start.
-    Ended {
-        slot: usize,
-        run: Result<RunOutput, CannotRun>,
-    },
-    Lines(Box<Lines>),
-    /// The positions, in the input list of a `worker run`, of inputs that were reported as successful although the
-    /// command's replies to them may be wrong.
-    Suspect(Vec<u64>),
-    /// A slot has closed its persistent command at shutdown.
-    CommandClosed(Result<(), Fault>),
+    Slot(SlotMessage),
     /// USR1 or USR2: change the number of slots by this amount.
     AddSlots(i16),
     /// The available memory has fallen below `--min-memory`. This message is sent after the one that pauses the worker.
@@ -52,6 +41,11 @@ impl Outbox {
     pub fn send(&self, incoming: Incoming) {
         // Sending fails only after the event loop has exited.
         let _ = self.0.send(incoming);
+    }
+
+    pub fn for_slots(&self) -> slots::Outbox {
+        let outbox = self.clone();
+        slots::Outbox::new(move |message| outbox.send(Incoming::Slot(message)))
     }
 
     pub fn input(&self, input: Input) {

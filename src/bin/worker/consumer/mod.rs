@@ -5,7 +5,7 @@
 //!
 //! - [`core`] makes all decisions about tasks, without I/O.
 //! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
-//! - `executor` does the tasks, in `slots` or in the `simulator`. Each run ends in a `run_output`.
+//! - `executor` does the tasks, in [`crate::slots`] or in the `simulator`.
 //! - `publishing` sends retries, dead letters and results.
 //! - `outcomes` hands the result of each task to `worker run`, if that has started the worker.
 //! - [`fleet`] answers control requests, and reads cancellations and pauses.
@@ -14,7 +14,7 @@
 //! - `reporter` and `monitoring` render events and `counters`; `recorder` writes the history.
 //!
 //! Components reach the event loop through its `inbox`. The one exception is the ready queue of the
-//! `slots`, from which the loop collects the tasks that slots have finished and started by themselves.
+//! slots, from which the loop collects the tasks that slots have finished and started by themselves.
 
 mod args;
 mod config;
@@ -34,20 +34,17 @@ mod rate_limit;
 mod reconnect;
 mod recorder;
 mod reporter;
-mod run_output;
 mod simulator;
-mod slots;
 mod startup;
 mod watcher;
 
 use crate::sink::OutcomeSink;
+use crate::slots::{CommandConfig, TaskCommand};
 use crate::ssh;
 use crate::ssh::Uplink;
 use crate::template::Input;
 pub use args::{CommandArgs, WorkerArgs};
 pub use host::concurrency;
-use slots::{CommandConfig, TaskCommand};
-pub use slots::{exported_function, find_program, run_if_watchdog};
 use std::env;
 use std::io::{self, Write as _};
 use work_queue::base::{ExitCode, Fault, Kind, quoted};

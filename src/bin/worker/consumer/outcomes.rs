@@ -6,11 +6,11 @@ mod describe;
 use super::config::Config;
 use super::core::{DeliveredTask, ExitStatus, Input, TaskEvent};
 use super::inbox::Outbox;
-use super::run_output::RunOutput;
 use crate::sink::{
     Batches, Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile,
     TaskOutcome, WantedFiles,
 };
+use crate::slots::RunOutput;
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
 use work_queue::amqp::AckToken;

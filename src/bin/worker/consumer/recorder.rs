@@ -5,8 +5,8 @@ use super::core::{
     Ack, DeliveredTask, Disposition, Event, ExitStatus, Outcome as RunOutcome, TaskEvent,
 };
 use super::inbox::Outbox;
-use super::run_output::RunOutput;
 use crate::sink::Batches;
+use crate::slots::RunOutput;
 use crate::stderr::{last_bytes, shorten, visible_lines};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

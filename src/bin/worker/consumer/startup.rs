@@ -7,9 +7,9 @@ use super::event_loop::EventLoop;
 use super::executor::Executor;
 use super::inbox::{Incoming, Outbox};
 use super::simulator::Simulator;
-use super::slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
 use crate::job_control::on_suspend;
 use crate::sink::OutcomeSink;
+use crate::slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::path::Path;
@@ -60,7 +60,7 @@ pub fn run(
     // Opening the directory may block on an unresponsive disk, so a signal must be able to interrupt it.
     let open_log_dir = |path: &Path| {
         let path = path.to_owned();
-        let outbox = outbox.clone();
+        let outbox = outbox.for_slots();
         let interrupt = &config.connector.options.when_interrupted;
         interruptible(interrupt, move || LogDir::open(&path, outbox))
     };
@@ -102,7 +102,7 @@ fn start_executor(
         output,
         other_files,
         report,
-        outbox.clone(),
+        outbox.for_slots(),
     )?;
     if config.hosted.is_some() {
         forward_suspension_signals(slots.suspension(), outbox)?;

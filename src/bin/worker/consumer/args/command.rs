@@ -1,11 +1,11 @@
 //! The options that describe the command and how it receives its task.
 
 use super::failures::exit_code;
-use crate::consumer::slots::{
+use crate::output_file::{ExtraFiles, OutputSettings};
+use crate::slots::{
     CommandConfig, EnvironmentConfig, Mode, Protocol, Shell, TimeLimits, find_program,
     is_task_variable,
 };
-use crate::output_file::{ExtraFiles, OutputSettings};
 use crate::template::{
     Arguments, CommandDisplay, Evaluation, Line, OutputTemplate, ScriptMistake, Syntax,
     literal_placeholder_hints, script_mistake, unreplaced_out_warning,

@@ -7,7 +7,7 @@ use crate::consumer::core::{
 };
 use crate::consumer::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
 use crate::consumer::monitoring::ListenAddress;
-use crate::consumer::slots::TaskCommand;
+use crate::slots::TaskCommand;
 use crate::ssh::{self as remote, Hosted};
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};

@@ -1,15 +1,13 @@
 //! The interface of the worker's state machine: [`Input`]s go in, [`WorkerAction`]s and [`Event`]s come out.
 
-use super::delivered_task::DeliveredTask;
-use super::exit_status::{CannotRun, ExitStatus, Outcome};
 use super::policy::Disposition;
 use crate::requests::{Distance, TerminatedTask, WorkerStatus};
-
 use crate::sink::{Batches, Halt, OutputRemark};
+use crate::slots::{CannotRun, DeliveredTask, ExitStatus, Outcome, StopSignal};
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use work_queue::amqp::AckToken;
 use work_queue::base::Fault;
 use work_queue::publisher::core::Message;
@@ -237,13 +235,6 @@ pub enum ConsumeOn {
     Same,
 }
 
-/// The signal that running commands get.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StopSignal {
-    Term,
-    Kill,
-}
-
 /// Why a worker stops. The names appear in the JSON event `stopped`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
@@ -364,22 +355,4 @@ pub enum PublishOutcome {
     Undecided(Fault),
     /// The worker cancelled the publishing before the message was sent.
     Withdrawn,
-}
-
-/// A reading of both system clocks.
-#[derive(Clone, Copy, Debug)]
-pub struct Moment {
-    /// The monotonic clock, for durations and timers.
-    pub instant: Instant,
-    /// The wall clock, for timestamps in messages.
-    pub wall: SystemTime,
-}
-
-impl Moment {
-    pub fn now() -> Self {
-        Self {
-            instant: Instant::now(),
-            wall: SystemTime::now(),
-        }
-    }
 }

@@ -43,9 +43,7 @@ mod auto_ack;
 mod budget;
 mod cancellations;
 mod consumer;
-mod delivered_task;
 mod exit;
-mod exit_status;
 mod finished_inputs;
 #[cfg(test)]
 mod fuzz;
@@ -70,7 +68,7 @@ mod stop;
 mod tally;
 mod tasks;
 #[cfg(test)]
-pub(super) mod testing;
+mod testing;
 mod timers;
 mod turns;
 
@@ -79,12 +77,11 @@ use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 use tasks::{Held, POSTPONED, Stage, Tasks};
 
-pub use delivered_task::DeliveredTask;
+pub use crate::slots::{CannotRun, DeliveredTask, ExitStatus, Moment, Outcome, StopSignal};
 pub use exit::{DISTANT, watcher_id};
-pub use exit_status::{CannotRun, ExitStatus, Outcome};
 pub use interface::{
-    ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Occupation, Outgoing, PeerSurvey,
-    PublishOutcome, StopReason, StopSignal, TaskEvent, WorkerAction,
+    ConsumeOn, Counts, Event, Exit, HoldCause, Input, Occupation, Outgoing, PeerSurvey,
+    PublishOutcome, StopReason, TaskEvent, WorkerAction,
 };
 pub use policy::{Disposition, FailurePolicy, OnFailure};
 pub use settings::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};

@@ -1,7 +1,7 @@
 //! The user's failure policy, which decides from an exit status whether a task is done, retried, dead-lettered or
 //! dropped.
 
-use super::exit_status::ExitStatus;
+use crate::slots::ExitStatus;
 use std::time::Duration;
 
 /// What happens to a task when it leaves the worker.

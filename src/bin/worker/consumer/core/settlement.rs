@@ -1,7 +1,7 @@
 //! The data that a finished task carries until it is acknowledged.
 
-use super::exit_status::Outcome;
 use super::policy::Disposition;
+use crate::slots::Outcome;
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use work_queue::queues::Destination;

@@ -3,8 +3,8 @@
 //! Each task is in one [`Stage`], and each stage is a FIFO queue. All tasks of a stage have the same timeout, so
 //! only the first task needs a timer.
 
-use super::delivered_task::DeliveredTask;
 use super::settlement::Settlement;
+use crate::slots::DeliveredTask;
 use Stage::{
     AckPending, Copying, Duplicate, Publishing, PublishingSlowly, Ready, Redelivered,
     ResultPending, Running, Stuck, Unstarted, Withdrawing,

@@ -7,7 +7,9 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use work_queue::amqp::{Prefetch, Properties};
 use work_queue::queues::ReplyPolicy;
-use work_queue::task::{Task, TaskOptions, Template};
+use work_queue::task::Task;
+
+pub(super) use crate::slots::testing::task;
 
 /// Returns the same clock reading on every call.
 pub(super) fn moment() -> Moment {
@@ -50,11 +52,6 @@ pub(super) fn settings() -> Settings {
         breaker: BreakerMode::Off,
         start_interval: None,
     }
-}
-
-/// Builds a task like those that `new_task` publishes.
-pub(in crate::consumer) fn task(body: &str) -> Task {
-    Template::new(&TaskOptions::default()).task(body.as_bytes().to_vec())
 }
 
 /// Builds a task without an ID, as another AMQP client may publish it.

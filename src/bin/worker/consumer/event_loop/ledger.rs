@@ -5,7 +5,7 @@ use crate::consumer::connection::Subscription;
 use crate::consumer::core::{DeliveredTask, Input, TaskEvent};
 use crate::consumer::inbox::Incoming;
 use crate::consumer::outcomes::Outcomes;
-use crate::consumer::run_output::Lines;
+use crate::slots::Lines;
 use work_queue::base::Fault;
 
 impl EventLoop<'_> {

@@ -35,9 +35,9 @@ use super::rate_limit::RateLimiter;
 use super::reconnect::Reconnector;
 use super::recorder::Recorder;
 use super::reporter::{self, Reporter};
-use super::slots::Slots;
 use super::watcher::Watcher;
 use crate::sink::OutcomeSink;
+use crate::slots::{SlotMessage, Slots};
 use crate::terms;
 use crossbeam_channel::Receiver;
 use observe::Statistics;
@@ -162,24 +162,10 @@ impl<'a> EventLoop<'a> {
                 self.input(Input::Peers(survey));
             }
             Incoming::Input(input) => self.input(input),
-            Incoming::Note(text) => self.reporter.note(&text),
             Incoming::Warning(text) => self.reporter.warn(&text),
             Incoming::UrgentWarning(text) => self.reporter.warn_always(&text),
             Incoming::SilentConsumer(text) => self.warn_of_silent_consumer(&text),
-            Incoming::Ended {
-                slot,
-                run: Ok(output),
-            } => {
-                let at = Moment::now();
-                let outcome = self.forward_output(slot, output);
-                self.core.handle(at, Input::Finished(slot, outcome));
-            }
-            Incoming::Ended {
-                slot,
-                run: Err(cause),
-            } => self.input(Input::NotStarted(slot, cause)),
-            Incoming::Lines(lines) => self.forward_lines(&lines),
-            Incoming::Suspect(positions) => self.report_suspects(positions),
+            Incoming::Slot(message) => self.receive_from_slot(message),
             Incoming::AddSlots(change) => {
                 let current = u16::try_from(self.core.slots()).unwrap_or(u16::MAX);
                 let slots = NonZeroU16::new(current.saturating_add_signed(change));
@@ -198,7 +184,38 @@ impl<'a> EventLoop<'a> {
                 }
             }
             Incoming::Fleet(notice) => self.notify_fleet(notice),
-            Incoming::CommandClosed(_) => {}
+        }
+    }
+
+    fn receive_from_slot(&mut self, message: SlotMessage) {
+        match message {
+            SlotMessage::Ended {
+                slot,
+                run: Ok(output),
+            } => {
+                let at = Moment::now();
+                let outcome = self.forward_output(slot, output);
+                self.core.handle(at, Input::Finished(slot, outcome));
+            }
+            SlotMessage::Ended {
+                slot,
+                run: Err(cause),
+            } => self.input(Input::NotStarted(slot, cause)),
+            SlotMessage::Continued => self.input(Input::Time),
+            SlotMessage::Prepared(slot) => self.input(Input::Prepared(slot)),
+            SlotMessage::OutputChecked {
+                task,
+                needs_process,
+            } => self.input(Input::OutputChecked {
+                task,
+                needs_process,
+            }),
+            SlotMessage::Lines(lines) => self.forward_lines(&lines),
+            SlotMessage::Suspect(positions) => self.report_suspects(positions),
+            SlotMessage::CommandClosed(_) => {}
+            SlotMessage::Note(text) => self.reporter.note(&text),
+            SlotMessage::Warning(text) => self.reporter.warn(&text),
+            SlotMessage::UrgentWarning(text) => self.reporter.warn_always(&text),
         }
     }
 

@@ -3,6 +3,7 @@
 use super::EventLoop;
 use crate::consumer::core::{Exit, Input, StopReason, StopSignal};
 use crate::consumer::inbox::Incoming;
+use crate::slots::SlotMessage;
 use crossbeam_channel::{after, select};
 use std::time::{Duration, Instant};
 use work_queue::base::{ExitCode, Fault, Kind, counted};
@@ -183,14 +184,21 @@ impl EventLoop<'_> {
         let mut problems = Vec::new();
         while remaining > 0 {
             match self.inbox.recv_deadline(deadline) {
-                Ok(Incoming::CommandClosed(result)) => {
+                Ok(Incoming::Slot(SlotMessage::CommandClosed(result))) => {
                     remaining -= 1;
                     problems.extend(result.err());
                 }
                 Ok(Incoming::Input(Input::Signal)) => self.executor.signal(StopSignal::Term),
-                Ok(Incoming::Warning(text)) => self.reporter.warn(&text),
-                Ok(Incoming::UrgentWarning(text)) => self.reporter.warn_always(&text),
-                Ok(Incoming::Suspect(positions)) => self.report_suspects(positions),
+                Ok(Incoming::Warning(text) | Incoming::Slot(SlotMessage::Warning(text))) => {
+                    self.reporter.warn(&text)
+                }
+                Ok(
+                    Incoming::UrgentWarning(text)
+                    | Incoming::Slot(SlotMessage::UrgentWarning(text)),
+                ) => self.reporter.warn_always(&text),
+                Ok(Incoming::Slot(SlotMessage::Suspect(positions))) => {
+                    self.report_suspects(positions)
+                }
                 Ok(_) => {}
                 Err(_) => break,
             }

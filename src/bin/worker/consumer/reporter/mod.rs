@@ -7,10 +7,10 @@ mod task_events;
 
 use super::core::{Ack, DeliveredTask, Event, ExitStatus, Outcome, StopReason, TaskEvent};
 use super::counters::Counters;
-use super::run_output::{CommandOutput, OutputStream, RunOutput};
 use super::simulator::simulated_duration;
 use crate::job_control::waiting_line;
 use crate::requests::WorkerState;
+use crate::slots::{CommandOutput, OutputStream, RunOutput};
 use crate::terms::{A_TASK, TASK};
 use humantime::format_duration;
 use retries::{RetryFilter, RetryReport};

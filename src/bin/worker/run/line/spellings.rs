@@ -2,7 +2,8 @@
 
 use super::advice;
 use super::name::{Name, is_one_of};
-use crate::consumer::{concurrency, exported_function, find_program};
+use crate::consumer::concurrency;
+use crate::slots::{exported_function, find_program};
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
 use work_queue::cli::GivenOption;

@@ -1,7 +1,7 @@
 //! The circuit breaker's thresholds: counts failures in a row, and judges whether bad tasks can explain them.
 
-use crate::consumer::core::exit_status::Outcome;
 use crate::consumer::core::messages;
+use crate::slots::Outcome;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use work_queue::task::{Task, headers};

@@ -1,11 +1,11 @@
 //! The variables and functions that a job's command takes from the environment. Their values are not recorded.
 
-use crate::consumer::exported_function;
 use crate::run::job::ledger::matching::digest_of;
 use crate::run::line::command::functions_in;
 use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
+use crate::slots::exported_function;
 use crate::template::is_shell;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,62 @@
+//! The messages with which the slots reach their owner, the worker's event loop.
+
+use super::CannotRun;
+use super::run_output::{Lines, RunOutput};
+use std::sync::Arc;
+use work_queue::base::Fault;
+use work_queue::task::Task;
+
+pub enum SlotMessage {
+    /// The attempt in this slot finished or could not start.
+    Ended {
+        slot: usize,
+        run: Result<RunOutput, CannotRun>,
+    },
+    /// A slot has gone on to its next task by itself, and its result waits for [`super::Slots::reclaim`].
+    Continued,
+    /// This slot's persistent command is ready to take a task.
+    Prepared(usize),
+    /// The reply to [`super::Slots::check_output`].
+    OutputChecked {
+        task: Arc<Task>,
+        needs_process: bool,
+    },
+    Lines(Box<Lines>),
+    /// The positions, in the input list of a `worker run`, of inputs that were reported as successful although the
+    /// command's replies to them may be wrong.
+    Suspect(Vec<u64>),
+    /// A slot has closed its persistent command at shutdown.
+    CommandClosed(Result<(), Fault>),
+    Note(String),
+    Warning(String),
+    /// A warning that is shown even with `--quiet`.
+    UrgentWarning(String),
+}
+
+/// The handle with which the slots' threads send their messages.
+#[derive(Clone)]
+pub struct Outbox(Arc<dyn Fn(SlotMessage) + Send + Sync>);
+
+impl Outbox {
+    pub fn new(deliver: impl Fn(SlotMessage) + Send + Sync + 'static) -> Self {
+        Self(Arc::new(deliver))
+    }
+
+    #[cfg(test)]
+    pub(super) fn for_test() -> (Self, crossbeam_channel::Receiver<SlotMessage>) {
+        let (sender, inbox) = crossbeam_channel::unbounded();
+        (Self::new(move |message| drop(sender.send(message))), inbox)
+    }
+
+    pub(super) fn send(&self, message: SlotMessage) {
+        self.0(message);
+    }
+
+    pub(super) fn warn_always(&self, text: String) {
+        self.send(SlotMessage::UrgentWarning(text));
+    }
+
+    pub(super) fn warn(&self, text: String) {
+        self.send(SlotMessage::Warning(text));
+    }
+}
