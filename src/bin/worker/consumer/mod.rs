@@ -1,7 +1,7 @@
 //! The worker, which consumes tasks and runs them.
 //!
 //! `args` declares the options, and hands `-S` to [`crate::ssh`]. For a worker on this machine,
-//! `startup` builds the `config` and the `event_loop`, which owns these components:
+//! `startup` builds the `config`, with the worker's `role`, and the `event_loop`, which owns these components:
 //!
 //! - [`core`] makes all decisions about tasks, without I/O.
 //! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
@@ -34,6 +34,7 @@ mod rate_limit;
 mod reconnect;
 mod recorder;
 mod reporter;
+mod role;
 mod simulator;
 mod startup;
 mod watcher;

@@ -284,8 +284,8 @@ impl<'a> Outcomes<'a> {
         let host = match self.sink.settings().wanted_files {
             _ if !ending.is_success() => return None,
             WantedFiles::None => return None,
-            WantedFiles::OfHosts => self.config.alias()?,
-            WantedFiles::All => self.config.alias().unwrap_or(&self.config.core.host),
+            WantedFiles::OfHosts => self.config.role.alias()?,
+            WantedFiles::All => self.config.role.alias().unwrap_or(&self.config.core.host),
         };
 
         let path = self.config.output.as_ref()?.path(job.task.item()).ok()?;

@@ -61,7 +61,7 @@ impl Publishing {
             retry_for: RetryFor::Forever,
             ..config.connector.clone()
         };
-        let short_delays = if config.is_embedded {
+        let short_delays = if config.role.belongs_to_run() {
             let mut delays = config.core.policy.retry_delays();
             delays.retain(|delay| *delay < NEW_QUEUE_SYNC_TIME);
             Some(delays)

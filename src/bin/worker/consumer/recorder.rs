@@ -75,8 +75,8 @@ impl Recorder {
         let origin = Origin {
             id: config.core.worker_id.clone(),
             host: config.core.host.clone(),
-            is_run: config.has_ledger,
-            is_added: config.is_embedded && !config.has_ledger,
+            is_run: config.role.is_own_worker_of_run(),
+            is_added: config.role.is_added(),
             defaults_to_stdin: config.defaults_to_stdin,
         };
         let warn = move |fault: &Fault| {

@@ -6,6 +6,7 @@ use super::core::{Ack, Input};
 use super::event_loop::EventLoop;
 use super::executor::Executor;
 use super::inbox::{Incoming, Outbox};
+use super::role::Role;
 use super::simulator::Simulator;
 use crate::job_control::on_suspend;
 use crate::sink::OutcomeSink;
@@ -35,19 +36,17 @@ pub fn run(
     let name = format!("worker {}", report.worker_id());
     let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
     let mut connector = args.common.connector(name, retry_for, interrupt, None)?;
-    let hosted = args.hosted.as_ref();
-    connector.options.is_supervised = hosted.is_some_and(|hosted| hosted.is_tunnelled);
+    let role = Role::new(sink, args.hosted.clone());
+    connector.options.is_supervised = role.hosted().is_some_and(|hosted| hosted.is_tunnelled);
 
     let mut config = args.work.config(
         &args.common,
         connector,
         command.as_ref(),
         report.host(),
-        hosted,
+        role,
     )?;
     config.output = args.command.output();
-    config.is_embedded = sink.is_some();
-    config.has_ledger = sink.is_some_and(|sink| !sink.settings().is_joined);
     warn_about_ack_mode(config.core.ack, report);
     args.check_history_variable(report);
 
@@ -104,9 +103,9 @@ fn start_executor(
         report,
         outbox.for_slots(),
     )?;
-    if config.hosted.is_some() {
+    if config.role.is_on_host() {
         forward_suspension_signals(slots.suspension(), outbox)?;
-    } else if sink.is_some() {
+    } else if config.role.belongs_to_run() {
         suspend_with_process(slots.suspension(), report)?;
     }
     Ok(Executor::Commands(slots))

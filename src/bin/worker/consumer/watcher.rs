@@ -40,7 +40,7 @@ impl Watcher {
                 outbox: self.outbox.clone(),
                 changes,
                 occupation: Cell::new(occupation),
-                is_embedded: config.is_embedded,
+                belongs_to_run: config.role.belongs_to_run(),
             };
             if let Err(fault) = thread.start(config, id) {
                 self.outbox.input(Input::Failed(fault));
@@ -57,7 +57,7 @@ struct Thread {
     outbox: Outbox,
     changes: Receiver<Occupation>,
     occupation: Cell<Occupation>,
-    is_embedded: bool,
+    belongs_to_run: bool,
 }
 
 impl Thread {
@@ -90,7 +90,7 @@ impl Caller for Thread {
     fn warn(&self, text: &str) {
         // Drop the warning that a sender of tasks is still running and may never end. It does not apply to
         // `worker run`, which sends the tasks itself.
-        if !(self.is_embedded && text.ends_with(ENDLESS_SENDER_HINT)) {
+        if !(self.belongs_to_run && text.ends_with(ENDLESS_SENDER_HINT)) {
             self.outbox.warn(text.to_owned());
         }
     }

@@ -7,6 +7,7 @@ use crate::consumer::core::{
 };
 use crate::consumer::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
 use crate::consumer::monitoring::ListenAddress;
+use crate::consumer::role::Role;
 use crate::slots::TaskCommand;
 use crate::ssh::{self as remote, Hosted};
 use clap::builder::PossibleValue;
@@ -176,10 +177,10 @@ impl WorkArgs {
         connector: Connector,
         command: Option<&TaskCommand>,
         host: &str,
-        hosted: Option<&Hosted>,
+        role: Role,
     ) -> Result<Config, Fault> {
         let queue = common.work_queue();
-        let slots = self.slots(hosted);
+        let slots = self.slots(role.hosted());
 
         let core = Settings {
             queue: queue.name.clone(),
@@ -233,10 +234,8 @@ impl WorkArgs {
             may_lack_command: command.is_none() && self.dot.is_none(),
             defaults_to_stdin: command.is_some_and(TaskCommand::defaults_to_stdin),
             fail: self.failures.fail,
-            is_embedded: false,
-            has_ledger: false,
+            role,
             output: None,
-            hosted: hosted.cloned(),
             metrics: self.metrics.clone(),
             records_history: self.needs_history || common.records_history(),
             host: HostLimits {

@@ -194,7 +194,8 @@ impl EventLoop<'_> {
         let has_lost_output = self.flush_and_detect_loss();
         // `worker run` promises a JSON event for every task. If stdout has failed, the tasks therefore stay
         // unacknowledged, so that a resumed job runs them again.
-        let must_repeat = self.config.is_embedded && self.reporter.write_error().is_some();
+        let must_repeat =
+            self.config.role.belongs_to_run() && self.reporter.write_error().is_some();
         if must_repeat || (has_lost_output && !self.core.was_signalled()) {
             self.input(Input::NotAcknowledged(tokens.len()));
             return Ok(());

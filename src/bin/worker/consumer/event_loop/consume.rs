@@ -321,7 +321,7 @@ impl EventLoop<'_> {
         let Err(fault) = closed else {
             return;
         };
-        let may_repeat = self.config.core.ack == Ack::After && !self.config.is_embedded;
+        let may_repeat = self.config.core.ack == Ack::After && !self.config.role.belongs_to_run();
         if reason != StopReason::Interrupted && may_repeat {
             self.reporter.warn(&format!(
                 "{fault}; the last acknowledgements may not have arrived, so those tasks may run again"

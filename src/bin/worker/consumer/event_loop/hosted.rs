@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// terminates the commands in an orderly way instead, the callback has nothing to do.
 pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&Notice) + use<> {
     let host = config.core.host.clone();
-    let alias = config.alias().unwrap_or_default().to_owned();
+    let alias = config.role.alias().unwrap_or_default().to_owned();
     let suspension = suspension(config, executor);
 
     move |notice| {
@@ -60,7 +60,7 @@ pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&N
 /// late: after a reply that the stall has delayed.
 pub(super) fn stall_flag(config: &Config) -> Arc<AtomicBool> {
     let flag = Arc::default();
-    if config.hosted.is_some() {
+    if config.role.is_on_host() {
         // The result is ignored, because registering a handler fails only for an invalid signal.
         let _ = signal_hook::flag::register(SIGURG, Arc::clone(&flag));
     }
@@ -69,8 +69,8 @@ pub(super) fn stall_flag(config: &Config) -> Arc<AtomicBool> {
 
 fn suspension(config: &Config, executor: &Executor) -> Option<Arc<Suspension>> {
     config
-        .hosted
-        .as_ref()
+        .role
+        .hosted()
         .and(executor.slots())
         .map(Slots::suspension)
 }
@@ -94,7 +94,7 @@ impl EventLoop<'_> {
     }
 
     pub(super) fn warn_of_silent_consumer(&self, text: &str) {
-        match self.config.hosted {
+        match self.config.role.hosted() {
             Some(_) => self.reporter.tell_launcher(Tag::SilentConsumer, text),
             None => self.reporter.warn(text),
         }
@@ -118,8 +118,8 @@ impl EventLoop<'_> {
     pub(super) fn check_lost_tasks(&self) {
         let has_peers = self
             .config
-            .hosted
-            .as_ref()
+            .role
+            .hosted()
             .is_some_and(|hosted| hosted.has_peers);
         if (has_peers || self.core.is_stopping()) && self.held_suspension().is_some() {
             self.give_up();

@@ -282,12 +282,12 @@ fn reporter_settings(config: &Config) -> reporter::Settings {
         } else {
             None
         },
-        is_embedded: config.is_embedded,
+        belongs_to_run: config.role.belongs_to_run(),
         defaults_to_stdin: config.defaults_to_stdin,
         host: config
-            .hosted
-            .as_ref()
-            .map(|_| config.alias().unwrap_or(&config.core.host).to_owned()),
+            .role
+            .hosted()
+            .map(|_| config.role.alias().unwrap_or(&config.core.host).to_owned()),
     }
 }
 
@@ -295,7 +295,7 @@ fn fleet_settings(config: &Config) -> fleet::core::Settings {
     fleet::core::Settings {
         declare: config.queue.declare,
         host: config.core.host.clone(),
-        alias: config.alias().unwrap_or_default().to_owned(),
+        alias: config.role.alias().unwrap_or_default().to_owned(),
         pid: std::process::id(),
         obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
     }

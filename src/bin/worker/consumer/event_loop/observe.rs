@@ -275,9 +275,9 @@ impl EventLoop<'_> {
         }
 
         WorkerStatus {
-            alias: self.config.alias().unwrap_or_default().to_owned(),
-            is_independent: !self.config.has_ledger,
-            is_added: self.config.is_embedded && !self.config.has_ledger,
+            alias: self.config.role.alias().unwrap_or_default().to_owned(),
+            is_independent: !self.config.role.is_own_worker_of_run(),
+            is_added: self.config.role.is_added(),
             pid: std::process::id(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_ms: milliseconds(statistics.started_at.elapsed()),

@@ -78,7 +78,7 @@ impl EventLoop<'_> {
     fn report_stop(&mut self, reason: StopReason, requeued_done: u64) {
         if self.core.was_signalled()
             && self.reporter.write_error().is_some()
-            && !self.config.is_embedded
+            && !self.config.role.belongs_to_run()
         {
             self.reporter
                 .warn("stdout was no longer writable; finished tasks still count as done");
@@ -94,7 +94,7 @@ impl EventLoop<'_> {
     /// Returns the exit code or error of a worker that has stopped for `reason`. `has_doubtful_results` means that a
     /// persistent command may have given wrong replies.
     fn exit_code(&self, reason: StopReason, has_doubtful_results: bool) -> Result<ExitCode, Fault> {
-        if self.config.is_embedded {
+        if self.config.role.belongs_to_run() {
             // In a `worker run`, failed tasks do not affect this exit code, because the run judges them itself. The
             // exit code is `FAILURE` only to tell the run about doubtful results, which the run cannot know otherwise.
             return Ok(match reason {

@@ -35,7 +35,7 @@ pub struct Settings {
     /// How long simulated work takes for each dot in a task's body; `None` if the worker has a command.
     pub dot: Option<Duration>,
     /// Whether the worker is part of a `worker run`, which prints the output of tasks itself.
-    pub is_embedded: bool,
+    pub belongs_to_run: bool,
     /// Whether the command gets its task on stdin although the user did not ask for that. This is the fallback for a
     /// command without a placeholder such as `{}`.
     pub defaults_to_stdin: bool,
@@ -46,7 +46,7 @@ pub struct Settings {
 impl Settings {
     /// Whether a command writes directly to the terminal, leaving no room for progress bars.
     fn streams_output(&self) -> bool {
-        self.dot.is_none() && self.slots == 1 && !self.is_embedded
+        self.dot.is_none() && self.slots == 1 && !self.belongs_to_run
     }
 }
 
@@ -82,7 +82,7 @@ impl<'a> Reporter<'a> {
         Self {
             bars: TaskBars::new(
                 settings.slots,
-                report.is_quiet() || settings.streams_output() || settings.is_embedded,
+                report.is_quiet() || settings.streams_output() || settings.belongs_to_run,
             ),
             settings,
             report,
@@ -212,7 +212,7 @@ impl<'a> Reporter<'a> {
     fn warn_if_argument_expected(&mut self, job: &DeliveredTask) {
         let passing = || job.task.properties.header(headers::RUN);
         if self.settings.defaults_to_stdin
-            && !self.settings.is_embedded
+            && !self.settings.belongs_to_run
             && passing().as_deref() == Some(headers::AS_ARGUMENT)
             && !self.has_warned_about_stdin
         {
@@ -227,7 +227,7 @@ impl<'a> Reporter<'a> {
 
     /// Whether stdout is reserved for the output of commands, which `worker run` prints.
     pub fn prints_only_output(&self) -> bool {
-        self.settings.is_embedded && !self.report.is_json()
+        self.settings.belongs_to_run && !self.report.is_json()
     }
 
     /// Reports that the worker is ready for tasks for the first time.
@@ -241,7 +241,7 @@ impl<'a> Reporter<'a> {
         }
 
         let line = self.report.tagged(Tag::Waiting, waiting_line());
-        let line = if self.settings.is_embedded {
+        let line = if self.settings.belongs_to_run {
             None
         } else {
             Some(line)
@@ -360,7 +360,7 @@ impl<'a> Reporter<'a> {
             ));
         }
 
-        if !self.report.is_json() && !self.settings.is_embedded {
+        if !self.report.is_json() && !self.settings.belongs_to_run {
             let totals = summary::totals(counters, &self.settings);
             let line = match self.settings.host {
                 Some(_) => serde_json::to_string(&totals).unwrap_or_default(),
