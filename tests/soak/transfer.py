@@ -13,6 +13,7 @@ PRELUDE = """
 read -r folder < folder
 case $PWD in "$folder"*/wq-scratch-*) ;; *) echo "$1 has run in $PWD" >> "$folder/complaints" ;; esac
 cmp -s "$1" "$folder/$1" || echo "$1 has not arrived whole" >> "$folder/complaints"
+[ ! -e "$folder/$1.beside" ] || [ -e "$1.beside" ] || echo "$1 lacks its companion" >> "$folder/complaints"
 exec 3> "$2"
 cat "$1" >&3
 trap 'echo "exit $?" >&3' EXIT
@@ -56,6 +57,9 @@ class Transfer:
             self.contents[task] = f"{task}\n".encode() + self.random.randbytes(size)
             (self.folder / task).write_bytes(self.contents[task])
             self.identities[task] = identity(self.folder / task)
+        self.has_companions = self.random.random() < 0.5
+        for task in run.inputs[::2] if self.has_companions else []:
+            (self.folder / f"{task}.beside").write_text(task)
         (self.folder / "folder").write_text(f"{self.folder}\n")
 
         # In a common cache directory, other jobs would remove what this job leaves.
@@ -64,6 +68,7 @@ class Transfer:
     def command(self, script):
         """The options and the command that run `script`."""
         options = [*OPTIONS[self.kind], "--basefile", "folder", "--env", "XDG_CACHE_HOME"]
+        options += ["--transferfile", "{1}.beside"] * self.has_companions
         output = self.random.choice(["{out}", "files/{1}"]) if self.has_output else "/dev/null"
         return [*options, "sh", "-c", PRELUDE + script, self.run.name, "{1}", output]
 

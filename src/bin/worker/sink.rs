@@ -6,7 +6,7 @@
 mod files;
 mod hosts;
 
-pub use files::{ByteCounts, InputCheck, ListedInput, Listing};
+pub use files::{ByteCounts, InputCheck, JobList, ListedInput, Listing};
 pub use hosts::{HostFate, HostFates};
 
 use crossbeam_channel::Receiver;

@@ -90,3 +90,14 @@ fn force_archives_a_directory_whose_files_come_and_go() {
     let arguments = "--force --output {}.tar 'echo >> ../runs; tar -cf {out} {}' ::: in";
     check_days(["", "rm in/1", "rm in/2"], arguments, [1, 1, 1]);
 }
+
+#[test]
+fn a_transferred_script_may_leave_a_cache_and_unpack_a_large_base_file() {
+    let arguments = "-S : --transfer --workdir ../scratch --basefile ref.gz --output out/{/} \
+        'echo >> \"$XDG_STATE_HOME/../work/runs\"; mkdir __pycache__; gunzip -k ref.gz && cat ref {} > {out} && rm ref' ::: in/*";
+    check_days(
+        ["head -c 9000000 /dev/urandom | gzip -1 > ref.gz", EDIT, ""],
+        arguments,
+        [1, 2, 1],
+    );
+}

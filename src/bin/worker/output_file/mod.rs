@@ -36,8 +36,8 @@ pub use room::Fit;
 pub use rules::Skip;
 pub use settings::{ExtraFiles, OutputSettings};
 pub use staging::{is_attempts_name, mentions_attempts};
-pub use target::{Owner, Target, owner_of};
-pub use tree::remove as remove_tree;
+pub use target::{Owner, Target, is_extra_file, owner_of};
+pub use tree::{remove as remove_tree, replace as move_tree};
 pub use warning::{Warning, enumerated};
 
 use ring::digest::{SHA256, digest};

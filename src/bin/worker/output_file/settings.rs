@@ -32,6 +32,8 @@ pub struct OutputSettings {
     pub extra_files: Option<ExtraFiles>,
     /// Whether the command gets copies of the input files, as under `--transfer`.
     pub works_on_copies: bool,
+    /// The templates of further input files, from `--transferfile`.
+    pub companions: Vec<OutputTemplate>,
 }
 
 impl OutputSettings {
@@ -48,6 +50,7 @@ impl OutputSettings {
             is_forced: false,
             extra_files: None,
             works_on_copies: false,
+            companions: Vec::new(),
         }
     }
 

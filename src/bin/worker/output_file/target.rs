@@ -14,7 +14,7 @@ use work_queue::base::escape;
 pub struct Target<'a> {
     pub(super) settings: &'a OutputSettings,
     pub(super) path: PathBuf,
-    /// The values of the input that may name files: the whole input, and its columns or fields.
+    /// The values of the input that may name files: the whole input, its columns or fields, and its companions.
     names: Vec<PathBuf>,
     pub(super) body: &'a [u8],
 }
@@ -62,10 +62,22 @@ impl<'a> Target<'a> {
             return Err(OUT_COLUMN.to_owned());
         }
 
+        let path = template.path(body)?;
+        let mut names = template.named_paths(body);
+        for companion in settings
+            .companions
+            .iter()
+            .flat_map(|companion| companion.path(body))
+        {
+            if companion != path && !names.contains(&companion) {
+                names.push(companion);
+            }
+        }
+
         Ok(Self {
             settings,
-            path: template.path(body)?,
-            names: template.named_paths(body),
+            path,
+            names,
             body,
         })
     }
@@ -249,6 +261,11 @@ pub fn owner_of(path: &Path) -> Option<Owner> {
         Some(stamp) if stamp.inputs.is_empty() => Owner::Itself,
         Some(_) => Owner::OtherInput,
     })
+}
+
+/// Whether the file at `path` has been kept as an extra file of some output.
+pub fn is_extra_file(path: &Path) -> bool {
+    Stamp::read(path, Role::Extra).is_some()
 }
 
 /// Whether two paths are spellings of one name in one directory.

@@ -68,7 +68,7 @@ pub(super) fn create_directories(directory: &Path) -> io::Result<()> {
 }
 
 /// Renames the file or directory `from` to `to`, replacing any file or empty directory at `to`.
-pub(super) fn replace(from: &Path, to: &Path) -> io::Result<()> {
+pub fn replace(from: &Path, to: &Path) -> io::Result<()> {
     let Err(error) = fs::rename(from, to) else {
         return Ok(());
     };

@@ -21,7 +21,15 @@ pub enum Listing {
     WithoutClaim,
 }
 
-pub type InputCheck = Box<dyn Fn(ListedInput<'_>) -> io::Result<Listing> + Send + Sync>;
+/// What a job has recorded of its list.
+pub trait JobList: Send + Sync {
+    fn look_up(&self, input: ListedInput<'_>) -> io::Result<Listing>;
+
+    /// Whether any input so far is `body`. This may read the whole list.
+    fn has(&self, body: &[u8]) -> bool;
+}
+
+pub type InputCheck = Box<dyn JobList>;
 
 /// How many bytes of files the user's machine has sent and received.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]

@@ -149,6 +149,9 @@ impl Slots {
         let directories = self.shared.command.output().map_or(0, |_| count as u64);
         open_files::raise_limit(count, self.other_files + directories)?;
 
+        if let Some(client) = self.shared.command.transfer() {
+            client.set_slots(count);
+        }
         if count > 1 {
             self.shared.output.set_concurrent();
         }

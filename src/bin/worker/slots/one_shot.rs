@@ -158,6 +158,9 @@ fn run(
     let command = slot.command();
     let body = &job.task.body[..];
     let mut capture = slot.capture(job);
+    if command.transfer().is_some() {
+        capture.collect_complaints();
+    }
 
     // The worker retains the pipe's read end, so that it can count afterwards how much of the body was left unread.
     let stdin = if command.reads_body() && !body.is_empty() {

@@ -76,6 +76,7 @@ impl Shared {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Slot {
     index: usize,
     control: Arc<Control>,

@@ -3,12 +3,14 @@
 use super::command::Paths;
 use super::output_file;
 use super::slot::Slot;
+use crate::disk;
 use crate::output_file::CommandEnd;
 use crate::sink::ListedInput;
 use crate::slots::run_output::RunOutput;
 use crate::slots::{CannotRun, DeliveredTask, ExitStatus};
-use crate::transfer::{Client, Fetched, Returned, TransferError, Workspace};
+use crate::transfer::{Client, Fetched, MustStop, Returned, TransferError, Workspace};
 use std::path::PathBuf;
+use std::sync::Arc;
 use work_queue::base::{Fault, Kind, escape};
 use work_queue::task::{Task, headers};
 
@@ -19,6 +21,7 @@ const INPUT_PREVIEW: usize = 200;
 
 /// The key under which the warnings about files that stay on the host are counted.
 const FILES_LEFT: &str = "files left on the host";
+const SHARED_BASE: &str = "shared base files";
 
 /// Fetches the files of `job`, lets the closure `run` run the command among them, and returns the output.
 pub(super) fn attempt(
@@ -35,17 +38,28 @@ pub(super) fn attempt(
 
     // Fetch the task's files. A draining worker aborts that transfer, because no work is lost yet. Sending the output
     // back, further down, is aborted only by an interruption.
-    let is_interrupted = || slot.control().is_interrupted();
-    let is_stopping = || is_interrupted() || slot.is_draining();
-    let workspace = match client.fetch(listed_input(slot, task), output.as_deref(), &is_stopping) {
-        Ok(Fetched::Run(workspace)) => *workspace,
+    let is_stopping = condition(slot, |slot| {
+        slot.control().is_interrupted() || slot.is_draining()
+    });
+    let entered = match client.fetch(listed_input(slot, task), output.as_deref(), &is_stopping) {
+        Ok(Fetched::Run(arrival)) => client.enter(*arrival),
         Ok(Fetched::Skip(skip)) => return Ok(output_file::skipped(slot, skip)),
+        Err(error) => Err(error),
+    };
+    let workspace = match entered {
+        Ok(workspace) => workspace,
         // Only the worker's draining has aborted the transfer, so the task is not to blame.
-        Err(TransferError::Interrupted) if !is_interrupted() => {
+        Err(TransferError::Interrupted) if !slot.control().is_interrupted() => {
             return Err(CannotRun::ForNow(INTERRUPTED.to_owned()));
         }
         Err(error) => return status_of(error, client, job).map(RunOutput::from),
     };
+    if let Some(text) = client
+        .describe_sharing()
+        .filter(|_| slot.is_new_warning(SHARED_BASE))
+    {
+        slot.outbox().warn(text);
+    }
 
     let mut run = run(Paths {
         staged: workspace.staged().as_deref(),
@@ -56,31 +70,52 @@ pub(super) fn attempt(
     // An interrupted command counts as failed, and its files stay on the host.
     let was_interrupted = output_file::refuse_if_interrupted(slot, &mut run);
     if !was_interrupted {
-        if let Err(error) = send_back(slot, workspace, &mut run, &is_interrupted) {
+        if let Err(error) = send_back(slot, client, workspace, &mut run) {
             run.outcome.status = status_of(error, client, job)?;
         }
+    }
+
+    if let Some(text) = client.take_warning() {
+        slot.outbox().warn_always(text);
     }
     Ok(run)
 }
 
+fn condition(slot: &Slot, holds: fn(&Slot) -> bool) -> MustStop {
+    let slot = slot.clone();
+    Arc::new(move || holds(&slot))
+}
+
 /// Whether the command would run for `task`, which it does not if the output is up to date.
 pub(super) fn must_run(slot: &Slot, client: &Client, task: &Task) -> bool {
-    client.must_run(listed_input(slot, task), &|| slot.is_draining())
+    client.must_run(
+        listed_input(slot, task),
+        &condition(slot, Slot::is_draining),
+    )
 }
 
 /// Tells the user's machine how the command has ended. After a success, sends the output too, and corrects `run` if
 /// that output is not committed.
-fn send_back<'a>(
+fn send_back(
     slot: &Slot,
-    workspace: Workspace<'a>,
+    client: &Client,
+    workspace: Workspace<'_>,
     run: &mut RunOutput,
-    is_interrupted: &'a (dyn Fn() -> bool + Sync),
 ) -> Result<(), TransferError> {
     if run.outcome.status != ExitStatus::Exit(0) {
-        return workspace.fail(&run.outcome.stderr);
+        let is_full = disk::mentions_full_disk(&run.outcome.stderr) || !client.has_room();
+        workspace.fail(&run.outcome.stderr);
+        if is_full {
+            return Err(TransferError::Disk(
+                "the command has found the disk full".to_owned(),
+            ));
+        }
+        return Ok(());
     }
 
-    let Returned { end, warning } = workspace.succeed(is_interrupted)?;
+    let complaints = run.complaints.take().unwrap_or_default().finish();
+    let is_interrupted = condition(slot, |slot| slot.control().is_interrupted());
+    let Returned { end, warning } = workspace.succeed(&complaints)?.send(is_interrupted)?;
     if let Some(end) = end {
         output_file::correct_outcome(slot, end, CommandEnd::Succeeded, run);
     }

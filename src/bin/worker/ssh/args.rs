@@ -118,7 +118,7 @@ fn read_hosts(path: &Path) -> Result<Vec<Host>, String> {
     Ok(hosts)
 }
 
-fn workdir(text: &str) -> Result<OsString, &'static str> {
+pub fn workdir(text: &str) -> Result<OsString, &'static str> {
     match text {
         "" => Err("it must name a directory"),
         "..." => Err("temporary directories are not supported; call mktemp in the command"),

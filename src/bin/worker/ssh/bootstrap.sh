@@ -66,6 +66,6 @@ bootstrap() {
         if [ "$("$own" --version </dev/null 2>/dev/null)" = "$3" ]; then exec "$own" "$4"; fi
     done
     cause=$(printf '%s\n' "${cause:-it fails without a message}" | grep . | head -n 1)
-    printf 'work-queue: %s %s\n' "$problem" "$cause"
+    printf 'work-queue: %s %s %s\n' "$problem" "$(uname -s)/$(uname -m)" "$cause"
     exit 1
 }

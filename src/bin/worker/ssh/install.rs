@@ -103,8 +103,9 @@ impl Installer {
                     }
                 }
                 "unwritable" => {
+                    let (_, cause) = split_first_word(details);
                     let text =
-                        format!("cannot store a copy of this worker ({details}); {CACHE_REMEDY}");
+                        format!("cannot store a copy of this worker ({cause}); {CACHE_REMEDY}");
                     return Err(Failure::permanent(text).into());
                 }
                 "unusable" => return Err(Failure::permanent(explain_unusable(details)).into()),
@@ -151,13 +152,31 @@ fn split_first_word(text: &str) -> (&str, &str) {
     text.split_once(' ').unwrap_or((text, ""))
 }
 
-fn explain_unusable(cause: &str) -> String {
+/// Explains why a copy cannot run. `details` has the host's system, such as `Linux/aarch64`, and then the error.
+fn explain_unusable(details: &str) -> String {
+    let (system, cause) = split_first_word(details);
+    let (kernel, processor) = system.split_once('/').unwrap_or_default();
+
+    let own = rustix::system::uname();
+    let own_system = format!(
+        "{}/{}",
+        own.sysname().to_string_lossy(),
+        own.machine().to_string_lossy()
+    );
+    let cause = if system == own_system {
+        cause.to_owned()
+    } else {
+        format!("the host is {system}, and this machine is {own_system}: {cause}")
+    };
+
     let remedy = if cause.contains("Permission denied") {
         format!("its file system may be mounted noexec; {CACHE_REMEDY}")
-    } else {
+    } else if kernel == "Linux" {
         format!(
-            "install worker {VERSION} there, such as the static build of `scripts/release/archive ARCH-unknown-linux-musl`"
+            "install worker {VERSION} there, such as the static build of `scripts/release/archive {processor}-unknown-linux-musl`"
         )
+    } else {
+        format!("install worker {VERSION} there")
     };
     format!("cannot run a copy of this worker ({cause}); {remedy}")
 }

@@ -46,7 +46,7 @@ mod tunnel;
 mod uplink;
 
 pub use agent::serve_launcher;
-pub use args::{HOST_LIST_TIP, RemoteArgs};
+pub use args::{HOST_LIST_TIP, RemoteArgs, workdir};
 pub use host_setup::{Hosted, LaunchConfig};
 pub use keeper::keep_connections;
 pub use launcher::run;

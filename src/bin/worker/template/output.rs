@@ -121,6 +121,27 @@ impl OutputTemplate {
         Syntax::WithOutput(self.clone().into()).has_out(word.as_encoded_bytes())
     }
 
+    /// Whether the shell `line` has `>>` before this template.
+    pub fn is_appended_to_by(&self, line: &OsStr) -> bool {
+        let line = line.as_encoded_bytes();
+        memmem::find_iter(line, ">>").any(|start| {
+            let word = line[start + ">>".len()..].trim_ascii_start();
+            let word = word.strip_prefix(b"\"").unwrap_or(word);
+
+            let rest = word.strip_prefix(self.text.as_slice());
+            rest.is_some_and(|rest| {
+                rest.first()
+                    .is_none_or(|next| b" \t\n\";|&)".contains(next))
+            })
+        })
+    }
+
+    /// Whether the name is the same in every attempt at an input.
+    pub fn depends_only_on_input(&self) -> bool {
+        let has = |text: &str| memmem::find(&self.text, text.as_bytes()).is_some();
+        !has("{#}") && !has("{%}") && !self.is_written_by(OsStr::from_bytes(&self.text))
+    }
+
     /// Whether an input consists of several values.
     pub fn has_columns(&self) -> bool {
         match self.syntax {

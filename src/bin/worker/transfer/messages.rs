@@ -8,6 +8,7 @@
 
 use crate::output_file::{AttemptEnd, Skip};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) enum Request {
@@ -34,19 +35,29 @@ pub(super) enum Reply {
 /// How the command has ended. A host that has nothing to report closes the stream instead.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) enum CommandReport {
-    /// The output and its extra files follow. They have `size` bytes.
-    Succeeded {
-        size: u64,
-    },
-    Failed {
-        stderr: Vec<u8>,
-    },
+    Succeeded(Success),
+    Failed { stderr: Vec<u8> },
 }
 
-/// What has become of a returned output.
+/// The report of a success. The output and its extra files follow, if the job has `--output`.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(super) struct Success {
+    /// How many bytes the files have.
+    pub size: u64,
+    /// The lines of stderr that say that a file does not exist.
+    pub complaints: String,
+    /// When the command started and ended by the clock of the host's disk, in nanoseconds since 1970.
+    pub ran: Range<i128>,
+}
+
+/// What has become of a success.
 #[derive(Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Verdict {
+    /// The job has no `--output`, and the success stands.
+    Accepted,
     Ended(AttemptEnd),
+    /// The command has missed a file that did not travel. The text says how to send it.
+    Missed(String),
     /// The output was lost to a full disk, so the attempt does not count.
     NoRoom,
 }

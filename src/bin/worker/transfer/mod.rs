@@ -7,7 +7,7 @@
 //! A host is a processor with a temporary disk. It names an input, never a path, and everything that lasts happens on
 //! the user's machine, through the same commit as without the option.
 //!
-//! - `settings` and `names` say what travels.
+//! - `settings` and `names` say what travels, and `missing` finds what should have.
 //! - `user` is the end on the user's machine, and `host` the end in a host's worker. They exchange `messages`, and
 //!   the files as a `tree`.
 //! - `link` carries each attempt's exchange within the host's ssh session, without starving other messages.
@@ -17,6 +17,7 @@ mod error;
 mod host;
 mod link;
 mod messages;
+mod missing;
 mod names;
 mod settings;
 mod traffic;
@@ -28,7 +29,8 @@ mod tests;
 
 pub use error::TransferError;
 pub use host::{Client, FILES_VARIABLE, Fetched, Returned, Scratch, Workspace};
-pub use link::FilePacket;
-pub use settings::TransferSettings;
+pub use link::{FilePacket, MustStop};
+pub use missing::Complaints;
+pub use settings::{OutputUse, TransferSettings};
 pub use traffic::TrafficMeter;
 pub use user::{HostFiles, Server};

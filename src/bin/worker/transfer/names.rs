@@ -1,6 +1,7 @@
 //! Chooses the names that travel, and the names that may come back.
 
 use crate::output_file::shown;
+use crate::template::{OutputTemplate, Syntax};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
@@ -40,12 +41,36 @@ pub(super) fn of_input(existing: &[PathBuf], body: &[u8]) -> Result<Vec<PathBuf>
         |path: &&PathBuf| path.file_name().is_some() || path.as_os_str().as_encoded_bytes() == body;
     match existing.iter().find(is_meant) {
         None => Ok(names),
-        Some(path) => Err(format!(
-            "`{}` cannot travel, because --transfer copies only what is below the working directory; run the \
-             job in a directory above the inputs, and list them by relative names without `..`",
-            shown(path)
-        )),
+        Some(path) => Err(cannot_travel(path)),
     }
+}
+
+pub(super) fn cannot_travel(path: &Path) -> String {
+    format!(
+        "`{}` cannot travel, because --transfer copies only what is below the working directory; run the job in a \
+         directory above the inputs, and list them by relative names without `..`",
+        shown(path)
+    )
+}
+
+/// Returns a template that gives `name` for the input `body`, if `name` is named after one of the input's values.
+pub(super) fn template_for(name: &Path, syntax: &Syntax, body: &[u8]) -> Option<Vec<u8>> {
+    let name = below_directory(name)?;
+    let placeholders = ["{}", "{1}", "{2}", "{3}", "{.}", "{1.}", "{2.}", "{3.}"];
+
+    placeholders.into_iter().find_map(|placeholder| {
+        let value = OutputTemplate::new(placeholder.as_bytes(), syntax.clone())
+            .path(body)
+            .ok()?;
+        let value = below_directory(&value)?;
+
+        let rest = name
+            .as_os_str()
+            .as_encoded_bytes()
+            .strip_prefix(value.as_os_str().as_encoded_bytes())?;
+        let is_new_word = !rest.first().is_some_and(u8::is_ascii_alphanumeric);
+        is_new_word.then(|| [placeholder.as_bytes(), rest].concat())
+    })
 }
 
 /// Whether `--extra-files keep` brings back a file with this `name` from beside `output`.

@@ -2,7 +2,7 @@
 
 use super::names::below_directory;
 use crate::output_file::{ExtraFiles, OutputSettings, shown};
-use crate::template::Syntax;
+use crate::template::{OutputTemplate, Syntax};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
@@ -22,6 +22,32 @@ pub struct TransferSettings {
     /// The command's program, if a relative path names it.
     pub program: Option<PathBuf>,
     pub base_files: Vec<PathBuf>,
+    /// The templates of `--transferfile`.
+    pub companions: Vec<OutputTemplate>,
+    pub output_use: OutputUse,
+}
+
+/// How the command seems to write its output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputUse {
+    /// The command has the placeholder `{out}`.
+    Placeholder,
+    /// The command creates the file under its own name, which must therefore be free.
+    OwnName,
+    /// The command appends to the file with `>>`, so the older file must travel.
+    Appending,
+}
+
+impl OutputUse {
+    pub fn of(command: &[OsString], template: &OutputTemplate) -> Self {
+        if command.iter().any(|word| template.is_written_by(word)) {
+            Self::Placeholder
+        } else if template.is_appended_to_by(&command.join(" ".as_ref())) {
+            Self::Appending
+        } else {
+            Self::OwnName
+        }
+    }
 }
 
 impl TransferSettings {
@@ -41,14 +67,29 @@ impl TransferSettings {
         relative_program(word)
     }
 
-    /// Returns a usage error if the program or a base file is not below the working directory.
+    /// Returns a usage error if a template of `--transferfile` is invalid, or if the program or a base file is not below
+    /// the working directory.
     pub fn mistake(&self) -> Option<String> {
+        if !self
+            .companions
+            .iter()
+            .all(OutputTemplate::depends_only_on_input)
+        {
+            return Some("--transferfile cannot have `{#}`, `{%}` or `{out}`".to_owned());
+        }
+
         let outside = self.base().find(|path| below_directory(path).is_none())?;
         Some(format!(
             "`{}` cannot travel, because --transfer copies only what is below the working directory; make a \
              link to it there, and name the link by its relative path",
             shown(outside)
         ))
+    }
+
+    /// Returns the names that `--transferfile` gives for the input `body`, whether or not such files exist.
+    pub(super) fn companions_of(&self, body: &[u8]) -> Vec<PathBuf> {
+        let names = self.companions.iter().map(|template| template.path(body));
+        names.flatten().collect()
     }
 
     /// Returns what each host gets once: the program and the base files.

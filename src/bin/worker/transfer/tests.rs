@@ -2,22 +2,22 @@
 
 use super::error::TransferError;
 use super::link::{Channel, Stream};
-use super::messages::{CommandReport, Reply, Request, Verdict};
-use super::tree::{Entry, Header, Source, receive_files};
-use super::{HostFiles, Server, TransferSettings};
+use super::messages::{CommandReport, Reply, Request, Success, Verdict};
+use super::tree::{Entry, Header, Piece, Source, receive_files};
+use super::{HostFiles, OutputUse, Server, TransferSettings};
 use crate::fuzz::check;
 use crate::output_file::{AttemptEnd, ExtraFiles, OutputSettings};
-use crate::sink::Listing;
+use crate::sink::{JobList, ListedInput, Listing};
 use crate::template::{OutputTemplate, Syntax};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, io};
 use tempfile::TempDir;
 use work_queue::output::{Color, LogFormat, Report, Verbosity};
 
@@ -28,6 +28,22 @@ struct Rig {
     files: HostFiles,
     host: Arc<Channel>,
     has_lease: Arc<AtomicBool>,
+}
+
+struct TwoInputs;
+
+impl JobList for TwoInputs {
+    fn look_up(&self, input: ListedInput<'_>) -> io::Result<Listing> {
+        Ok(match (input.position, input.body) {
+            (1, b"a.in") => Listing::Listed,
+            (2, b"taken.in") => Listing::WithoutClaim,
+            _ => Listing::Unknown,
+        })
+    }
+
+    fn has(&self, body: &[u8]) -> bool {
+        body == b"a.in" || body == b"taken.in"
+    }
 }
 
 impl Rig {
@@ -47,18 +63,14 @@ impl Rig {
             output: Some(output),
             program: None,
             base_files: Vec::new(),
+            companions: vec![OutputTemplate::new(b"{.}-index", Syntax::Standard)],
+            output_use: OutputUse::Placeholder,
         };
 
         let server = Server::new(
             settings,
             directory.path().to_owned(),
-            Box::new(|input| {
-                Ok(match (input.position, input.body) {
-                    (1, b"a.in") => Listing::Listed,
-                    (2, b"taken.in") => Listing::WithoutClaim,
-                    _ => Listing::Unknown,
-                })
-            }),
+            Box::new(TwoInputs),
             Report::new(LogFormat::Text, Verbosity::Quiet, Color::Never, Vec::new()),
         );
         Self::connected(directory, server.unwrap())
@@ -89,9 +101,14 @@ impl Rig {
         }
     }
 
-    fn ask(&self, position: u64, body: &str) -> (Stream<'static>, Reply) {
-        let mut stream = Stream::new(self.host.open().unwrap(), &|| false);
+    fn begin_request(&self, position: u64) -> Stream {
+        let mut stream = Stream::new(self.host.open().unwrap(), Arc::new(|| false));
         stream.send(&Request::Run(position)).unwrap();
+        stream
+    }
+
+    fn ask(&self, position: u64, body: &str) -> (Stream, Reply) {
+        let mut stream = self.begin_request(position);
         stream.send_block(body.as_bytes()).unwrap();
         stream.send_block(&[]).unwrap();
         stream.flush().unwrap();
@@ -101,7 +118,7 @@ impl Rig {
     }
 
     /// Runs the first input, and returns these `entries` as its output.
-    fn give_back(&self, entries: &[Entry]) -> Stream<'static> {
+    fn give_back(&self, entries: &[Entry]) -> Stream {
         let (mut stream, reply) = self.ask(1, "a.in");
         assert_eq!(reply, Reply::Run);
         let scratch = tempfile::tempdir().unwrap();
@@ -130,13 +147,15 @@ impl Rig {
     }
 }
 
-fn send_entries(stream: &mut Stream<'_>, entries: &[Entry]) -> Result<(), TransferError> {
-    stream.send(&CommandReport::Succeeded { size: 0 })?;
+fn send_entries(stream: &mut Stream, entries: &[Entry]) -> Result<(), TransferError> {
+    stream.send(&CommandReport::Succeeded(Success::default()))?;
     for entry in entries {
         stream.send(entry)?;
         if matches!(entry, Entry::File(_)) {
+            stream.send(&Piece::Data(0))?;
             stream.send_block(b"forged")?;
             stream.send_block(&[])?;
+            stream.send(&Piece::End(6))?;
         }
     }
 
@@ -148,7 +167,7 @@ fn header(name: &str, mode: u32) -> Header {
     Header {
         name: name.into(),
         mode,
-        modified: None,
+        modified: 0,
     }
 }
 
@@ -196,6 +215,41 @@ fn a_host_that_asks_for_another_file_gets_nothing() {
         assert_eq!(stream.receive_block(), Err(TransferError::Closed));
     }
     assert_eq!(rig.server.counts().sent, 0);
+}
+
+#[test]
+fn a_host_gets_only_the_companions_of_a_listed_input() {
+    let rig = Rig::new();
+    for name in ["a-index", "secret-index", "taken-index"] {
+        fs::write(rig.directory.path().join(name), name).unwrap();
+    }
+
+    for (position, body) in [(1, "secret.in"), (1, "a-index"), (2, "taken.in")] {
+        let (_, reply) = rig.ask(position, body);
+        assert!(matches!(reply, Reply::Impossible(_)), "{body}: {reply:?}");
+    }
+    assert_eq!(rig.server.counts().sent, 0);
+
+    let (mut stream, _) = rig.ask(1, "a.in");
+    let scratch = tempfile::tempdir().unwrap();
+    let names = receive_files(&mut stream, scratch.path(), Source::User);
+    assert_eq!(names, Ok(vec!["a-index".into()]));
+}
+
+#[test]
+fn unfinished_requests_share_one_limit_which_spares_ordinary_requests() {
+    let rig = Rig::new();
+    let send = |stream: &mut Stream, mebibytes| {
+        (0..mebibytes * 16).try_for_each(|_| stream.send_block(&vec![0; 1 << 16]))
+    };
+
+    let mut first = rig.begin_request(1);
+    assert_eq!(send(&mut first, 60), Ok(()));
+
+    let mut second = rig.begin_request(1);
+    assert_eq!(send(&mut second, 60), Err(TransferError::Closed));
+    assert!(matches!(second.receive(), Ok(Reply::Failed(_))));
+    assert_eq!(rig.ask(1, "a.in").1, Reply::Run);
 }
 
 #[test]

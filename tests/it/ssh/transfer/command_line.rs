@@ -8,6 +8,9 @@ fn options_that_cannot_work_are_usage_errors() {
     for (options, text) in [
         ("--transfer cat", "needs -S"),
         ("--trc {}.gz gzip", "needs -S"),
+        ("--tf {}.x cat", "needs -S"),
+        ("-S : --tf {#}.x cat", "cannot have `{#}`"),
+        ("-S : --workdir ... cat", "only with --transfer"),
         ("-S : --basefile x cat", "only with --transfer"),
         ("-S : --return {}.gz gzip", "only with --transfer"),
         ("-S : --cleanup gzip", "only with --transfer"),

@@ -101,7 +101,9 @@ fn a_host_with_a_full_disk_leaves_its_input_to_another() {
         r#"cp "$1" "$2" || exit
         until [ -e "$BOARD/go" ]; do sleep 0.05; done"#,
     );
-    fleet.sh("for n in 1 2; do head -c 400000 /dev/urandom > $n; done; truncate -s 1M huge");
+    fleet.sh(
+        "for n in 1 2; do head -c 400000 /dev/urandom > $n; done; head -c 1000000 /dev/zero > huge",
+    );
 
     let options = "--transfer -j 1 --prefetch 1 --retries 0 --output out/{} ./copy {} {out}";
 
@@ -109,7 +111,7 @@ fn a_host_with_a_full_disk_leaves_its_input_to_another() {
         fleet.sh("rm -rf out ../board/go");
         let mut run = fleet.start(&format!("run -S roomy,{host} {options} ::: 1 2"));
         let warning = run.message("this host leaves the job");
-        for text in [host, "No space left on device", "--workdir"] {
+        for text in [host, "no room", "--workdir"] {
             assert!(warning.contains(text), "{warning}");
         }
         fleet.post("go");

@@ -74,7 +74,7 @@ fn base_files_travel_once_per_host_and_each_input_gets_them_unchanged() {
         echo changed > ref/small; rm ref/large"#,
     );
     fleet.sh(&format!(
-        "mkdir ref; echo small > ref/small; truncate -s {LARGE} ref/large"
+        "mkdir ref; echo small > ref/small; head -c {LARGE} /dev/zero > ref/large"
     ));
     let size: u64 = fleet.files_here("").values().sum();
 
@@ -92,10 +92,11 @@ fn base_files_travel_once_per_host_and_each_input_gets_them_unchanged() {
 }
 
 #[test]
-fn an_input_that_changes_a_large_base_file_fails_alone() {
-    let Some(fleet) = Fleet::new(&["a"]) else {
+fn a_host_that_is_short_of_room_shares_a_base_file_and_fails_an_input_that_changes_it() {
+    let Some(mut fleet) = Fleet::new(&[]) else {
         return;
     };
+    fleet.add("a", "30m");
     fleet.script(
         "job",
         r"case $1 in
@@ -104,7 +105,7 @@ fn an_input_that_changes_a_large_base_file_fails_alone() {
         esac
         wc -c < large",
     );
-    fleet.sh(&format!("truncate -s {LARGE} large"));
+    fleet.sh(&format!("head -c {LARGE} /dev/zero > large"));
 
     let ended = fleet.worker(
         "run -S a --transfer -j 1 --retries 0 --basefile large --extra-files delete ./job ::: writes insists reads",
@@ -112,6 +113,11 @@ fn an_input_that_changes_a_large_base_file_fails_alone() {
 
     let ended = ended.expect(1).says("2 done, 1 failed");
     let ended = ended.says("has changed the base file `large`");
+    assert_eq!(
+        ended.stderr.matches("share the largest").count(),
+        1,
+        "{ended}"
+    );
     assert_eq!(ended.stdout, format!("{LARGE}\n").repeat(2), "{ended}");
     assert_eq!(fleet.files_here("")["large"], LARGE);
 }

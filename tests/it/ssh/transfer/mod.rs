@@ -1,5 +1,11 @@
 //! `worker run --transfer`. The unit tests of `transfer` have the hosts that break the protocol.
 
+/// Random jobs, with and without the option.
+mod comparison;
+
+/// The ways in which a scratch directory differs from the user's directory.
+mod differences;
+
 /// What the options accept and refuse before any login.
 mod command_line;
 

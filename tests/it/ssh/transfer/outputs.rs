@@ -69,9 +69,9 @@ fn extra_files_come_back_on_request_if_they_have_the_stem_of_the_output() {
     call("--extra-files keep ./make ::: y").says("also written `unrelated`,");
     assert_eq!(fleet.listing(""), "make x.bam y-log y.bam y.bam.bai");
 
-    // An output must not count as complete if none of its set can come back.
+    // An output must not count as complete if a part of its set cannot come back.
     fleet
-        .worker("run -S a --transfer --output {}.mpd --extra-files keep touch {out} chunk-{} ::: z")
+        .worker("run -S a --transfer --output {}.mpd --extra-files keep touch {out} {out//}/chunk-{} ::: z")
         .expect(1)
         .says("has written `chunk-z`, but");
     assert_eq!(fleet.listing(""), "make x.bam y-log y.bam y.bam.bai");

@@ -8,7 +8,7 @@ use std::process::Stdio;
 /// In bytes per second.
 const ONE_MEGABIT: u32 = 125_000;
 
-/// A job whose input `up` takes hours to reach the host, and whose output `down` takes hours to come back.
+/// A job whose input `up` takes minutes to reach the host, and whose output `down` takes minutes to come back.
 const ENDLESS: &str = "run -S a --transfer -j 3 --output out/{} ./make {} {out} ::: up down small";
 
 fn slow_fleet() -> Option<Fleet> {
@@ -21,9 +21,9 @@ fn fleet_with_endless_files() -> Option<Fleet> {
     let fleet = slow_fleet()?;
     fleet.script(
         "make",
-        r#"if [ "$1" = down ]; then truncate -s 1G "$2"; else touch "$2"; fi"#,
+        r#"if [ "$1" = down ]; then head -c 40000000 /dev/zero > "$2"; else touch "$2"; fi"#,
     );
-    fleet.sh("truncate -s 1G up");
+    fleet.sh("head -c 40000000 /dev/zero > up");
     Some(fleet)
 }
 

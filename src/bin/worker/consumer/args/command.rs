@@ -10,7 +10,7 @@ use crate::template::{
     Arguments, CommandDisplay, Evaluation, Line, OutputTemplate, ScriptMistake, Syntax,
     literal_placeholder_hints, script_mistake, unreplaced_out_warning,
 };
-use crate::transfer::{Client, TransferSettings};
+use crate::transfer::{Client, OutputUse, TransferSettings};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
@@ -113,6 +113,12 @@ pub struct CommandArgs {
     /// PATH is sent to each host once.
     #[arg(long, value_name = "PATH", requires = "what_to_run", value_hint = ValueHint::AnyPath)]
     basefile: Vec<PathBuf>,
+
+    /// Like --transfer, and send each input's file TEMPLATE too, such as `{.}.srt`; may be repeated
+    ///
+    /// A file that does not exist is left out. The others count as input files for --output.
+    #[arg(long, alias = "tf", value_name = "TEMPLATE", requires = "what_to_run")]
+    transferfile: Vec<OsString>,
 
     /// Join the words of COMMAND, and run them in a shell
     #[arg(long = "internal-shell", hide = true, requires = "command")]
@@ -251,7 +257,14 @@ impl CommandArgs {
         settings.is_forced = self.force;
         settings.extra_files = self.extra_files;
         settings.works_on_copies = self.transfer;
+        settings.companions = self.companions();
         Some(settings)
+    }
+
+    fn companions(&self) -> Vec<OutputTemplate> {
+        let parse =
+            |text: &OsString| OutputTemplate::new(text.as_encoded_bytes(), self.input_syntax());
+        self.transferfile.iter().map(parse).collect()
     }
 
     /// Returns the settings of `--transfer`, if that option is given.
@@ -271,6 +284,11 @@ impl CommandArgs {
             extra_files: self.extra_files,
             program,
             base_files: self.basefile.clone(),
+            companions: self.companions(),
+            output_use: match self.output() {
+                Some(template) => OutputUse::of(&self.command, &template),
+                None => OutputUse::Placeholder,
+            },
         })
     }
 
@@ -386,6 +404,9 @@ impl CommandArgs {
     fn transfer_mistake(&self) -> Option<String> {
         match self.transfer_settings() {
             Some(settings) => settings.mistake(),
+            None if self.is_given() && !self.transferfile.is_empty() => {
+                Some("--transferfile works only with `worker run -S`".to_owned())
+            }
             None if self.is_given() && !self.basefile.is_empty() => {
                 Some("--basefile works only with --transfer".to_owned())
             }

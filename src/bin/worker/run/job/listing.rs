@@ -5,25 +5,45 @@ use super::ledger::DigestFile;
 use super::ledger::matching::digest_of;
 use super::outputs::ClaimedPositions;
 use super::store::Job;
-use crate::sink::{InputCheck, Listing};
+use crate::sink::{InputCheck, JobList, ListedInput, Listing};
+use std::io;
+use std::path::PathBuf;
 use std::sync::Mutex;
 use work_queue::base::lock;
 
+struct RecordedList {
+    directory: PathBuf,
+    claims: Option<Mutex<ClaimedPositions>>,
+}
+
 pub fn input_check(job: &Job) -> InputCheck {
-    let directory = job.file("");
     let claims = job
         .record
         .output()
         .map(|_| Mutex::new(ClaimedPositions::of(job)));
+    Box::new(RecordedList {
+        directory: job.file(""),
+        claims,
+    })
+}
 
-    Box::new(move |input| {
-        if DigestFile::get(&directory, input.position)? != Some(digest_of(input.body)) {
+impl JobList for RecordedList {
+    fn look_up(&self, input: ListedInput<'_>) -> io::Result<Listing> {
+        if DigestFile::get(&self.directory, input.position)? != Some(digest_of(input.body)) {
             return Ok(Listing::Unknown);
         }
 
-        match &claims {
+        match &self.claims {
             Some(claims) if !lock(claims).contains(input.position)? => Ok(Listing::WithoutClaim),
             _ => Ok(Listing::Listed),
         }
-    })
+    }
+
+    fn has(&self, body: &[u8]) -> bool {
+        let wanted = digest_of(body);
+        let found = DigestFile::read(&self.directory, |mut digests| {
+            Iterator::any(&mut digests, |digest| digest == wanted)
+        });
+        found.unwrap_or(false)
+    }
 }

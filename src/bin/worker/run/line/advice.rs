@@ -8,11 +8,7 @@ pub const PERL_TIP: &str = "`{= =}` is not supported; change the input in the sh
     worker run 'f={}; cp {} \"${f%.txt}.bak\"' ::: a.txt";
 
 /// Options that `worker run` lacks, and the working alternatives.
-const TIPS: [(&str, &str); 13] = [
-    (
-        "--transferfile --tf",
-        "--transfer sends the files that an input or its columns name, and --basefile sends a file for all inputs",
-    ),
+const TIPS: [(&str, &str); 12] = [
     (
         "-L -l -X -m --max-lines --xargs",
         "xargs passes several inputs to one command, as in: \

@@ -122,17 +122,30 @@ impl RunArgs {
         self.selected_job = job;
     }
 
+    /// Whether the line names its output as GNU parallel does.
+    pub(super) fn has_copying_spelling(&self) -> bool {
+        !self.trc.is_empty() || !self.returned.is_empty()
+    }
+
     /// Returns a usage error if GNU parallel's options for copying files do not amount to `--transfer` with one output.
     pub(super) fn copying_mistake(&self) -> Option<&'static str> {
         let outputs = self
             .given
             .iter()
             .filter(|option| Name::Output.matches(option));
-        let has_spelling = !self.trc.is_empty() || !self.returned.is_empty();
-        if has_spelling && outputs.count() > 1 {
+        if self.has_copying_spelling() && outputs.count() > 1 {
             return Some(
                 "each input has one output, which may be a directory; `--extra-files keep` also brings back the files \
                  whose names begin with the output's stem",
+            );
+        }
+
+        if Name::Workdir
+            .value(&self.given)
+            .is_some_and(|name| name == spellings::TEMPORARY_DIRECTORY)
+        {
+            return Some(
+                "`--workdir ...` works only with --transfer; without it, call mktemp in the command",
             );
         }
 

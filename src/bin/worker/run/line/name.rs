@@ -47,6 +47,7 @@ pub enum Name {
     Stdin,
     Tagstring,
     Transfer,
+    Transferfile,
     Trc,
     Url,
     Workdir,

@@ -81,8 +81,10 @@ impl Plan {
             return Err(spellings::QUOTE_TIP.to_owned());
         }
 
+        let has_other_workdir = request.has_copying_spelling && work.has(Name::Workdir);
         let warnings = [
             names_program.then(|| spellings::QUOTE_TIP.to_owned()),
+            has_other_workdir.then(|| spellings::WORKDIR_WARNING.to_owned()),
             warnings::about_lists(&lists),
             warnings::about_empty_words(&lists).filter(|_| request.list.expects_no_empty_input),
             warnings::about_text(&work, &worker.command),

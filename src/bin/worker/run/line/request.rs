@@ -31,6 +31,8 @@ pub struct RunRequest {
     pub list: ListRequest,
     pub output: OutputRequest,
     pub is_dry_run: bool,
+    /// Whether the line has GNU parallel's `--trc` or `--return`.
+    pub has_copying_spelling: bool,
     queue_type: Option<QueueType>,
     /// The options as they were given on the command line. The options for the job's record and for its workers are
     /// picked from this list.
@@ -92,6 +94,7 @@ impl RunRequest {
                 joblog: args.joblog.clone(),
             },
             is_dry_run: args.dry_run,
+            has_copying_spelling: args.has_copying_spelling(),
             queue_type: text(Name::QueueType).and_then(|name| QueueType::from_str(name, true).ok()),
             given: args.given.clone(),
         }

@@ -4,6 +4,7 @@ use super::advice;
 use super::name::{Name, is_one_of};
 use crate::consumer::concurrency;
 use crate::slots::{exported_function, find_program};
+use crate::ssh::workdir;
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
 use work_queue::cli::GivenOption;
@@ -18,9 +19,20 @@ pub const QUOTE_TIP: &str = "-q names the job, but a program's name follows it; 
 pub const UNGROUP_TIP: &str =
     "-u takes the URL of the broker, such as amqp://HOST, and is not parallel's --ungroup";
 
+pub const WORKDIR_WARNING: &str = "unlike in GNU parallel, --workdir only places the scratch directories, so commands do \
+    not see the files in that directory; name those files by absolute paths, or send them with --basefile";
+
+/// GNU parallel's value of `--workdir` for a temporary directory, which `--transfer` always gives.
+pub const TEMPORARY_DIRECTORY: &str = "...";
+
 /// Adds GNU parallel's aliases and accepted values to `arg`, an option that is borrowed from `worker` or `new_task`.
 pub fn extended(arg: Arg) -> Arg {
     let slots = |text: &str| concurrency(if text == "0" { MANY_SLOTS } else { text });
+    let directory = |text: &str| match text {
+        TEMPORARY_DIRECTORY => Ok(text.into()),
+        _ => workdir(text),
+    };
+
     match arg.get_long().unwrap_or_default() {
         "concurrency" => arg
             .short_alias('P')
@@ -31,7 +43,7 @@ pub fn extended(arg: Arg) -> Arg {
             .aliases(["max-args", "max-replace-args"])
             .value_parser(value_parser!(u32)),
         "colsep" => arg.short_alias('C').alias("col-sep"),
-        "workdir" => arg.alias("work-dir"),
+        "workdir" => arg.alias("work-dir").value_parser(directory),
         "basefile" => arg.alias("bf"),
         // Let the value of `-u` (`--url`) start with a hyphen. A GNU parallel user may write `-u -j 4` and mean
         // `--ungroup`. Taking `-j` as the URL avoids clap's error, so that our own error can explain the difference.
@@ -63,17 +75,24 @@ pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
 fn with_own_transfer_options(given: Vec<GivenOption>) -> Vec<GivenOption> {
     let has_trc = Name::Trc.is_in(&given);
     let has_output = has_trc || Name::Return.is_in(&given);
+    let implies_transfer = has_trc || Name::Transferfile.is_in(&given);
+    let transfers = implies_transfer || Name::Transfer.is_in(&given);
 
     let mut options = Vec::new();
     for option in given {
+        let is_default_directory =
+            transfers && Name::Workdir.matches(&option) && option.value() == TEMPORARY_DIRECTORY;
         if is_one_of(&option, &[Name::Trc, Name::Return]) {
             options.push(Name::Output.with_value(option.value()));
-        } else if !Name::Cleanup.matches(&option) {
+        } else if !Name::Cleanup.matches(&option) && !is_default_directory {
             options.push(option);
         }
     }
 
-    for (flag, is_implied) in [(Name::Transfer, has_trc), (Name::Force, has_output)] {
+    for (flag, is_implied) in [
+        (Name::Transfer, implies_transfer),
+        (Name::Force, has_output),
+    ] {
         if is_implied && !flag.is_in(&options) {
             options.push(flag.flag());
         }

@@ -10,6 +10,7 @@ use crate::slots::run_output::{CommandOutput, OutputStream, RunOutput};
 use crate::slots::{DeliveredTask, ExitStatus};
 use crate::stderr::{last_bytes, shorten};
 use crate::template::TagTemplate;
+use crate::transfer::Complaints;
 use std::borrow::Cow;
 use std::io;
 use work_queue::output::Tagger;
@@ -192,8 +193,16 @@ impl<'a> Capture<'a> {
         }
     }
 
+    /// Makes the capture keep what stderr says about missing files.
+    pub fn collect_complaints(&mut self) {
+        self.run.complaints = Some(Complaints::default());
+    }
+
     pub fn stderr(&mut self, bytes: &[u8]) {
         self.write_log(bytes);
+        if let Some(complaints) = &mut self.run.complaints {
+            complaints.push(bytes);
+        }
 
         let RunOutput {
             outcome, output, ..

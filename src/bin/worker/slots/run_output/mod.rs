@@ -4,6 +4,7 @@ mod stream;
 
 use super::{DeliveredTask, ExitStatus, Outcome};
 use crate::sink::Output;
+use crate::transfer::Complaints;
 use crossbeam_channel::Sender;
 use std::io;
 pub use stream::OutputStream;
@@ -17,6 +18,8 @@ pub struct RunOutput {
     pub output: CommandOutput,
     /// Whether the command succeeded without reading its task from stdin.
     pub has_ignored_task: bool,
+    /// What stderr has said about missing files, if the command has run among copies of the user's files.
+    pub(super) complaints: Option<Complaints>,
 }
 
 impl From<ExitStatus> for RunOutput {
@@ -25,6 +28,7 @@ impl From<ExitStatus> for RunOutput {
             outcome: Outcome::from(status),
             output: CommandOutput::default(),
             has_ignored_task: false,
+            complaints: None,
         }
     }
 }

@@ -6,7 +6,17 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 /// The entries below a directory, by their relative paths. A directory sorts before its entries.
+#[derive(Default)]
 pub(super) struct Contents(pub BTreeMap<PathBuf, Metadata>);
+
+/// What a command has done to a directory.
+#[derive(Default)]
+pub(super) struct Changes {
+    /// The new entries, without those inside a new directory.
+    pub created: Vec<PathBuf>,
+    pub changed: Vec<PathBuf>,
+    pub removed: Vec<PathBuf>,
+}
 
 impl Contents {
     /// Lists all that can be read below `root`. Links are not followed.
@@ -31,25 +41,59 @@ impl Contents {
         Self(entries)
     }
 
-    /// Returns the entries that `earlier` lacks, without those inside a new directory.
-    pub fn created_since(&self, earlier: &Self) -> Vec<PathBuf> {
-        let is_new = |path: &Path| self.0.contains_key(path) && !earlier.0.contains_key(path);
-        let created = self.0.keys().filter(|path| is_new(path));
-        created
-            .filter(|path| !path.parent().is_some_and(is_new))
-            .cloned()
-            .collect()
-    }
+    /// Returns how these contents differ from the `earlier` ones taken together.
+    pub fn changes_since(&self, earlier: &[&Self]) -> Changes {
+        let is_new = |path: &Path| {
+            self.0.contains_key(path)
+                && !earlier.iter().any(|contents| contents.0.contains_key(path))
+        };
 
-    /// Returns the entries of `earlier` that are different or gone.
-    pub fn changed_since(&self, earlier: &Self) -> Vec<PathBuf> {
-        let mut changed = Vec::new();
-        for (path, before) in &earlier.0 {
-            if !self.0.get(path).is_some_and(|now| is_same(before, now)) {
-                changed.push(path.clone());
+        let mut changes = Changes::default();
+        for (path, now) in &self.0 {
+            let mut versions = earlier.iter().filter_map(|contents| contents.0.get(path));
+            if versions.any(|before| is_same(before, now)) || self.is_in_cache(path) {
+                continue;
+            }
+
+            if !is_new(path) {
+                changes.changed.push(path.clone());
+            } else if !path.parent().is_some_and(is_new) {
+                changes.created.push(path.clone());
             }
         }
-        changed
+        changes.created.retain(|path| !self.holds_only_caches(path));
+
+        for contents in earlier {
+            let removed = contents.0.keys().filter(|path| !self.0.contains_key(*path));
+            changes
+                .removed
+                .extend(removed.filter(|path| !contents.is_in_cache(path)).cloned());
+        }
+        changes
+    }
+
+    /// Whether `path` is a directory of a cache, or lies in one. A cache is never a command's work.
+    fn is_in_cache(&self, path: &Path) -> bool {
+        let mut directories = path
+            .ancestors()
+            .filter(|directory| directory.file_name().is_some());
+        directories.any(|directory| {
+            directory.ends_with("__pycache__")
+                || self.0.contains_key(&directory.join("CACHEDIR.TAG"))
+        })
+    }
+
+    /// Whether `directory` has been created only to hold a cache, as `.cache` may be.
+    fn holds_only_caches(&self, directory: &Path) -> bool {
+        let following = self.0.range(directory.to_owned()..);
+        let inside = || {
+            following
+                .clone()
+                .take_while(|(path, _)| path.starts_with(directory))
+        };
+
+        inside().any(|(path, _)| self.is_in_cache(path))
+            && inside().all(|(path, entry)| entry.is_dir() || self.is_in_cache(path))
     }
 }
 
@@ -57,16 +101,4 @@ impl Contents {
 pub(super) fn is_same(before: &Metadata, now: &Metadata) -> bool {
     let content = |file: &Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
     before.mode() == now.mode() && (now.is_dir() || content(before) == content(now))
-}
-
-/// Returns the number of bytes in the file at `path`, or in all files below it.
-pub(super) fn size_of_tree(path: &Path) -> u64 {
-    let entries = Contents::of(path)
-        .0
-        .into_values()
-        .chain(path.symlink_metadata());
-    entries
-        .filter(Metadata::is_file)
-        .map(|file| file.len())
-        .sum()
 }

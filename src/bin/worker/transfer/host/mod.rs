@@ -1,32 +1,39 @@
 //! The end of `--transfer` on a host.
 //!
-//! The agent owns the `scratch` directory, and relays the packets. In the worker, each attempt fetches its files into
-//! a `workspace` there, which also gets the `base` files. Comparing its `contents` shows what the command has done.
+//! The agent owns the `scratch` directory, and relays the packets. In the worker, each attempt fetches its files into one
+//! of the `directories` there, and its `workspace` adds the `base` files. Comparing its `contents` shows the command's
+//! `results`, which return as a `parcel`.
 
 mod base;
 mod contents;
+mod directories;
+mod parcel;
+mod results;
 mod scratch;
 mod workspace;
 
+pub use parcel::Returned;
 pub use scratch::Scratch;
-pub use workspace::{Returned, Workspace};
+pub use workspace::{Arrival, Workspace};
 
 use super::error::TransferError;
 use super::link::{Channel, FilePacket, MAX_BLOCK, MustStop, Stream};
 use super::messages::{Reply, Request};
 use super::settings::TransferSettings;
 use super::tree::{Source, receive_files};
+use crate::disk;
 use crate::output_file::Skip;
 use crate::sink::ListedInput;
 use base::Base;
 use crossbeam_channel::Receiver;
-use scratch::Subdirectory;
+use directories::Area;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufReader, Write as _};
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
 use std::time::Duration;
 use std::{env, thread};
@@ -43,14 +50,15 @@ const BASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub struct Client {
     settings: TransferSettings,
     channel: Arc<Channel>,
-    scratch: PathBuf,
+    area: Arc<Area>,
+    slots: AtomicUsize,
     /// The base files, once an attempt has needed them.
     base: Mutex<Option<Arc<Base>>>,
 }
 
-pub enum Fetched<'a> {
+pub enum Fetched {
     Skip(Skip),
-    Run(Box<Workspace<'a>>),
+    Run(Box<Arrival>),
 }
 
 impl Client {
@@ -69,7 +77,8 @@ impl Client {
         Ok(Self {
             settings,
             channel,
-            scratch,
+            area: Area::new(scratch),
+            slots: AtomicUsize::new(1),
             base: Mutex::default(),
         })
     }
@@ -79,25 +88,35 @@ impl Client {
         self.settings.program.as_deref()
     }
 
+    /// Tells the client how many commands run at once, each of which needs a copy of the base files.
+    pub fn set_slots(&self, count: usize) {
+        self.slots.store(count, Ordering::Relaxed);
+    }
+
     /// Whether the scratch directory still takes a small file.
     pub fn has_room(&self) -> bool {
-        Subdirectory::create(&self.scratch).is_ok_and(|directory| directory.probe().is_ok())
+        disk::has_room(self.area.path(), 0)
+    }
+
+    /// Returns the warning about a directory that cannot be removed, if it is due.
+    pub fn take_warning(&self) -> Option<String> {
+        self.area.take_warning()
     }
 
     /// Asks whether the command would run for `input`, which it does not if the output is up to date.
-    pub fn must_run(&self, input: ListedInput<'_>, must_stop: MustStop<'_>) -> bool {
+    pub fn must_run(&self, input: ListedInput<'_>, must_stop: &MustStop) -> bool {
         let stream = self.send_request(&Request::Check(input.position), input.body, must_stop);
         let answer = stream.and_then(|mut stream| stream.receive());
         answer.unwrap_or(true)
     }
 
     /// Fetches all that the command needs for `input`, whose output has the name `output` on the user's machine.
-    pub fn fetch<'a>(
-        &'a self,
+    pub fn fetch(
+        &self,
         input: ListedInput<'_>,
         output: Option<&Path>,
-        must_stop: MustStop<'a>,
-    ) -> Result<Fetched<'a>, TransferError> {
+        must_stop: &MustStop,
+    ) -> Result<Fetched, TransferError> {
         let mut stream = self.send_request(&Request::Run(input.position), input.body, must_stop)?;
         match stream.receive()? {
             Reply::Run => {}
@@ -107,21 +126,37 @@ impl Client {
             Reply::NoRoom => return Err(TransferError::NoRoomForOutput),
         }
 
-        let directory = Subdirectory::create(&self.scratch)?;
-        receive_files(&mut stream, &directory.work(), Source::User)?;
-        let base = self.base(must_stop)?;
+        let directory = self.area.create()?;
+        let names = receive_files(&mut stream, &directory.work(), Source::User)?;
+        self.base(must_stop)?;
 
-        let workspace = Workspace::new(&self.settings, stream, directory, base, output)?;
-        Ok(Fetched::Run(Box::new(workspace)))
+        let output = output.map(Path::to_owned);
+        Ok(Fetched::Run(Box::new(Arrival {
+            stream,
+            directory,
+            names,
+            output,
+        })))
     }
 
-    fn send_request<'a>(
+    /// Prepares the directory of `arrival` for its command.
+    pub fn enter(&self, arrival: Arrival) -> Result<Workspace<'_>, TransferError> {
+        let base = self.base(&arrival.stream.must_stop)?;
+        Workspace::new(&self.settings, arrival, base)
+    }
+
+    /// Returns what the user should know if the commands share base files.
+    pub fn describe_sharing(&self) -> Option<String> {
+        self.base.try_lock().ok()?.as_ref()?.describe_sharing()
+    }
+
+    fn send_request(
         &self,
         request: &Request,
         body: &[u8],
-        must_stop: MustStop<'a>,
-    ) -> Result<Stream<'a>, TransferError> {
-        let mut stream = Stream::new(self.channel.open()?, must_stop);
+        must_stop: &MustStop,
+    ) -> Result<Stream, TransferError> {
+        let mut stream = Stream::new(self.channel.open()?, Arc::clone(must_stop));
         stream.send(request)?;
 
         for block in body.chunks(MAX_BLOCK) {
@@ -135,7 +170,7 @@ impl Client {
 
     /// Returns the base files, which all inputs share, or `None` if the job has none. Fetches them if no attempt has
     /// done so, or if a command has changed them.
-    fn base(&self, must_stop: MustStop<'_>) -> Result<Option<Arc<Base>>, TransferError> {
+    fn base(&self, must_stop: &MustStop) -> Result<Option<Arc<Base>>, TransferError> {
         if self.settings.base().next().is_none() {
             return Ok(None);
         }
@@ -148,12 +183,14 @@ impl Client {
 
         if cached.is_none() {
             let mut stream = self.send_request(&Request::Base, &[], must_stop)?;
-            let base = Base::receive(&mut stream, &self.scratch).map_err(|error| match error {
-                TransferError::Failed(reason) | TransferError::Disk(reason) => {
-                    TransferError::NoBase(reason)
-                }
-                other => other,
-            })?;
+            let slots = self.slots.load(Ordering::Relaxed);
+            let base =
+                Base::receive(&mut stream, &self.area, slots).map_err(|error| match error {
+                    TransferError::Failed(reason) | TransferError::Disk(reason) => {
+                        TransferError::NoBase(reason)
+                    }
+                    other => other,
+                })?;
             *cached = Some(Arc::new(base));
         }
         Ok(cached.clone())
@@ -163,7 +200,7 @@ impl Client {
     /// order to notice a stop meanwhile.
     fn lock_base(
         &self,
-        must_stop: MustStop<'_>,
+        must_stop: &MustStop,
     ) -> Result<MutexGuard<'_, Option<Arc<Base>>>, TransferError> {
         loop {
             match self.base.try_lock() {

@@ -1,11 +1,12 @@
 //! The private directory that holds all files of one session on a host.
 //!
-//! The directory is `PARENT/wq-scratch-MACHINE-ID`. Its session holds a lock on a file beside it, with `.lock` added,
+//! The directory is `PARENT/wq-scratch-MACHINE-ID`, with short digests for both, because the path of a socket that a
+//! command makes there may have only about 100 bytes. Its session holds a lock on a file beside it, with `.lock` added,
 //! so a later session can tell what a killed session has left. The machine's name keeps hosts with a common home from
 //! judging each other's locks, which they may not see.
 
 use crate::output_file::remove_tree;
-use crate::transfer::error::TransferError;
+use ring::digest::{SHA256, digest};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -18,8 +19,10 @@ const LOCK_SUFFIX: &str = ".lock";
 /// How often a directory is emptied, if commands that are being killed still write to it.
 const MAX_REMOVALS: usize = 5;
 
-/// How many bytes a disk must take, if it is not to count as full.
-const PROBE_SIZE: usize = 64 * 1024;
+const PREFIX: &str = "wq-scratch-";
+
+/// How many hexadecimal digits stand for the machine, and for the session.
+const DIGITS: usize = 6;
 
 pub struct Scratch {
     path: PathBuf,
@@ -32,14 +35,19 @@ impl Scratch {
         let parent = path::absolute(parent)?;
         private_directory().recursive(true).create(&parent)?;
 
-        let prefix = format!("wq-scratch-{}-", machine.replace('/', "_"));
+        let prefix = format!("{PREFIX}{}-", short_name(machine.as_bytes()));
         remove_abandoned(&parent, &prefix);
+        // Release 0.8.0 has written the machine's name in full.
+        remove_abandoned(&parent, &format!("{PREFIX}{}-", machine.replace('/', "_")));
 
         loop {
-            let path = parent.join(format!("{prefix}{}", Uuid::now_v7().simple()));
+            let path = parent.join(format!("{prefix}{}", short_name(Uuid::now_v7().as_bytes())));
             let mut options = File::options();
             options.write(true).create_new(true).mode(0o600);
-            let lock = options.open(lock_of(&path))?;
+            let lock = match options.open(lock_of(&path)) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
+                lock => lock?,
+            };
             let _ = flock(&lock, FlockOperation::LockExclusive);
 
             // Another session may have taken the new file for an abandoned lock, before it was locked.
@@ -66,41 +74,13 @@ impl Drop for Scratch {
     }
 }
 
-/// A directory within the scratch directory, for one attempt or for the base files. Dropping it removes it.
-pub(super) struct Subdirectory(PathBuf);
-
-impl Subdirectory {
-    pub fn create(scratch: &Path) -> Result<Self, TransferError> {
-        let directory = Self(scratch.join(Uuid::now_v7().simple().to_string()));
-
-        // The scratch directory is not created again if the agent has removed it.
-        let created = fs::create_dir(&directory.0).and_then(|()| fs::create_dir(directory.work()));
-        created.map_err(|error| match TransferError::cannot_write(scratch, &error) {
-            TransferError::Failed(reason) => TransferError::Disk(reason),
-            other => other,
-        })?;
-        Ok(directory)
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-
-    /// Fails if the disk takes no small file any more.
-    pub fn probe(&self) -> io::Result<()> {
-        fs::write(self.0.join("probe"), vec![1; PROBE_SIZE])
-    }
-
-    /// Returns the directory that stands for the user's working directory.
-    pub fn work(&self) -> PathBuf {
-        self.0.join("work")
-    }
-}
-
-impl Drop for Subdirectory {
-    fn drop(&mut self) {
-        remove_tree(&self.0);
-    }
+fn short_name(bytes: &[u8]) -> String {
+    let hash = digest(&SHA256, bytes);
+    let start = hash.as_ref().iter().take(DIGITS / 2);
+    start
+        .map(|byte| format!("{byte:02x}"))
+        .collect::<Vec<_>>()
+        .concat()
 }
 
 fn private_directory() -> DirBuilder {
@@ -122,7 +102,7 @@ fn remove_abandoned(parent: &Path, prefix: &str) {
     };
 
     for entry in entries.flatten() {
-        // A lock file is named after its directory: `prefix`, a UUID, and then the suffix.
+        // A lock file is named after its directory: `prefix`, hexadecimal digits, and then the suffix.
         let file_name = entry.file_name();
         let Some(directory_name) = file_name
             .to_str()
@@ -133,7 +113,7 @@ fn remove_abandoned(parent: &Path, prefix: &str) {
 
         let has_our_name = directory_name
             .strip_prefix(prefix)
-            .is_some_and(|id| Uuid::try_parse(id).is_ok());
+            .is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let is_our_file = entry
             .metadata()
             .is_ok_and(|file| file.is_file() && file.uid() == rustix::process::geteuid().as_raw());
@@ -177,12 +157,13 @@ mod tests {
             directory
         };
         let live = Scratch::create(parent.path(), "a").unwrap();
-        let dead = leave("a");
+        let dead = leave(&short_name(b"a"));
+        let older = leave("a");
         let foreign = leave("a-b");
 
         drop(Scratch::create(parent.path(), "a").unwrap());
 
-        assert!(live.path().exists() && foreign.exists() && !dead.exists());
+        assert!(live.path().exists() && foreign.exists() && !dead.exists() && !older.exists());
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 4);
         assert_eq!(live.path().metadata().unwrap().mode() & 0o777, 0o700);
     }

@@ -1,350 +1,224 @@
-//! The directory in which one attempt's command runs on a host, and the return of what the command has made.
+//! The directory in which one attempt's command runs on a host.
 
-use super::base::Base;
-use super::contents::{Contents, size_of_tree};
-use super::scratch::Subdirectory;
-use crate::output_file::{AttemptEnd, ExtraFiles, enumerated, remove_tree, shown};
+use super::base::{self, Base};
+use super::contents::Contents;
+use super::directories::Subdirectory;
+use super::parcel::Parcel;
+use super::results::{Results, Selection};
+use crate::output_file::{move_tree, shown};
 use crate::transfer::error::TransferError;
-use crate::transfer::link::{MustStop, Stream};
-use crate::transfer::messages::{CommandReport, Verdict};
-use crate::transfer::names::{below_directory, is_extra_of};
-use crate::transfer::settings::TransferSettings;
-use crate::transfer::tree::{Destination, send_files};
+use crate::transfer::link::Stream;
+use crate::transfer::messages::{CommandReport, Success};
+use crate::transfer::names::below_directory;
+use crate::transfer::settings::{OutputUse, TransferSettings};
+use crate::transfer::tree::modified;
 use memchr::memmem;
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// How programs say that a disk is full. Many remove their partial output, so the disk itself no longer shows it.
-const FULL_DISK_SIGNS: [&str; 2] = ["No space left on device", "Disk quota exceeded"];
+/// An input whose files are on this host.
+pub struct Arrival {
+    pub(super) stream: Stream,
+    pub(super) directory: Subdirectory,
+    /// The files and directories that the input names.
+    pub(super) names: Vec<PathBuf>,
+    /// The output's name on the user's machine.
+    pub(super) output: Option<PathBuf>,
+}
 
 pub struct Workspace<'a> {
     settings: &'a TransferSettings,
-    stream: Stream<'a>,
-    directory: Subdirectory,
-    base: Option<Arc<Base>>,
-    /// Where the command writes its output, relative to `directory`.
-    output: Option<PathBuf>,
-    /// What `directory` held when the command started, and the time of its file system at that moment.
-    before: Contents,
-    started: (i64, i64),
-}
-
-/// What has become of a successful command's files.
-pub struct Returned {
-    /// The answer of the user's machine. `None` without `--output`.
-    pub end: Option<AttemptEnd>,
-    /// The warning about files that have stayed behind, if one is due.
-    pub warning: Option<String>,
+    arrival: Arrival,
+    /// The input's files when the command started.
+    own_files: Contents,
+    /// The base files, and the contents of this attempt's copy of them.
+    base: Option<(Arc<Base>, Contents)>,
+    started_at: i128,
 }
 
 impl<'a> Workspace<'a> {
-    /// Prepares a `directory` that has the input's files for the command: adds the `base` files, makes a place for the
-    /// output, and records the contents. `output` is the output's name on the user's machine.
+    /// Prepares for the command: makes places for the output, and puts the input's files into a copy of the `base` files.
     pub(super) fn new(
         settings: &'a TransferSettings,
-        stream: Stream<'a>,
-        directory: Subdirectory,
+        arrival: Arrival,
         base: Option<Arc<Base>>,
-        output: Option<&Path>,
     ) -> Result<Self, TransferError> {
-        if let Some(base) = &base {
-            base.place_in(&directory.work())?;
+        let cannot_write = |error| TransferError::cannot_write(Path::new("."), &error);
+        let directory = &arrival.directory;
+        let work = directory.work();
+        let own_name = arrival.output.as_deref().and_then(below_directory);
+
+        // The disk's own clock dates the new directory.
+        fs::create_dir(directory.out()).map_err(cannot_write)?;
+        let started_at = modified(&directory.out().metadata().map_err(cannot_write)?);
+        if let Some(parent) = own_name.as_deref().and_then(Path::parent) {
+            fs::create_dir_all(work.join(parent))
+                .map_err(|error| TransferError::cannot_write(parent, &error))?;
         }
+        let own_files = Contents::of(&work);
 
-        let output = output
-            .map(|name| prepare_output_path(&directory, name))
-            .transpose()?;
+        let base = match base {
+            Some(base) => {
+                let arrived = directory.path().join("in");
+                fs::rename(&work, &arrived).map_err(cannot_write)?;
+                let contents = base.lend_copy(&work)?;
+                merge(&arrived, &work).map_err(cannot_write)?;
+                Some((base, contents))
+            }
+            None => None,
+        };
 
-        // The directory was created for this attempt, so its time precedes the command's start, by the file system's
-        // own clock.
-        let metadata = fs::metadata(directory.path())
-            .map_err(|error| TransferError::cannot_read(directory.path(), &error))?;
+        // An older output may have arrived inside another directory.
+        if let (Some(name), OutputUse::OwnName) = (&own_name, settings.output_use) {
+            base::remove(&work.join(name))
+                .map_err(|error| TransferError::cannot_write(name, &error))?;
+        }
 
         Ok(Self {
             settings,
-            stream,
-            before: Contents::of(directory.path()),
-            started: (metadata.mtime(), metadata.mtime_nsec()),
-            directory,
+            arrival,
+            own_files,
             base,
-            output,
+            started_at,
         })
     }
 
     /// Returns the directory in which the command runs.
     pub fn work(&self) -> PathBuf {
-        self.directory.work()
+        self.arrival.directory.work()
     }
 
     /// Returns the path that replaces `{out}`.
     pub fn staged(&self) -> Option<PathBuf> {
-        Some(self.directory.path().join(self.output.as_ref()?))
+        let name = self.arrival.output.as_ref()?.file_name()?;
+        Some(self.arrival.directory.out().join(name))
     }
 
-    /// Returns the command's error `text` without the scratch directory, whose name differs for each attempt.
+    /// Returns the command's error `text` with the user's names in place of those in the scratch directory.
     pub fn with_final_names(&self, text: &[u8]) -> Vec<u8> {
-        let work = self.work().join("");
-        let text = without(text, work.as_os_str().as_encoded_bytes());
+        let text = replaced(text, &self.work().join(""), Path::new(""));
 
-        let directory = self.directory.path().join("");
-        without(&text, directory.as_os_str().as_encoded_bytes())
+        let output = self.arrival.output.as_deref();
+        let parent = output.and_then(Path::parent).unwrap_or(Path::new(""));
+        replaced(
+            &text,
+            &self.arrival.directory.out().join(""),
+            &parent.join(""),
+        )
     }
 
-    /// Ends an attempt whose command has failed with this `stderr`. Fails if the disk is full.
-    pub fn fail(mut self, stderr: &[u8]) -> Result<(), TransferError> {
-        let has_sign = |sign: &&str| memmem::find(stderr, sign.as_bytes()).is_some();
-        if let Some(sign) = FULL_DISK_SIGNS.into_iter().find(has_sign) {
-            return Err(TransferError::Disk(format!(
-                "the command has failed with: {sign}"
-            )));
-        }
-        if let Err(error) = self.directory.probe() {
-            let output = self.output.as_deref().map_or(Path::new("."), for_user);
-            if let full @ TransferError::Disk(_) = TransferError::cannot_write(output, &error) {
-                return Err(full);
-            }
+    /// Ends an attempt whose command has failed with this `stderr`.
+    pub fn fail(mut self, stderr: &[u8]) {
+        if let Some((base, lent)) = self.base.take() {
+            base.take_back(&self.work(), lent, &Contents::of(&self.work()));
         }
 
         // The user's machine only looks for a hint in the report, so nothing depends on its arrival.
+        let stream = &mut self.arrival.stream;
         let stderr = stderr.to_vec();
-        let sent = self.stream.send(&CommandReport::Failed { stderr });
-        let _ = sent.and_then(|()| self.stream.flush());
-        Ok(())
+        let sent = stream.send(&CommandReport::Failed { stderr });
+        let _ = sent.and_then(|()| stream.flush());
     }
 
-    /// Ends an attempt whose command has succeeded, and returns its output to the user's machine.
-    pub fn succeed(mut self, must_stop: MustStop<'a>) -> Result<Returned, TransferError> {
-        self.stream.must_stop = must_stop;
-        if let Some(name) = self.base.as_deref().and_then(Base::changed_file) {
+    /// Ends an attempt whose command has succeeded, and gathers what must return to the user's machine. `complaints` are
+    /// the lines of its stderr about files that do not exist.
+    pub fn succeed(mut self, complaints: &[u8]) -> Result<Parcel, TransferError> {
+        if let Some(name) = self.base.as_ref().and_then(|(base, _)| base.changed_file()) {
             return Err(TransferError::Failed(format!(
                 "a command on this host has changed the base file `{}`, which all inputs share",
                 shown(name)
             )));
         }
 
-        let after = Contents::of(self.directory.path());
-        match self.output.take() {
-            Some(output) => self.return_output(&output, &after),
-            None => self.check_unchanged(&after),
-        }
-    }
-
-    /// Fails if the command's work would vanish with its directory.
-    fn check_unchanged(&self, after: &Contents) -> Result<Returned, TransferError> {
-        let mut touched = after.created_since(&self.before);
-        touched.extend(after.changed_since(&self.before));
-
-        if touched.is_empty() || self.settings.extra_files == Some(ExtraFiles::Delete) {
-            return Ok(Returned {
-                end: None,
-                warning: None,
-            });
-        }
-        Err(TransferError::Impossible(format!(
-            "the command has created, changed or removed {} on the host, and nothing comes back without --output; \
-             name the result with --output, or discard such changes with `--extra-files delete`",
-            listed(&touched)
-        )))
-    }
-
-    /// Sends `output` and the extra files that are kept to the user's machine. Other new files stay behind, with a
-    /// warning. `after` is the directory's contents after the command. Fails if the output is missing, or if the
-    /// command's real work would stay behind.
-    fn return_output(
-        &mut self,
-        output: &Path,
-        after: &Contents,
-    ) -> Result<Returned, TransferError> {
-        let mut created = after.created_since(&self.before);
-        created.retain(|path| path != output);
-        let Some(output_metadata) = after.0.get(output) else {
-            return Err(TransferError::Failed(describe_missing(output, &created)));
+        let after = Contents::of(&self.work());
+        let gathered = self.gather(&after);
+        let success = Success {
+            size: 0,
+            complaints: String::from_utf8_lossy(&self.with_final_names(complaints)).into_owned(),
+            ran: self.started_at..self.disk_time(),
         };
 
-        let changed_or_removed = after.changed_since(&self.before);
-        if output_metadata.is_file() && output_metadata.len() == 0 {
-            self.check_empty_output(&created, &changed_or_removed)?;
+        if let Some((base, lent)) = self.base.take() {
+            // What has been gathered is no longer in the copy.
+            let mut now = after;
+            let moved = gathered.iter().flat_map(|selection| &selection.from_work);
+            for path in moved {
+                now.0.retain(|other, _| !other.starts_with(path));
+            }
+            if gathered.is_ok() {
+                base.take_back(&self.work(), lent, &now);
+            }
         }
 
-        // The extra files are all that the command has written, apart from the output.
-        let changed = changed_or_removed
-            .into_iter()
-            .filter(|path| after.0.contains_key(path));
-        let extras = created.into_iter().chain(changed).collect();
-        self.send_with_extras(output, extras)
+        Ok(Parcel::new(self.arrival, gathered?, success))
     }
 
-    /// Fails if the real work of a command with an empty output would stay behind. Such an output only marks that the
-    /// command has run, so the real work is whatever else it has done.
-    fn check_empty_output(
-        &self,
-        created: &[PathBuf],
-        changed_or_removed: &[PathBuf],
-    ) -> Result<(), TransferError> {
-        match self.settings.extra_files {
-            None => fail_if_work_vanishes(&[created, changed_or_removed].concat()),
-            Some(ExtraFiles::Keep) => fail_if_work_vanishes(changed_or_removed),
-            Some(ExtraFiles::Delete) => Ok(()),
-        }
-    }
+    /// Chooses the files that return, and moves them all into the directory of `{out}`. `after` is what the working
+    /// directory holds.
+    fn gather(&self, after: &Contents) -> Result<Selection, TransferError> {
+        let no_base = Contents::default();
+        let base_files = self.base.as_ref().map_or(&no_base, |(_, lent)| lent);
+        let out = self.arrival.directory.out();
 
-    /// Sends `output`, and those of the `extras` that `--extra-files` keeps.
-    fn send_with_extras(
-        &mut self,
-        output: &Path,
-        extras: Vec<PathBuf>,
-    ) -> Result<Returned, TransferError> {
-        let (mut to_send, to_warn_about) = match self.settings.extra_files {
-            None => (Vec::new(), extras),
-            Some(ExtraFiles::Keep) => select_kept_extras(extras, output)?,
-            Some(ExtraFiles::Delete) => (Vec::new(), Vec::new()),
+        let results = Results {
+            settings: self.settings,
+            work: after,
+            changes: after.changes_since(&[&self.own_files, base_files]),
+            out: &Contents::of(&out),
+            is_input: &|path| {
+                self.arrival.names.iter().any(|name| name == path)
+                    || base_files.0.contains_key(path)
+            },
         };
-        to_send.push(output.to_owned());
-        let end = Some(self.send(output, &to_send)?);
+        let selection = results.select(self.arrival.output.as_deref())?;
 
-        let warning = if to_warn_about.is_empty() {
-            None
+        for path in &selection.from_work {
+            let moved = move_tree(
+                &self.work().join(path),
+                &out.join(path.file_name().unwrap_or_default()),
+            );
+            moved.map_err(|error| TransferError::cannot_write(path, &error))?;
+        }
+        Ok(selection)
+    }
+
+    /// Returns the time by the clock of the disk, which may be a server's.
+    fn disk_time(&self) -> i128 {
+        let probe = self.arrival.directory.path().join("end");
+        let created = fs::create_dir(&probe).and_then(|()| probe.metadata());
+        created.map_or(self.started_at, |directory| modified(&directory))
+    }
+}
+
+/// Moves the entries of the directory `from` into the directory `to`, where they replace any files of the same name.
+fn merge(from: &Path, to: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let destination = to.join(entry.file_name());
+
+        let is_directory = destination
+            .symlink_metadata()
+            .is_ok_and(|other| other.is_dir());
+        if is_directory && entry.file_type()?.is_dir() {
+            // An input's directory may be read-only.
+            fs::set_permissions(entry.path(), destination.metadata()?.permissions())?;
+            merge(&entry.path(), &destination)?;
         } else {
-            Some(describe_left(&to_warn_about))
-        };
-        Ok(Returned { end, warning })
-    }
-
-    /// Sends the `files` that stand beside `output`, and waits until the user's machine has committed or refused them.
-    fn send(&mut self, output: &Path, files: &[PathBuf]) -> Result<AttemptEnd, TransferError> {
-        let directory = self
-            .directory
-            .path()
-            .join(output.parent().unwrap_or(output));
-        let names = files.iter().filter_map(|path| path.file_name());
-        let names: Vec<_> = names.map(PathBuf::from).collect();
-        let destination = Destination::User {
-            started: self.started,
-        };
-
-        let size = names
-            .iter()
-            .map(|name| size_of_tree(&directory.join(name)))
-            .sum();
-        self.stream.send(&CommandReport::Succeeded { size })?;
-        match send_files(&mut self.stream, &directory, &names, destination) {
-            // The user's machine says why before it closes the stream early.
-            Ok(()) | Err(TransferError::Closed) => {}
-            Err(error) => return Err(error),
-        }
-
-        match self.stream.receive()? {
-            Verdict::Ended(end) => Ok(end),
-            Verdict::NoRoom => Err(TransferError::NoRoomForOutput),
+            move_tree(&entry.path(), &destination)?;
         }
     }
+    Ok(())
 }
 
-/// Splits `extras` into the files that `--extra-files keep` brings back, and those that stay behind. A file comes back
-/// if it is beside `output`, and its name begins with the output's stem.
-fn select_kept_extras(
-    extras: Vec<PathBuf>,
-    output: &Path,
-) -> Result<(Vec<PathBuf>, Vec<PathBuf>), TransferError> {
-    let is_beside_output = |path: &PathBuf| path.parent() == output.parent();
-    let has_stem = |path: &PathBuf| {
-        path.file_name()
-            .is_some_and(|name| is_extra_of(name, output))
-    };
-    let (kept, left_behind): (Vec<_>, Vec<_>) = extras
-        .into_iter()
-        .partition(|path| has_stem(path) && is_beside_output(path));
-
-    // If `keep` would keep nothing, the user expects files that cannot come back, such as the segments of a playlist.
-    if kept.is_empty() && left_behind.iter().any(is_beside_output) {
-        return Err(TransferError::Impossible(format!(
-            "the command has written {}, but `--extra-files keep` brings back only names that begin with the output's \
-             stem; rename the files, or make the output a directory",
-            listed(&left_behind)
-        )));
-    }
-    Ok((kept, left_behind))
-}
-
-/// Fails if a command with an empty output has `touched` files that do not come back.
-fn fail_if_work_vanishes(touched: &[PathBuf]) -> Result<(), TransferError> {
-    if touched.is_empty() {
-        return Ok(());
-    }
-
-    Err(TransferError::Impossible(format!(
-        "the command has created, changed or removed {} on the host, and only its empty output would come back; make \
-         the command write its result to {{out}}, or discard such changes with `--extra-files delete`",
-        listed(touched)
-    )))
-}
-
-/// Prepares the place for the output with this `name`, and returns that place's path within `directory`.
-///
-/// The output has its own name in the command's working directory, so the command need not use `{out}`. That is not
-/// possible if the name leads out of the working directory.
-fn prepare_output_path(directory: &Subdirectory, name: &Path) -> Result<PathBuf, TransferError> {
-    let place = match below_directory(name) {
-        Some(name) => Path::new("work").join(name),
-        None => Path::new("out").join(name.file_name().unwrap_or_default()),
-    };
-    let path = directory.path().join(&place);
-
-    let created = fs::create_dir_all(path.parent().unwrap_or(&path));
-    created.map_err(|error| TransferError::cannot_write(name, &error))?;
-
-    // An older output may have arrived inside another directory, and must not pass for the new one.
-    if fs::remove_file(&path).is_err() {
-        remove_tree(&path);
-    }
-    if path.symlink_metadata().is_ok() {
-        return Err(TransferError::Failed(format!(
-            "cannot remove the older `{}` on the host",
-            shown(name)
-        )));
-    }
-    Ok(place)
-}
-
-/// Returns a `path` within an attempt's directory as the user knows it.
-fn for_user(path: &Path) -> &Path {
-    let mut components = path.components();
-    components.next();
-    components.as_path()
-}
-
-fn listed(paths: &[PathBuf]) -> String {
-    let names: Vec<_> = paths.iter().map(|path| for_user(path).to_owned()).collect();
-    enumerated(&names)
-}
-
-fn describe_missing(output: &Path, created: &[PathBuf]) -> String {
-    let output = shown(for_user(output));
-    if created.is_empty() {
-        return format!("the command succeeded, but did not create `{output}`");
-    }
-    format!(
-        "the command succeeded, but created {} instead of `{output}`",
-        listed(created)
-    )
-}
-
-fn describe_left(paths: &[PathBuf]) -> String {
-    format!(
-        "the command has also written {}, and such files are deleted on the host; `--extra-files keep` brings back \
-         the files beside the output whose names begin with its stem (with --force for the outputs that exist), and \
-         `--extra-files delete` silences this warning",
-        listed(paths)
-    )
-}
-
-fn without(text: &[u8], part: &[u8]) -> Vec<u8> {
+fn replaced(text: &[u8], part: &Path, replacement: &Path) -> Vec<u8> {
+    let part = part.as_os_str().as_encoded_bytes();
     let mut result = Vec::new();
     let mut rest = text;
     while let Some(start) = memmem::find(rest, part) {
         result.extend_from_slice(&rest[..start]);
+        result.extend_from_slice(replacement.as_os_str().as_encoded_bytes());
         rest = &rest[start + part.len()..];
     }
 

@@ -10,4 +10,5 @@ mod window;
 
 pub(super) use channel::Channel;
 pub use packet::FilePacket;
-pub(super) use stream::{MAX_BLOCK, MustStop, Stream};
+pub use stream::MustStop;
+pub(super) use stream::{MAX_BLOCK, Stream};

@@ -8,16 +8,17 @@ use crate::transfer::traffic::Traffic;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::mem;
+use std::sync::Arc;
 
 /// The maximum size of a block. A message with two paths of the greatest length fits.
 pub const MAX_BLOCK: usize = 64 * 1024;
 
 /// A function that says whether a blocking call must give up.
-pub type MustStop<'a> = &'a (dyn Fn() -> bool + Sync);
+pub type MustStop = Arc<dyn Fn() -> bool + Send + Sync>;
 
-pub struct Stream<'a> {
+pub struct Stream {
     port: Port,
-    pub must_stop: MustStop<'a>,
+    pub must_stop: MustStop,
     /// The start of the next packet to send. Small blocks share a packet.
     unsent: Vec<u8>,
     /// The last packet that has arrived, and how much of it has been read.
@@ -25,8 +26,8 @@ pub struct Stream<'a> {
     consumed: usize,
 }
 
-impl<'a> Stream<'a> {
-    pub fn new(port: Port, must_stop: MustStop<'a>) -> Self {
+impl Stream {
+    pub fn new(port: Port, must_stop: MustStop) -> Self {
         Self {
             port,
             must_stop,
@@ -59,7 +60,8 @@ impl<'a> Stream<'a> {
         if self.unsent.is_empty() {
             return Ok(());
         }
-        self.port.send(mem::take(&mut self.unsent), self.must_stop)
+        self.port
+            .send(mem::take(&mut self.unsent), &*self.must_stop)
     }
 
     pub fn receive<T: DeserializeOwned>(&mut self) -> Result<T, TransferError> {
@@ -94,7 +96,7 @@ impl<'a> Stream<'a> {
         let mut bytes = Vec::with_capacity(count);
         while bytes.len() < count {
             if self.consumed == self.arrived.len() {
-                self.arrived = self.port.receive(self.must_stop)?;
+                self.arrived = self.port.receive(&*self.must_stop)?;
                 self.consumed = 0;
             }
 

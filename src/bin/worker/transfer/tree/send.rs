@@ -1,13 +1,15 @@
 //! Reads files and directories, and sends them.
 
-use super::{Entry, Header, PERMISSIONS};
+use super::extents::data_ranges;
+use super::{Entry, Header, PERMISSIONS, Piece, modified};
 use crate::output_file::{is_attempts_name, shown};
 use crate::transfer::error::TransferError;
 use crate::transfer::link::{MAX_BLOCK, Stream};
 use crate::transfer::names::stays_inside;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata};
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -17,37 +19,44 @@ const SET_ID: u32 = 0o6000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Destination {
-    /// A link travels as its content, unless it stays inside a directory that travels.
+    /// A link travels as its content, unless it has none, or stays inside a directory that travels.
     Host,
-    /// Everything travels as it is, and the user's machine judges it. The times since `started` do not travel, because
-    /// the two clocks may differ.
-    User { started: (i64, i64) },
+    /// Everything travels as it is, and the user's machine judges it.
+    User,
+}
+
+pub struct Sent {
+    /// The sockets, pipes and devices that were left out of a directory.
+    pub left_out: Vec<PathBuf>,
 }
 
 /// Sends the files and directories with these `names` in `directory`. If one cannot be read, tells the receiver why.
 pub fn send_files(
-    stream: &mut Stream<'_>,
+    stream: &mut Stream,
     directory: &Path,
     names: &[PathBuf],
     destination: Destination,
-) -> Result<(), TransferError> {
+) -> Result<Sent, TransferError> {
     let mut sender = TreeSender {
         stream,
         directory,
         destination,
         ancestors: Vec::new(),
         buffer: vec![0; MAX_BLOCK],
+        left_out: Vec::new(),
     };
     let sent = names
         .iter()
         .try_for_each(|name| sender.send_entry(name, name.as_os_str(), Place::Named));
+    let left_out = sender.left_out;
 
-    match &sent {
-        Ok(()) => stream.send(&Entry::End)?,
+    let result = sent.map(|()| Sent { left_out });
+    match &result {
+        Ok(_) => stream.send(&Entry::End)?,
         Err(TransferError::Failed(reason)) => stream.send(&Entry::Failed(reason.clone()))?,
-        Err(_) => return sent,
+        Err(_) => return result,
     }
-    stream.flush().and(sent)
+    stream.flush().and(result)
 }
 
 /// Where an entry that is sent was found.
@@ -72,16 +81,17 @@ impl Place {
     }
 }
 
-struct TreeSender<'a, 'b> {
-    stream: &'a mut Stream<'b>,
+struct TreeSender<'a> {
+    stream: &'a mut Stream,
     directory: &'a Path,
     destination: Destination,
     /// The device and inode of each directory that is being sent, from the outermost.
     ancestors: Vec<(u64, u64)>,
     buffer: Vec<u8>,
+    left_out: Vec<PathBuf>,
 }
 
-impl TreeSender<'_, '_> {
+impl TreeSender<'_> {
     /// Sends the file, directory or symbolic link at the relative `path`, under this `name`.
     fn send_entry(&mut self, path: &Path, name: &OsStr, place: Place) -> Result<(), TransferError> {
         let source = self.directory.join(path);
@@ -90,15 +100,18 @@ impl TreeSender<'_, '_> {
             return self.stream.send(&Entry::Link { name, target });
         }
 
-        // A directory of the user's may have sockets and dead links, which nobody can read there either.
+        // A directory of the user's may have sockets, and files that vanish while it is read.
         let may_be_left_out = self.destination == Destination::Host && place != Place::Named;
 
         match source.metadata() {
-            Ok(file) if file.is_file() => self.send_file(path, self.header(name, &file)),
+            Ok(file) if file.is_file() => self.send_file(path, name, &file),
             Ok(directory) if directory.is_dir() => {
                 self.send_directory(path, name, &directory, place.within(&source))
             }
-            Ok(_) if may_be_left_out => Ok(()),
+            Ok(_) if may_be_left_out => {
+                self.left_out.push(path.to_owned());
+                Ok(())
+            }
             Ok(_) => Err(TransferError::Failed(format!(
                 "`{}` cannot travel, because it is neither a file nor a directory",
                 shown(path)
@@ -112,32 +125,64 @@ impl TreeSender<'_, '_> {
     fn link_to_keep(&self, source: &Path, place: Place) -> Option<OsString> {
         let target = source.read_link().ok()?;
         let is_inside = matches!(place, Place::InTree { depth } if stays_inside(&target, depth));
-        if is_inside || self.destination != Destination::Host {
+        if is_inside || self.destination == Destination::User || is_dead_link(source) {
             return Some(target.into());
         }
         None
     }
 
-    fn send_file(&mut self, path: &Path, header: Header) -> Result<(), TransferError> {
-        let cannot_read = |error| TransferError::cannot_read(path, &error);
-        let mut file = File::open(self.directory.join(path)).map_err(cannot_read)?;
-        self.stream.send(&Entry::File(header))?;
+    fn send_file(
+        &mut self,
+        path: &Path,
+        name: &OsStr,
+        metadata: &Metadata,
+    ) -> Result<(), TransferError> {
+        let opened = File::open(self.directory.join(path));
+        let mut file = opened.map_err(|error| TransferError::cannot_read(path, &error))?;
+        self.stream
+            .send(&Entry::File(self.header(name, metadata)))?;
 
-        let result = loop {
-            match file.read(&mut self.buffer) {
-                Ok(0) => break Ok(()),
+        let mut length = metadata.len();
+        let mut result = Ok(());
+        for range in data_ranges(&file, metadata) {
+            match self.send_range(&mut file, &range)? {
+                Ok(end) if end < range.end => length = end,
+                Ok(_) => {}
+                Err(error) => result = Err(TransferError::cannot_read(path, &error)),
+            }
+        }
+
+        self.stream.send(&Piece::End(length))?;
+        result
+    }
+
+    /// Sends the data of `file` in `range`, and returns the offset at which that data has ended, or the error of a read.
+    fn send_range(
+        &mut self,
+        file: &mut File,
+        range: &Range<u64>,
+    ) -> Result<io::Result<u64>, TransferError> {
+        if let Err(error) = file.seek(SeekFrom::Start(range.start)) {
+            return Ok(Err(error));
+        }
+        self.stream.send(&Piece::Data(range.start))?;
+
+        let mut data = file.take(range.end - range.start);
+        let end = loop {
+            match data.read(&mut self.buffer) {
+                Ok(0) => break Ok(range.end - data.limit()),
                 Ok(count) => {
                     self.stream.send_block(&self.buffer[..count])?;
                     let sent = &self.stream.traffic().sent;
                     sent.fetch_add(count as u64, Ordering::Relaxed);
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => break Err(cannot_read(error)),
+                Err(error) => break Err(error),
             }
         };
 
         self.stream.send_block(&[])?;
-        result
+        Ok(end)
     }
 
     /// Sends the directory at `path`: a header, each of its entries in `inner_place`, and an end mark. Fails if a link
@@ -172,24 +217,23 @@ impl TreeSender<'_, '_> {
     }
 
     fn header(&self, name: &OsStr, file: &Metadata) -> Header {
-        let modified = (file.mtime(), file.mtime_nsec());
-        let mut header = Header {
-            name: name.to_owned(),
-            mode: file.mode() & PERMISSIONS,
-            modified: Some(modified),
-        };
-
-        if let Destination::User { started } = self.destination {
-            if modified >= started {
-                header.modified = None;
-            }
-            // A directory inherits setgid from its parent, so there the bit says nothing about the command.
-            if file.is_file() {
-                header.mode |= file.mode() & SET_ID;
-            }
+        let mut mode = file.mode() & PERMISSIONS;
+        // A directory inherits setgid from its parent, so there the bit says nothing about the command.
+        if self.destination == Destination::User && file.is_file() {
+            mode |= file.mode() & SET_ID;
         }
-        header
+
+        Header {
+            name: name.to_owned(),
+            mode,
+            modified: modified(file),
+        }
     }
+}
+
+fn is_dead_link(link: &Path) -> bool {
+    link.metadata()
+        .is_err_and(|error| error.kind() != ErrorKind::PermissionDenied)
 }
 
 /// Returns the names in `directory`, without the hidden directories in which outputs are being written.

@@ -1,23 +1,23 @@
 //! Answers one request of a host.
 
-use super::{Server, hint};
+use super::Server;
 use crate::disk::RoomWait;
 use crate::output_file::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, ExtraFiles, Fit, Start, Target, Warning,
+    Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, ExtraFiles, Fit, Skip, Start, Target,
+    Warning,
 };
 use crate::sink::{ListedInput, Listing};
 use crate::transfer::error::TransferError;
 use crate::transfer::link::Stream;
-use crate::transfer::messages::{CommandReport, Reply, Request, Verdict};
-use crate::transfer::names;
+use crate::transfer::messages::{CommandReport, Reply, Request, Success, Verdict};
+use crate::transfer::missing::Journey;
+use crate::transfer::names::{self, below_directory};
+use crate::transfer::settings::OutputUse;
 use crate::transfer::tree::{Destination, Source, receive_files, send_files};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
-
-/// The maximum size of an input. No broker takes a larger task.
-const MAX_BODY: usize = 512 * 1024 * 1024;
 
 /// How often a complete output checks whether its host has got its lease back.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -27,9 +27,11 @@ const NOT_LISTED: &str = "--transfer sends files only for the inputs that the jo
 
 const WITHOUT_CLAIM: &str = "its output belongs to another input";
 
+const SPECIAL_FILE: &str = "sockets, pipes and devices have no content";
+
 pub(super) struct Exchange<'a> {
     pub server: &'a Server,
-    pub stream: Stream<'a>,
+    pub stream: Stream,
     pub has_lease: &'a dyn Fn() -> bool,
 }
 
@@ -40,40 +42,26 @@ impl Exchange<'_> {
     }
 
     fn answer(&mut self) -> Result<(), TransferError> {
-        match self.stream.receive()? {
-            Request::Run(position) => {
-                let body = self.receive_body()?;
-                self.run(ListedInput {
-                    position,
-                    body: &body,
-                })
-            }
-            Request::Check(position) => {
-                let body = self.receive_body()?;
-                let must_run = self.must_run(ListedInput {
-                    position,
-                    body: &body,
-                });
-                self.stream.send(&must_run)
-            }
-            Request::Base => self.send_files(&names::outermost(self.server.settings.base())),
-        }
-    }
+        let server = self.server;
+        let request = self.stream.receive()?;
+        let body = match server.requests.receive(&mut self.stream) {
+            Err(TransferError::Failed(reason)) => return self.stream.send(&Reply::Failed(reason)),
+            body => body?,
+        };
+        let input = |position| ListedInput {
+            position,
+            body: &body.bytes,
+        };
 
-    fn receive_body(&mut self) -> Result<Vec<u8>, TransferError> {
-        let mut body = Vec::new();
-        while body.len() <= MAX_BODY {
-            let block = self.stream.receive_block()?;
-            if block.is_empty() {
-                return Ok(body);
-            }
-            body.extend(block);
+        match request {
+            Request::Run(position) => self.run(input(position)),
+            Request::Check(position) => self.stream.send(&self.must_run(input(position))),
+            Request::Base => self.send_files(&names::outermost(server.settings.base())),
         }
-        Err(TransferError::invalid())
     }
 
     fn must_run(&self, input: ListedInput<'_>) -> bool {
-        let is_listed = matches!((self.server.look_up_input)(input), Ok(Listing::Listed));
+        let is_listed = matches!(self.server.list.look_up(input), Ok(Listing::Listed));
         match &self.server.settings.output {
             Some(settings) if is_listed => {
                 Target::new(settings, input.body).is_ok_and(|target| !target.is_skipped())
@@ -84,7 +72,8 @@ impl Exchange<'_> {
 
     /// Answers a host that wants to run `input`. Only an input from the job's list gets its files.
     fn run(&mut self, input: ListedInput<'_>) -> Result<(), TransferError> {
-        let listing = match (self.server.look_up_input)(input) {
+        let server = self.server;
+        let listing = match server.list.look_up(input) {
             Ok(Listing::Unknown) => return self.refuse(NOT_LISTED.to_owned()),
             Ok(listing) => listing,
             Err(error) => {
@@ -93,9 +82,8 @@ impl Exchange<'_> {
             }
         };
 
-        let server = self.server;
         let Some(settings) = &server.settings.output else {
-            return self.run_without_output(input.body);
+            return self.run_without_output(input);
         };
         let target = match Target::new(settings, input.body) {
             Ok(target) => target,
@@ -109,97 +97,124 @@ impl Exchange<'_> {
         }
 
         let mut warnings = Vec::new();
-        let result = self.make(&target, input.body, &mut warnings);
+        let result = self.make(&target, input, &mut warnings);
         for warning in &warnings {
-            server.warn(warning);
+            server.advice().warn(warning);
         }
         result
     }
 
-    fn run_without_output(&mut self, body: &[u8]) -> Result<(), TransferError> {
-        let mut existing = self.server.settings.syntax.named_paths(body);
-        existing.retain(|name| self.server.directory.join(name).exists());
-
-        match names::of_input(&existing, body) {
-            Ok(names) => self.run_on_host(&names).map(drop),
-            Err(reason) => self.refuse(reason),
+    fn run_without_output(&mut self, input: ListedInput<'_>) -> Result<(), TransferError> {
+        let named = self.server.settings.syntax.named_paths(input.body);
+        if self.run_on_host(input, named, None)?.is_some() {
+            self.stream.send(&Verdict::Accepted)?;
         }
+        Ok(())
     }
 
     /// Lets the host make the output of `target`, unless that output is up to date.
     fn make(
         &mut self,
         target: &Target<'_>,
-        body: &[u8],
+        input: ListedInput<'_>,
         warnings: &mut Vec<Warning>,
     ) -> Result<(), TransferError> {
-        // An earlier attempt has had only copies of the input files, so it cannot have taken any.
-        let start =
-            |wait: RoomWait<'_>| Attempt::start_with_room(target, Delivery::First, wait, warnings);
-        let attempt = match self.waiting(start) {
-            Err(CannotStart::NoRoom(end)) => {
-                self.server.on_no_room(end);
-                return self.stream.send(&Reply::NoRoom);
-            }
-            Ok(Start::Run(attempt)) => attempt,
-            Ok(Start::Skip(skip)) => return self.stream.send(&Reply::Skip(skip)),
-            Err(CannotStart::Refused(reason)) => return self.refuse(reason),
-            Err(CannotStart::Disk(error)) => {
-                let reason = format!("cannot write beside its output `{target}`: {error}");
-                return self.stream.send(&Reply::Failed(reason));
-            }
+        let attempt = match self.start(target, warnings) {
+            Ok(attempt) => attempt,
+            Err(reply) => return self.stream.send(&reply),
         };
 
-        // On the host, the input and the output would be one file.
-        if attempt.replaces_input() {
-            attempt.discard();
-            return self.refuse(format!(
-                "its output `{target}` is its own input, and --transfer never changes an input; give --output another name"
-            ));
-        }
-
-        let names = match names::of_input(&attempt.sources(), body) {
-            Ok(names) => names,
-            Err(reason) => {
+        let verdict = match self.obtain_output(target, input, &attempt) {
+            Ok(Obtained::Output) => Verdict::Ended(attempt.finish(CommandEnd::Succeeded, warnings)),
+            other => {
                 attempt.discard();
-                return self.refuse(reason);
-            }
-        };
-
-        let Ok(Some(size)) = self.run_on_host(&names) else {
-            // The host reports a failed command or a broken transfer itself, so no reply is due.
-            attempt.discard();
-            return Ok(());
-        };
-
-        // Receive and commit the output, and tell the host how that has ended.
-        let verdict = match self.receive_with_room(target, attempt.path(), size) {
-            Ok(()) => Verdict::Ended(attempt.finish(CommandEnd::Succeeded, warnings)),
-            Err(error) => {
-                attempt.discard();
-                self.verdict_after(error, target, size)?
+                match other? {
+                    Obtained::Nothing(Some(verdict)) => verdict,
+                    _ => return Ok(()),
+                }
             }
         };
         self.stream.send(&verdict)
+    }
+
+    /// Starts an attempt at `target`. Fails with the reply that says why no command runs.
+    fn start<'t>(
+        &self,
+        target: &'t Target<'t>,
+        warnings: &mut Vec<Warning>,
+    ) -> Result<Box<Attempt<'t>>, Reply> {
+        let is_forced = self
+            .server
+            .settings
+            .output
+            .as_ref()
+            .is_some_and(|output| output.is_forced);
+
+        // An earlier attempt has had only copies of the input files, so it cannot have taken any.
+        let start =
+            |wait: RoomWait<'_>| Attempt::start_with_room(target, Delivery::First, wait, warnings);
+        match self.waiting(start) {
+            Ok(Start::Run(attempt)) => Ok(attempt),
+            Ok(Start::Skip(Skip::InPlace)) if is_forced => {
+                warnings.retain(|warning| !matches!(warning, Warning::InPlaceWithForce(_)));
+                Err(Reply::Impossible(describe_own_input(target)))
+            }
+            Ok(Start::Skip(skip)) => Err(Reply::Skip(skip)),
+            Err(CannotStart::Refused(reason)) => Err(Reply::Impossible(reason)),
+            Err(CannotStart::Disk(error)) => Err(Reply::Failed(format!(
+                "cannot write beside its output `{target}`: {error}"
+            ))),
+            Err(CannotStart::NoRoom(end)) => {
+                self.server.on_no_room(end);
+                Err(Reply::NoRoom)
+            }
+        }
+    }
+
+    /// Lets the host run `input`, and receives its output into the directory of `attempt`.
+    fn obtain_output(
+        &mut self,
+        target: &Target<'_>,
+        input: ListedInput<'_>,
+        attempt: &Attempt<'_>,
+    ) -> Result<Obtained, TransferError> {
+        // On the host, the input and the output would be one file.
+        if attempt.replaces_input() {
+            self.refuse(describe_own_input(target))?;
+            return Ok(Obtained::Nothing(None));
+        }
+
+        let Some(success) = self.run_on_host(input, attempt.sources(), Some(target.path()))? else {
+            return Ok(Obtained::Nothing(None));
+        };
+
+        match self.receive_with_room(target, attempt.path(), &success) {
+            Ok(()) => Ok(Obtained::Output),
+            Err(error) => Ok(Obtained::Nothing(Some(self.verdict_after(
+                error,
+                target,
+                success.size,
+            )?))),
+        }
     }
 
     /// Calls `work` with the means to wait for room on this machine's disk for as long as the host waits too.
     fn waiting<T>(&self, work: impl FnOnce(RoomWait<'_>) -> T) -> T {
         work(RoomWait {
             must_stop: &|| !self.stream.is_open(),
-            warn: &|text| self.server.warn_always(&text),
+            warn: &|text| self.server.advice().report.warn_always(&text),
         })
     }
 
-    /// Receives an output of this `size` into `staged`. While the disk is full, the output waits on its host.
+    /// Receives the output of a `success` into `staged`. While the disk is full, the output waits on its host.
     fn receive_with_room(
         &mut self,
         target: &Target<'_>,
         staged: &Path,
-        size: u64,
+        success: &Success,
     ) -> Result<(), TransferError> {
-        match self.waiting(|wait| target.await_room_for(size, wait)) {
-            Ok(Fit::Fits) => self.receive_output(staged),
+        match self.waiting(|wait| target.await_room_for(success.size, wait)) {
+            Ok(Fit::Fits) => self.receive_output(staged, success),
             Ok(Fit::TooLarge(reason)) => Err(TransferError::Impossible(reason)),
             Err(end) => {
                 self.server.on_no_room(end);
@@ -237,31 +252,98 @@ impl Exchange<'_> {
         Ok(Verdict::Ended(AttemptEnd::Failed { reason, obstacle }))
     }
 
-    /// Sends the input's files with these `names`, and waits until its command has ended. Returns the size of the
-    /// output that follows, or `None` if the command has failed.
-    fn run_on_host(&mut self, names: &[PathBuf]) -> Result<Option<u64>, TransferError> {
-        self.stream.send(&Reply::Run)?;
-        self.send_files(names)?;
-
-        let stderr = match self.stream.receive()? {
-            CommandReport::Succeeded { size } => return Ok(Some(size)),
-            CommandReport::Failed { stderr } => stderr,
+    /// Sends the files of `input`, whose values are `named`, and waits until its command has ended. Returns `None` if the
+    /// input has not succeeded, and the host knows that.
+    fn run_on_host(
+        &mut self,
+        input: ListedInput<'_>,
+        named: Vec<PathBuf>,
+        output: Option<&Path>,
+    ) -> Result<Option<Success>, TransferError> {
+        let server = self.server;
+        let existing = self.existing_files(input, named, output);
+        let names = match self.travelling_names(input, &existing) {
+            Ok(names) => names,
+            Err(reason) => return self.refuse(reason).map(|()| None),
         };
-        let sent = names::outermost(names.iter().chain(self.server.settings.base()));
-        if let Some(name) = hint::missed_file(&stderr, &self.server.directory, &sent) {
-            self.server.suggest_base_file(name);
+
+        let journey = Journey {
+            directory: &server.directory,
+            syntax: &server.settings.syntax,
+            body: input.body,
+            sent: names::outermost(names.iter().chain(server.settings.base())),
+        };
+        server.advise(&journey, &existing, output);
+
+        self.stream.send(&Reply::Run)?;
+        self.send_files(&names)?;
+
+        let success = match self.stream.receive()? {
+            CommandReport::Succeeded(success) => success,
+            CommandReport::Failed { stderr } => {
+                server.advice().on_failure(&journey, &stderr);
+                return Ok(None);
+            }
+        };
+
+        // A pipeline succeeds even if its first command has missed a file.
+        let missed = journey.surely_missed(&success.complaints);
+        if !missed.is_empty() {
+            let reason = format!("the command has missed {}", journey.describe(&missed));
+            return self.stream.send(&Verdict::Missed(reason)).map(|()| None);
         }
-        Ok(None)
+        Ok(Some(success))
+    }
+
+    /// Returns those of the `named` files of `input` that exist, with its companions and any older `output` that it needs.
+    fn existing_files(
+        &self,
+        input: ListedInput<'_>,
+        mut named: Vec<PathBuf>,
+        output: Option<&Path>,
+    ) -> Vec<PathBuf> {
+        let Server {
+            settings,
+            directory,
+            ..
+        } = self.server;
+
+        named.extend(settings.companions_of(input.body));
+        if settings.output_use == OutputUse::Appending {
+            named.extend(output.map(Path::to_owned));
+        }
+
+        named.retain(|name| directory.join(name).symlink_metadata().is_ok());
+        named
+    }
+
+    /// Returns the names under which the `existing` files of `input` travel. Fails if one that must travel cannot.
+    fn travelling_names(
+        &self,
+        input: ListedInput<'_>,
+        existing: &[PathBuf],
+    ) -> Result<Vec<PathBuf>, String> {
+        let companions = self.server.settings.companions_of(input.body);
+        let is_stranded =
+            |name: &&PathBuf| existing.contains(name) && below_directory(name).is_none();
+
+        match companions.iter().find(is_stranded) {
+            Some(name) => Err(names::cannot_travel(name)),
+            None => names::of_input(existing, input.body),
+        }
     }
 
     /// Receives the output into `staged`, and its extra files beside it. Returns once they may be committed.
-    fn receive_output(&mut self, staged: &Path) -> Result<(), TransferError> {
+    fn receive_output(&mut self, staged: &Path, success: &Success) -> Result<(), TransferError> {
         let keeps_extras = self.server.settings.extra_files == Some(ExtraFiles::Keep);
         let is_wanted = |name: &OsStr| {
             Some(name) == staged.file_name() || (keeps_extras && names::is_extra_of(name, staged))
         };
-        let directory = staged.parent().unwrap_or(staged);
-        receive_files(&mut self.stream, directory, Source::Host(&is_wanted))?;
+        let source = Source::Host {
+            is_wanted: &is_wanted,
+            ran: &success.ran,
+        };
+        receive_files(&mut self.stream, staged.parent().unwrap_or(staged), source)?;
 
         // Without a lease, the input may be running on another host by now.
         while self.stream.is_open() {
@@ -274,11 +356,31 @@ impl Exchange<'_> {
     }
 
     fn send_files(&mut self, names: &[PathBuf]) -> Result<(), TransferError> {
-        let directory = &self.server.directory;
-        send_files(&mut self.stream, directory, names, Destination::Host)
+        let sent = send_files(
+            &mut self.stream,
+            &self.server.directory,
+            names,
+            Destination::Host,
+        )?;
+        self.server
+            .advice()
+            .on_left_out(&sent.left_out, SPECIAL_FILE);
+        Ok(())
     }
 
     fn refuse(&mut self, reason: String) -> Result<(), TransferError> {
         self.stream.send(&Reply::Impossible(reason))
     }
+}
+
+enum Obtained {
+    Output,
+    /// No output has arrived. The host waits for this verdict, if there is one.
+    Nothing(Option<Verdict>),
+}
+
+fn describe_own_input(target: &Target<'_>) -> String {
+    format!(
+        "its output `{target}` is its own input, and --transfer never changes an input; give --output another name"
+    )
 }

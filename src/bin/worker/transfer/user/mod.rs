@@ -1,55 +1,49 @@
 //! The end of `--transfer` on the user's machine. It trusts no host: a host names an input, and every path follows
 //! from that input and the command line.
 //!
-//! Each request has a thread, so that no disk holds up the launcher. `exchange` answers one request, and `hint` finds
-//! the files that a failed command has missed.
+//! Each request has a thread, so that no disk holds up the launcher. An `exchange` answers one `request`. `advice` tells
+//! the user what has stayed behind, such as an input's `companions`.
 
+mod advice;
+mod companions;
 mod exchange;
-mod hint;
+mod request;
 
 use super::link::{Channel, FilePacket, Stream};
 use super::settings::TransferSettings;
 use super::traffic::Traffic;
 use crate::disk::NoRoom;
-use crate::output_file::{OutputSettings, Warning, shown};
+use crate::output_file::{OutputSettings, shown};
 use crate::sink::{ByteCounts, InputCheck};
+use advice::Advice;
 use crossbeam_channel::Receiver;
 use exchange::Exchange;
+use request::Budget;
 use rustix::fs::Access;
 use rustix::process::{Resource, getrlimit, setrlimit};
-use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::{io, mem};
-use work_queue::base::{Fault, Kind, lock, quoted};
+use work_queue::base::{Fault, Kind, lock};
 use work_queue::output::Report;
 
 /// The limit on open files that is asked for. Each running input needs two, and the usual 1,024 are too few for a
 /// large fleet.
 const OPEN_FILES: u64 = 10_240;
 
-/// How many missing files are pointed out.
-const MAX_HINTS: usize = 3;
-
 /// Serves the files of one job to all of its hosts.
 pub struct Server {
     settings: TransferSettings,
     /// The directory at which relative names start. It is empty for the working directory.
     directory: PathBuf,
-    look_up_input: InputCheck,
+    list: InputCheck,
+    requests: Budget,
     traffic: Arc<Traffic>,
-    printer: Mutex<Printer>,
+    advice: Mutex<Advice>,
     threads: Mutex<Vec<JoinHandle<()>>>,
     /// The error of a disk that has stayed full, until the launcher takes it.
     full_disk: Mutex<Option<Fault>>,
-}
-
-/// Prints warnings, and remembers which were printed.
-struct Printer {
-    report: Report,
-    counts: HashMap<&'static str, u64>,
-    suggested: BTreeSet<PathBuf>,
 }
 
 /// The files of one ssh session.
@@ -66,7 +60,7 @@ impl Server {
     pub fn new(
         settings: TransferSettings,
         directory: PathBuf,
-        look_up_input: InputCheck,
+        list: InputCheck,
         report: Report,
     ) -> Result<Arc<Self>, Fault> {
         let programs = settings.program.iter().map(|path| (path, Access::EXEC_OK));
@@ -83,13 +77,10 @@ impl Server {
         Ok(Arc::new(Self {
             settings,
             directory,
-            look_up_input,
+            list,
+            requests: Budget::default(),
             traffic: Arc::default(),
-            printer: Mutex::new(Printer {
-                report,
-                counts: HashMap::new(),
-                suggested: BTreeSet::new(),
-            }),
+            advice: Mutex::new(Advice::new(report)),
             threads: Mutex::default(),
             full_disk: Mutex::default(),
         }))
@@ -127,7 +118,7 @@ impl Server {
             .iter()
             .flat_map(OutputSettings::last_warnings)
         {
-            self.warn(&warning);
+            self.advice().warn(&warning);
         }
     }
 
@@ -142,33 +133,8 @@ impl Server {
         }
     }
 
-    fn warn(&self, warning: &Warning) {
-        let printer = &mut *lock(&self.printer);
-        let count = printer.counts.entry(warning.into()).or_default();
-        *count += 1;
-
-        match warning.text_for(*count) {
-            Some(text) if warning.is_note() => printer.report.note(&text),
-            Some(text) => printer.report.warn_always(&text),
-            None => {}
-        }
-    }
-
-    fn warn_always(&self, text: &str) {
-        lock(&self.printer).report.warn_always(text);
-    }
-
-    fn suggest_base_file(&self, name: PathBuf) {
-        let printer = &mut *lock(&self.printer);
-        let text = format!(
-            "a command seems to miss `{}`, which is only on this machine; to send it, add --basefile {}",
-            shown(&name),
-            quoted(name.as_os_str().as_encoded_bytes())
-        );
-
-        if printer.suggested.len() < MAX_HINTS && printer.suggested.insert(name) {
-            printer.report.warn_always(&text);
-        }
+    fn advice(&self) -> MutexGuard<'_, Advice> {
+        lock(&self.advice)
     }
 }
 
@@ -183,7 +149,7 @@ impl HostFiles {
         let serve = move || {
             let exchange = Exchange {
                 server: &files.server,
-                stream: Stream::new(port, &|| false),
+                stream: Stream::new(port, Arc::new(|| false)),
                 has_lease: &*files.has_lease,
             };
             exchange.serve();

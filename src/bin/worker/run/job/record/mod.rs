@@ -1,10 +1,11 @@
 //! The record of a job, which stores its command, its options and its state. The outcomes are in the job's ledger,
 //! and the tasks are in the broker. Only a `transition` changes a stored record.
 //!
-//! A record holds each `word` of the command, the names that the command takes from the `environment`, the `source` of
+//! A record holds each `word` of the command and of its `options`, the names that the command takes from the `environment`, the `source` of
 //! the list, and the `place` in which the job runs.
 
 pub mod environment;
+mod options;
 pub mod place;
 pub mod source;
 pub mod transition;
@@ -42,6 +43,7 @@ pub struct Record {
     pub places: Places,
     pub command: Vec<Word>,
     /// The worker's options.
+    #[serde(with = "options")]
     pub options: Vec<Word>,
     pub keep_order: bool,
     /// The absolute path of `--joblog`.

@@ -1,0 +1,211 @@
+//! `--transfer` gives the result of a local run, or says why not. `-S :` has scratch directories like any host.
+
+use crate::env::Ended;
+use crate::run::User;
+
+/// Runs `script`, in which `run` is `worker run` with `--transfer`.
+pub fn shell(user: &User, script: &str) -> Ended {
+    user.bash(&format!(
+        r#"export XDG_CACHE_HOME=$XDG_STATE_HOME/cache; umask 022
+        run() {{ worker run -S : --transfer "$@"; }}
+        {script}"#
+    ))
+}
+
+fn stdout(script: &str) -> String {
+    let ended = shell(&User::new(), &format!("set -e; {script}")).expect(0);
+    assert_eq!(ended.stderr, "", "{ended}");
+    ended.stdout
+}
+
+#[test]
+fn out_is_in_an_empty_directory_and_the_older_output_is_still_readable() {
+    let script = "mkdir d; printf 'b\\na\\n' > d/list
+        run --quiet --force --output {}/list 'ls {out//}; sort {}/list > {out}' ::: d; cat d/list";
+    assert_eq!(stdout(script), "a\nb\n");
+}
+
+#[test]
+fn a_command_may_append_to_its_older_output_or_name_it_as_a_companion() {
+    let script = "echo old | tee a.log > a.all; touch -d -1hour a.log a.all; echo new > a.txt
+        run --quiet --output {.}.log 'cat {} >> {.}.log' ::: a.txt
+        run --quiet --tf {.}.all --output {.}.all 'cat {.}.all {} > {out}' ::: a.txt; cat a.log a.all";
+    assert_eq!(stdout(script), "old\nnew\nold\nnew\n");
+}
+
+#[test]
+fn extra_files_come_back_from_both_places_in_the_order_of_their_times() {
+    let script = "echo data > a.txt
+        run --quiet --extra-files keep --output {.}.dat \
+            'cp {} {.}.first; sleep 0.05; cp {} {out}; sleep 0.05; cp {} {out}.index' ::: a.txt; ls -rt";
+    assert_eq!(stdout(script), "a.txt\na.first\na.dat\na.dat.index\n");
+}
+
+#[test]
+fn a_success_that_has_missed_a_file_fails_at_once_with_the_way_out() {
+    let user = User::new();
+    shell(&user, "seq 3 > a.txt; echo 2 | tee patterns > a.extra").expect(0);
+
+    for (arguments, remedy) in [
+        (
+            "--output {}.n 'grep -f patterns {} | wc -l > {out}'",
+            "add --basefile patterns",
+        ),
+        (
+            "'cat {} {.}.extra | wc -l; seq 100000 >&2'",
+            "add --transferfile '{.}.extra'",
+        ),
+    ] {
+        let ended = shell(
+            &user,
+            &format!("run {arguments} ::: a.txt 2>&1 | grep -v '^[0-9]*$' >&2"),
+        );
+        ended
+            .says("attempt 1: the command has missed")
+            .says("giving up")
+            .says(remedy);
+    }
+    assert!(!user.path("a.txt.n").exists());
+}
+
+#[test]
+fn a_weaker_sign_of_a_missing_file_fails_nothing() {
+    let script =
+        "touch a config; run --quiet 'echo config not found >&2; cat {} absent | wc -l' ::: a";
+    shell(&User::new(), script).expect(0);
+}
+
+#[test]
+fn a_companion_travels_if_it_exists_and_counts_as_an_input_file() {
+    let script = "echo film | tee a.mov > b.mov; echo words > a.srt
+        call() { worker run --quiet -k -S : --tf {.}.srt --output {.}.mkv 'cat {.}.* > {out}; echo {}' ::: *.mov; }
+        call; echo more >> a.srt; call; cat a.mkv b.mkv";
+    assert_eq!(
+        stdout(script),
+        "a.mov\nb.mov\na.mov\nfilm\nwords\nmore\nfilm\n"
+    );
+}
+
+#[test]
+fn one_note_names_the_companions_that_stay_behind() {
+    let user = User::new();
+    let notes = |files: &str, arguments: &str| {
+        let ended = shell(&user, &format!("rm -f *; touch {files}; run {arguments}")).expect(0);
+        let lines = ended
+            .stderr
+            .lines()
+            .filter(|line| line.contains("may need"));
+        lines.map(str::to_owned).collect::<Vec<_>>()
+    };
+
+    let wal = notes("a.db a.db-wal b.db b.db-wal", "cat ::: a.db b.db");
+    assert!(
+        matches!(&wal[..], [note] if note.ends_with("add --transferfile '{}-wal'")),
+        "{wal:?}"
+    );
+    let index = notes("a ref.fa ref.fa.fai", "--basefile ref.fa cat ::: a");
+    assert!(
+        matches!(&index[..], [note] if note.ends_with("add --basefile ref.fa.fai")),
+        "{index:?}"
+    );
+
+    let none = notes(
+        "a.in a.csv a.in.out ab.in",
+        "--force --output {}.out cp {} {out} ::: a.in a.csv",
+    );
+    assert!(none.is_empty(), "{none:?}");
+}
+
+#[test]
+fn a_marker_does_not_come_back_alone_and_a_changed_input_is_no_extra_file() {
+    let user = User::new();
+    let call = |arguments: &str| {
+        shell(
+            &user,
+            &format!("echo 1 > a.db; run --extra-files keep {arguments} ::: a.db"),
+        )
+    };
+
+    call("--output done/{} 'gzip -c {} > {}.gz && touch {out}'")
+        .expect(1)
+        .says("only its empty output");
+
+    let changed = call("--output {.}.csv 'echo 2 >> {}; wc -l {} > {out}'")
+        .expect(0)
+        .says("also written `a.db`");
+    assert!(!changed.stderr.contains("--extra-files keep"), "{changed}");
+    assert_eq!(user.read("a.db"), "1\n");
+}
+
+#[test]
+fn an_edit_in_place_fails_under_force() {
+    let ended = shell(
+        &User::new(),
+        "touch a; run --trc {} 'echo more >> {}' ::: a",
+    );
+    ended.expect(1).says("is its own input");
+}
+
+#[test]
+fn dead_links_travel_as_links_and_a_pipe_is_named() {
+    let script =
+        "mkdir d; ln -s /unplugged/disk d/link; mkfifo d/pipe; run 'ls {}; readlink {}/link' ::: d";
+    let ended = shell(&User::new(), script)
+        .expect(0)
+        .says("`d/pipe` cannot travel");
+    assert_eq!(ended.stdout, "link\n/unplugged/disk\n");
+}
+
+#[test]
+fn a_cache_is_not_the_work_of_a_command() {
+    let script = "run --quiet 'mkdir -p __pycache__ .cache/tool; touch __pycache__/x .cache/tool/CACHEDIR.TAG; echo {}' ::: a";
+    assert_eq!(stdout(script), "a\n");
+}
+
+#[test]
+fn a_large_base_file_is_an_ordinary_file_and_is_restored_for_the_next_input() {
+    let script = "mkdir base; head -c 9000000 /dev/zero > base/large; echo 1 | tee base/edited > base/removed
+        run --quiet -j 1 --extra-files delete --basefile base \
+            'stat -c \"%h %a\" base/large; cat base/edited base/removed; ls . base | wc -l
+             touch -r base/edited time; echo {} > base/edited; touch -r time base/edited; rm base/removed' ::: 2 3";
+    assert_eq!(stdout(script), "1 644\n1\n1\n7\n".repeat(2));
+}
+
+#[test]
+fn holes_stay_holes_both_ways() {
+    let script = "echo start > image; truncate -s 20M image; echo middle >> image; truncate -s 40M image
+        run --quiet --output {}.copy 'test $(du -k {} | cut -f 1) -lt 1000 && cp --sparse=always {} {out}' ::: image
+        cmp image image.copy; test $(du -k image.copy | cut -f 1) -lt 1000; echo sparse";
+    assert_eq!(stdout(script), "sparse\n");
+}
+
+#[test]
+fn the_scratch_path_leaves_room_for_a_socket() {
+    let added = stdout(
+        "echo $(($(run --quiet --workdir $PWD 'pwd; : {}' ::: a | wc -c) - $(pwd | wc -c)))",
+    );
+    assert!(added.trim().parse::<u32>().unwrap() < 35, "{added}");
+}
+
+#[test]
+fn the_workdir_of_parallel_is_accepted_or_explained() {
+    assert_eq!(
+        stdout("touch a; run --quiet --workdir ... --trc {}.b cp {} {}.b ::: a; ls"),
+        "a\na.b\n"
+    );
+
+    let ended = shell(
+        &User::new(),
+        "touch a; run --workdir other --trc {}.b cp {} {}.b ::: a",
+    );
+    ended.expect(0).says("unlike in GNU parallel");
+}
+
+#[test]
+fn only_a_job_with_a_newer_option_is_stored_so_that_older_releases_refuse_it() {
+    let script = r#"barriers() { cat "$XDG_STATE_HOME"/work-queue/*/*/*/*.json | grep -c 'stdin=this-job-needs' || true; }
+        worker run --quiet --output {}.out touch {out} ::: a; barriers
+        run --quiet --retries 0 'test -e "$XDG_CACHE_HOME/fixed" # {}' ::: a 2> /dev/null || barriers
+        touch "$XDG_CACHE_HOME/fixed"; worker run --quiet --resume"#;
+    assert_eq!(stdout(script), "0\n1\n");
+}
