@@ -1,4 +1,4 @@
-"""A TCP proxy that delays all bytes, each way."""
+"""A TCP proxy that delays all bytes, each way, and may limit their rate."""
 
 from __future__ import annotations
 
@@ -6,6 +6,10 @@ import asyncio
 import threading
 import time
 from urllib.parse import urlsplit
+
+CHUNK, PACED_CHUNK = 65536, 16384
+# How late a timer may be without slowing a paced link, in seconds.
+TIMER_SLACK = 0.01
 
 
 class DelayProxy:
@@ -16,6 +20,7 @@ class DelayProxy:
         self.target = (parts.hostname, parts.port or 5672)
         self.user = parts.netloc.rpartition("@")[0]
         self.seconds = seconds
+        self.bytes_per_second: float | None = None
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
 
@@ -61,11 +66,16 @@ class DelayProxy:
 
     async def forward(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
         """Delays each chunk independently, which adds latency without limiting throughput."""
+        due = 0.0
         while True:
             try:
-                chunk = await source.read(65536)
+                chunk = await source.read(PACED_CHUNK if self.bytes_per_second else CHUNK)
             except ConnectionError:
                 chunk = b""
+
+            if self.bytes_per_second:
+                due = max(due, self.loop.time() - TIMER_SLACK) + len(chunk) / self.bytes_per_second
+                await asyncio.sleep(due - self.loop.time())
             self.loop.call_later(self.seconds, self.deliver, sink, chunk)
             if not chunk:
                 return

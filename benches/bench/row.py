@@ -69,7 +69,7 @@ class Row:
 
     @property
     def is_higher_better(self) -> bool:
-        return self.metric.endswith("/s")
+        return self.metric.endswith(("/s", "busy"))
 
     @property
     def is_job(self) -> bool:

@@ -24,6 +24,8 @@ pub enum Tag {
     Error,
     /// The worker cannot use the program of its command. The error message that follows gives the reason.
     NoProgram,
+    /// The worker is about to exit because its disk is full, and should be started again later.
+    NoRoom,
     /// The text is the worker's announcement that it is waiting for tasks.
     Waiting,
     /// The text is a JSON object with the worker's final counts of tasks, such as done and failed.

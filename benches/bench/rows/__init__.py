@@ -4,11 +4,28 @@ from __future__ import annotations
 
 from .. import baseline
 from ..row import Row
-from . import age, bulk, commands, consume, dead, fleet, history, jobs, lines, one, run, ssh, transfer, until_done, wait
+from . import (
+    age,
+    bulk,
+    commands,
+    consume,
+    dead,
+    fleet,
+    history,
+    jobs,
+    lines,
+    one,
+    overlap,
+    run,
+    ssh,
+    transfer,
+    until_done,
+    wait,
+)
 
 
 def all_rows(quick: bool) -> list[Row]:
-    modules = [run, age, jobs, ssh, transfer, one, bulk, consume, commands, lines]
+    modules = [run, age, jobs, ssh, transfer, overlap, one, bulk, consume, commands, lines]
     modules += [wait, fleet, until_done, dead, history]
     rows = [row for module in modules for row in module.rows(quick)]
     baseline.add_to(rows)

@@ -29,6 +29,13 @@ TIMEOUT = 300
 @contextmanager
 def hosts(lab: Lab, round_trip: float = 0) -> Iterator[Path]:
     """Starts the servers, `round_trip` seconds away. Yields the home directory that they share."""
+    with hosts_with_links(lab, round_trip or None) as (home, _):
+        yield home
+
+
+@contextmanager
+def hosts_with_links(lab: Lab, round_trip: float | None) -> Iterator[tuple[Path, list[DelayProxy]]]:
+    """Like `hosts`, and also yields the proxy in front of each host, unless `round_trip` is None."""
     if not SSHD.exists():
         raise Skip("sshd is not installed")
     if os.geteuid() == 0:
@@ -36,7 +43,7 @@ def hosts(lab: Lab, round_trip: float = 0) -> Iterator[Path]:
         Path("/run/sshd").mkdir(exist_ok=True)
     # The path of parallel's control socket must be short.
     with tempfile.TemporaryDirectory() as name, ExitStack() as servers:
-        directory = Path(name)
+        directory, links = Path(name), []
         subprocess.run([lab.script("scripts", "lib", "ssh-setup"), name], check=True)
         for host in HOSTS.split(","):
             with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -53,11 +60,12 @@ def hosts(lab: Lab, round_trip: float = 0) -> Iterator[Path]:
                     raise Failed(f"sshd: {log.read_text()}")
                 time.sleep(0.05)
 
-            if round_trip:
-                port = servers.enter_context(DelayProxy(f"ssh://127.0.0.1:{port}", round_trip / 2)).port
+            if round_trip is not None:
+                links.append(servers.enter_context(DelayProxy(f"ssh://127.0.0.1:{port}", round_trip / 2)))
+                port = links[-1].port
             with (directory / "ssh_config").open("a") as config:
                 config.write(f"Host {host}\nHostName 127.0.0.1\nPort {port}\n")
-        yield directory
+        yield directory, links
 
 
 def shell(home: Path, line: str) -> list[str]:

@@ -34,7 +34,6 @@ Line = Callable[[Lab, list[str]], str]
 class Files:
     count: int
     size: int  # bytes
-    is_sparse: bool = False
 
     def __str__(self) -> str:
         units = [(GB, "GB"), (MB, "MB"), (KB, "kB")]
@@ -52,8 +51,8 @@ def inputs(lab: Lab, files: Files) -> Iterator[Path]:
         directory = Path(name)
         for file in files.names:
             with (directory / file).open("wb") as content:
-                content.write(os.urandom(KB if files.is_sparse else files.size))
-                content.truncate(files.size)
+                for offset in range(0, files.size, 100 * MB):
+                    content.write(os.urandom(min(100 * MB, files.size - offset)))
         os.sync()
 
         yield directory
@@ -162,7 +161,7 @@ def rows(quick: bool) -> list[Row]:
     return [
         speed_row("transfer-small", small, round_trip=0, target=10),
         speed_row("transfer-small-far", small, round_trip=FAR, target=6),
-        speed_row("transfer-large", large, round_trip=0, target=0.9),
-        speed_row("transfer-large-far", large, round_trip=FAR, target=0.7),
-        memory_row(Files(1, 50 * MB if quick else 2 * GB, is_sparse=True)),
+        speed_row("transfer-large", large, round_trip=0, target=0.95),
+        speed_row("transfer-large-far", large, round_trip=FAR, target=0.95),
+        memory_row(Files(1, 50 * MB if quick else 1 * GB)),
     ]

@@ -2,7 +2,7 @@
 
 use super::core::{DeliveredTask, StopSignal};
 use super::simulator::Simulator;
-use crate::slots::Slots;
+use crate::slots::{FilesId, Slots};
 use std::sync::Arc;
 use std::time::Instant;
 use work_queue::base::Fault;
@@ -30,6 +30,18 @@ impl Executor {
     pub fn check_output(&self, slot: usize, task: Arc<Task>) {
         if let Self::Commands(slots) = self {
             slots.check_output(slot, task);
+        }
+    }
+
+    pub fn fetch(&self, files: FilesId, job: DeliveredTask) {
+        if let Self::Commands(slots) = self {
+            slots.fetch(files, job);
+        }
+    }
+
+    pub fn discard_files(&self, files: FilesId) {
+        if let Self::Commands(slots) = self {
+            slots.discard_files(files);
         }
     }
 

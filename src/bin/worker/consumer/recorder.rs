@@ -6,7 +6,7 @@ use super::core::{
 };
 use super::inbox::Outbox;
 use crate::sink::Batches;
-use crate::slots::RunOutput;
+use crate::slots::{FilesId, RunOutput};
 use crate::stderr::{last_bytes, shorten, visible_lines};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -63,6 +63,8 @@ pub struct Recorder {
     has_consumed: bool,
     /// The attempt in each slot.
     slots: Vec<Option<Run>>,
+    /// The attempts that have left their slots, and whose outputs are returning under `--transfer`.
+    returning: Vec<Run>,
     /// The attempts after which a task has failed for good, and whose history records are not written yet. Each record
     /// must wait, because the outcome to record depends on whether the broker confirms the task's dead letter.
     settling: Vec<Run>,
@@ -90,6 +92,7 @@ impl Recorder {
             ack: config.core.ack,
             has_consumed: false,
             slots: Vec::new(),
+            returning: Vec::new(),
             settling: Vec::new(),
             batches,
         })
@@ -106,6 +109,22 @@ impl Recorder {
     /// Stores how the command in `slot` has ended, until the task's `Done` or `Failed` event writes the history record.
     pub fn command_ended(&mut self, slot: usize, output: &RunOutput) {
         if let Some(Some(run)) = self.slots.get_mut(slot) {
+            run.finish(output);
+        }
+    }
+
+    pub fn return_begun(&mut self, slot: usize) {
+        self.returning
+            .extend(self.slots.get_mut(slot).and_then(Option::take));
+    }
+
+    /// Like [`Self::command_ended`], for the attempt with these `files`.
+    pub fn return_ended(&mut self, files: FilesId, output: &RunOutput) {
+        if let Some(run) = self
+            .returning
+            .iter_mut()
+            .find(|run| run.job.files == Some(files))
+        {
             run.finish(output);
         }
     }
@@ -238,6 +257,9 @@ impl Recorder {
     }
 
     fn remove_run(&mut self, job: &DeliveredTask) -> Option<Run> {
+        if let Some(index) = self.returning.iter().position(|run| run.is_of(job)) {
+            return Some(self.returning.remove(index));
+        }
         self.slots.get_mut(job.slot?)?.take_if(|run| run.is_of(job))
     }
 

@@ -208,7 +208,8 @@ impl Snapshot {
     }
 
     pub fn running(&self) -> Count {
-        let running = self.total(|worker| worker.running);
+        // A task whose output is still returning has no outcome yet.
+        let running = self.total(|worker| worker.running.saturating_add(worker.returning));
         if self.is_complete() {
             Count::Exactly(running)
         } else {

@@ -195,6 +195,8 @@ impl Reply {
             &mut status.prefetched,
             &mut status.running,
             &mut status.settling,
+            &mut status.fetching,
+            &mut status.returning,
         ] {
             *number = MAX_NUMBER.min(*number);
         }

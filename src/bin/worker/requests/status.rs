@@ -66,6 +66,10 @@ pub struct WorkerStatus {
     pub running: u64,
     /// The number of tasks that are finished or being requeued, but not acknowledged yet.
     pub settling: u64,
+    /// Under `--transfer`, how many of the `prefetched` tasks wait for their files.
+    pub fetching: u64,
+    /// Under `--transfer`, how many of the `settling` tasks wait for the return of their outputs.
+    pub returning: u64,
     /// The running tasks, oldest first. A reply may list fewer than `running`.
     pub tasks: Vec<RunningTask>,
     /// The latest failures, at most one per task, latest first.

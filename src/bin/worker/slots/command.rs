@@ -147,7 +147,7 @@ impl TaskCommand {
         self.output.as_ref()
     }
 
-    pub(super) fn transfer(&self) -> Option<&Client> {
+    pub fn transfer(&self) -> Option<&Client> {
         self.transfer.as_ref()
     }
 

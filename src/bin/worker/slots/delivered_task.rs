@@ -11,7 +11,12 @@ pub struct DeliveredTask {
     pub redelivered: bool,
     /// The number of the slot in which the task runs or ran, counted from 0.
     pub slot: Option<usize>,
+    /// Under `--transfer`, the fetch that brings or has brought the task's files.
+    pub files: Option<FilesId>,
 }
+
+/// Identifies the files of one attempt under `--transfer`, from their request to the return of the output.
+pub type FilesId = u64;
 
 impl DeliveredTask {
     pub fn new(task: Task, redelivered: bool) -> Self {
@@ -19,6 +24,7 @@ impl DeliveredTask {
             task: Arc::new(task),
             redelivered,
             slot: None,
+            files: None,
         }
     }
 }

@@ -139,8 +139,20 @@ impl From<ExitStatus> for Outcome {
 pub enum CannotRun {
     /// The host is temporarily out of memory, processes or file descriptors.
     ForNow(String),
+    /// The task needs more room than this host has given it, and goes back to the queue.
+    NotHere,
     /// The executable is busy or missing, perhaps because it is being replaced.
     Missing(Fault),
     /// The command will never start, so trying again is useless.
     Ever(Fault),
+}
+
+/// How the request for a task's files has ended, under `--transfer`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FetchEnd {
+    Arrived,
+    /// The attempt has its outcome without a command, such as a skip.
+    Decided,
+    /// The task does not fit on this host.
+    Elsewhere,
 }

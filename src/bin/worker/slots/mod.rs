@@ -30,9 +30,9 @@ mod transfer;
 
 pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
-pub use delivered_task::DeliveredTask;
+pub use delivered_task::{DeliveredTask, FilesId};
 pub use environment::is_task_variable;
-pub use exit_status::{CannotRun, ExitStatus, Outcome};
+pub use exit_status::{CannotRun, ExitStatus, FetchEnd, Outcome};
 pub use lookup::{exported_function, find_program};
 pub use moment::Moment;
 pub use outbox::{Outbox, SlotMessage};
@@ -43,6 +43,7 @@ pub use run_output::{CommandOutput, Lines, OutputStream, RunOutput};
 pub use shell::Shell;
 
 use crate::output_file::OutputSettings;
+use crate::transfer::Load;
 use crossbeam_channel::{Sender, unbounded};
 use process::control::{Control, Controls};
 use process::watchdog::Watchdog;
@@ -122,6 +123,14 @@ impl Slots {
             other_files,
         };
         slots.grow(count)?;
+
+        if slots.shared.command.transfer().is_some() {
+            slots.set_load(Load {
+                slots: count,
+                ..Load::default()
+            });
+            transfer::start_control(&slots.shared)?;
+        }
         Ok(slots)
     }
 
@@ -149,9 +158,6 @@ impl Slots {
         let directories = self.shared.command.output().map_or(0, |_| count as u64);
         open_files::raise_limit(count, self.other_files + directories)?;
 
-        if let Some(client) = self.shared.command.transfer() {
-            client.set_slots(count);
-        }
         if count > 1 {
             self.shared.output.set_concurrent();
         }
@@ -210,6 +216,23 @@ impl Slots {
     /// The slot reports the result to the event loop.
     pub fn check_output(&self, slot: usize, task: Arc<Task>) {
         self.send(slot, SlotRequest::CheckOutput(task));
+    }
+
+    /// Starts fetching the `files` of `job`, which needs no slot.
+    pub fn fetch(&self, files: FilesId, job: DeliveredTask) {
+        transfer::fetch(&self.shared, files, job);
+    }
+
+    /// Ends any transfer of these `files`, and removes them from this host.
+    pub fn discard_files(&self, files: FilesId) {
+        self.shared.transfers.discard(files);
+    }
+
+    /// Tells the user's machine of the worker's `load`, whose waiting tasks are given by their files.
+    pub fn set_load(&self, load: Load) {
+        if let Some(client) = self.shared.command.transfer() {
+            transfer::set_load(&self.shared, client, load);
+        }
     }
 
     /// Starts a task in an idle slot. The caller must already have printed the line that says that the task starts.
@@ -282,6 +305,7 @@ impl Slots {
             StopSignal::Kill => Signal::KILL,
         };
         Control::stop_all(&self.controls, signal);
+        self.shared.transfers.abort_all();
     }
 
     /// Returns the warnings of `--output` that are still due when the last command has ended.

@@ -75,7 +75,9 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
 
         while let Some(job) = next {
             warn_about_input(slot, &job);
-            let run = attempt(slot, &job, &mut buffer, read_delay);
+            let Some(run) = attempt(slot, &job, &mut buffer, read_delay) else {
+                break;
+            };
 
             read_delay = match &run {
                 Ok(run) if run.output.size() >= LARGE_OUTPUT => SHORT_READ_DELAY,
@@ -89,11 +91,7 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
 /// Tells the event loop whether `task` would start a process, or be skipped because its `--output` file is up to date.
 /// The event loop needs to know because a skipped task does not count toward `--rate`.
 fn check_output_and_report(slot: &Slot, task: Arc<Task>) {
-    let needs_process = match slot.command().transfer() {
-        Some(client) => transfer::must_run(slot, client, &task),
-        None => output_file::must_run(slot, &task),
-    };
-
+    let needs_process = output_file::must_run(slot, &task);
     slot.outbox().send(SlotMessage::OutputChecked {
         task,
         needs_process,
@@ -118,13 +116,14 @@ fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
     }
 }
 
-/// Runs the command for `job`, unless the rules of `--output` skip or refuse the task.
+/// Runs the command for `job`, unless the rules of `--output` skip or refuse the task. Returns `None` if the attempt goes
+/// on outside the slot.
 fn attempt(
     slot: &Slot,
     job: &DeliveredTask,
     buffer: &mut [u8],
     read_delay: Duration,
-) -> Result<RunOutput, CannotRun> {
+) -> Option<Result<RunOutput, CannotRun>> {
     if let Some(client) = slot.command().transfer() {
         return transfer::attempt(slot, client, job, |paths| {
             run(slot, job, paths, buffer, read_delay)
@@ -132,19 +131,19 @@ fn attempt(
     }
 
     if let Some(settings) = slot.command().output() {
-        return output_file::make(slot, settings, job, |staged| {
+        return Some(output_file::make(slot, settings, job, |staged| {
             let paths = Paths {
                 staged: Some(staged),
                 directory: None,
             };
             run(slot, job, paths, buffer, read_delay)
-        });
+        }));
     }
 
-    match output_file::conflict(&job.task) {
+    Some(match output_file::conflict(&job.task) {
         Some(reason) => Ok(ExitStatus::Impossible(reason).into()),
         None => run(slot, job, Paths::default(), buffer, read_delay),
-    }
+    })
 }
 
 /// Starts the command for the task `job`, writes the body to its stdin, collects its output and reaps it.
@@ -311,7 +310,10 @@ fn exchange_until_exit(
     if slot.awaits_start_line() {
         capture.buffer_all();
     }
-    capture.end_live_output();
+    // Under `--transfer`, the outcome may come only after the lines of the slot's next command.
+    if slot.command().transfer().is_none() {
+        capture.end_live_output();
+    }
 
     // The command has exited, so all its own output is in the pipes. Read that without waiting for the end of the
     // pipes, which its background processes may keep open for long.

@@ -1,7 +1,7 @@
 //! The messages with which the slots reach their owner, the worker's event loop.
 
-use super::CannotRun;
 use super::run_output::{Lines, RunOutput};
+use super::{CannotRun, FetchEnd, FilesId};
 use std::sync::Arc;
 use work_queue::base::Fault;
 use work_queue::task::Task;
@@ -21,6 +21,20 @@ pub enum SlotMessage {
         task: Arc<Task>,
         needs_process: bool,
     },
+    /// The reply to [`super::Slots::fetch`].
+    Fetched(FilesId, FetchEnd),
+    /// The command in this slot has ended, and its output is on its way to the user's machine.
+    Returning(usize),
+    /// The attempt whose command ran in `slot` has ended with the return of its output.
+    Returned {
+        slot: usize,
+        files: FilesId,
+        run: Result<RunOutput, CannotRun>,
+    },
+    /// Another host would start the task with these files sooner.
+    GiveUp(FilesId),
+    /// The disk of the scratch directory is full without any task's files.
+    HostFull(Fault),
     Lines(Box<Lines>),
     /// The positions, in the input list of a `worker run`, of inputs that were reported as successful although the
     /// command's replies to them may be wrong.

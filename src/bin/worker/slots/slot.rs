@@ -6,6 +6,7 @@ use super::process::child::{Child, Stdin};
 use super::process::control::Control;
 use super::process::witness::{STOP_SIGNAL_LAG, Witness};
 use super::ready::ReadyQueue;
+use super::transfer::Transfers;
 use crate::output_file::Warning;
 use crate::slots::outbox::{Outbox, SlotMessage};
 use crate::slots::run_output::{OutputStream, RunOutput};
@@ -40,7 +41,8 @@ pub(super) struct Shared {
     pub witness: Option<Arc<Witness>>,
     /// Whether the worker is stopping, so that it waits only for its running tasks.
     pub is_draining: AtomicBool,
-    outbox: Outbox,
+    pub transfers: Transfers,
+    pub outbox: Outbox,
     has_replied: AtomicBool,
     has_read_stdin: AtomicBool,
     /// How often each warning has applied.
@@ -55,6 +57,7 @@ impl Shared {
             ready: ReadyQueue::new(outbox.clone()),
             witness: None,
             is_draining: AtomicBool::new(false),
+            transfers: Transfers::default(),
             outbox,
             has_replied: AtomicBool::new(false),
             has_read_stdin: AtomicBool::new(false),
@@ -90,6 +93,14 @@ impl Slot {
             control,
             shared,
         }
+    }
+
+    pub fn index(&self) -> usize {
+        self.index
+    }
+
+    pub fn shared(&self) -> &Shared {
+        &self.shared
     }
 
     pub fn command(&self) -> &TaskCommand {
@@ -176,11 +187,6 @@ impl Slot {
     /// task is not from that list.
     pub fn position_in_run(&self, task: &Task) -> Option<u64> {
         task.position_in(self.shared.output.batches()?.latest())
-    }
-
-    /// Like [`Self::position_in_run`], but also for a task from another list of the same job.
-    pub fn position_in_any_list(&self, task: &Task) -> Option<u64> {
-        self.shared.output.batches()?.position_in_any_list(task)
     }
 
     /// Whether the commands' output is also written to log files (`--log-dir`).

@@ -19,7 +19,7 @@ use super::supervisor::{
 };
 use super::tunnel::Tunnel;
 use crate::sink::{self, HostFate, HostFates, OutcomeSink, Progress, Receipt};
-use crate::transfer::{Server, TrafficMeter};
+use crate::transfer::{OtherHosts, Server, TrafficMeter};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
@@ -91,7 +91,7 @@ pub fn run(
     let hosts = config.args.hosts()?;
     let mut job = HostSetup::new(config, &hosts, report)?;
     job.run = sink.map(|sink| sink.settings().clone());
-    job.files = file_server(config, sink, report)?;
+    job.files = file_server(config, hosts.len(), sink, report)?;
     let job = Arc::new(job);
 
     let result = launch(config, Arc::clone(&job), &hosts, sink, report);
@@ -109,6 +109,7 @@ pub fn run(
 /// Returns the server of the files of `--transfer`, if that option is given.
 fn file_server(
     config: &LaunchConfig,
+    hosts: usize,
     sink: Option<&dyn OutcomeSink>,
     report: &Report,
 ) -> Result<Option<Arc<Server>>> {
@@ -118,10 +119,16 @@ fn file_server(
 
     let check = sink.and_then(OutcomeSink::input_check);
     let check = check.context("--transfer needs the list of a job")?;
+    let other_hosts = match sink {
+        Some(sink) if sink.settings().is_joined => OtherHosts::Unknown,
+        _ => OtherHosts::Listed(hosts),
+    };
+
     Ok(Some(Server::new(
         settings,
         PathBuf::new(),
         check,
+        other_hosts,
         report.for_thread(Verbosity::Normal),
     )?))
 }
@@ -276,6 +283,15 @@ impl Launcher<'_> {
     }
 
     fn on_tick(&mut self) {
+        for (index, connection) in self.connections.iter().enumerate() {
+            if connection
+                .as_ref()
+                .is_some_and(|each| each.session.is_without_commands())
+            {
+                self.supervisor.on_no_commands(index);
+            }
+        }
+
         self.supervisor.on_tick();
         self.abandoned.release_expired();
         self.show_traffic();

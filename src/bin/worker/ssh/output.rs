@@ -115,6 +115,7 @@ pub(super) struct Transcript {
     pub reason: Option<Reason>,
     pub error: Option<String>,
     pub lacks_program: bool,
+    pub lacks_room: bool,
     /// The worker's new number of slots, if it has reported a change.
     pub slots: Option<u16>,
 }
@@ -133,6 +134,7 @@ impl Transcript {
             reason: None,
             error: None,
             lacks_program: false,
+            lacks_room: false,
             slots: None,
         }
     }
@@ -295,6 +297,7 @@ impl<'a> Output<'a> {
                 self.totals.get_or_insert_default().add(totals);
             }
             Tag::NoProgram => transcript.lacks_program = true,
+            Tag::NoRoom => transcript.lacks_room = true,
             Tag::GaveUp => transcript.has_given_up = true,
             Tag::Failed => transcript.failures += 1,
             Tag::SilentConsumer => transcript.silent_consumers.push(text),

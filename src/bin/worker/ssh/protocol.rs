@@ -121,6 +121,8 @@ pub(super) enum Frame {
     },
     /// The worker cannot be started, for this reason.
     Refused(String),
+    /// Like `Refused`, because the disk of the scratch directory is full for now.
+    NoRoom(String),
     Stdout(Vec<u8>),
     Stderr(Vec<u8>),
     Tunnel(Packet),
@@ -176,7 +178,11 @@ impl Frame {
     pub fn is_last(&self) -> bool {
         matches!(
             self,
-            Self::Refused(_) | Self::Exited(_) | Self::Killed(_) | Self::Abandoned
+            Self::Refused(_)
+                | Self::NoRoom(_)
+                | Self::Exited(_)
+                | Self::Killed(_)
+                | Self::Abandoned
         )
     }
 }

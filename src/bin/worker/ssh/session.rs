@@ -70,7 +70,7 @@ impl Session {
         let renewals = Arc::new(Mutex::new(Renewals::new()));
 
         // Without `--transfer`, there are no files, and their queue never yields a packet.
-        let (files, file_packets) = connect_files(job, &renewals).unzip();
+        let (files, file_packets) = connect_files(job, host, &renewals).unzip();
         let outgoing = Outgoing {
             requests: request_receiver,
             packets: packet_receiver,
@@ -101,6 +101,13 @@ impl Session {
             renewals,
             files,
         })
+    }
+
+    /// Whether the host is known to have been without a running command when it was last heard of.
+    pub fn is_without_commands(&self) -> bool {
+        self.files
+            .as_ref()
+            .is_some_and(|files| !files.has_commands())
     }
 
     /// Queues `request` for sending to the host, without blocking.
@@ -156,12 +163,13 @@ impl Drop for Session {
 /// Starts serving the session's files, if the job has `--transfer`.
 fn connect_files(
     job: &HostSetup,
+    host: &Host,
     renewals: &Arc<Mutex<Renewals>>,
 ) -> Option<(HostFiles, Receiver<FilePacket>)> {
     let server = job.files.as_ref()?;
     let renewals = Arc::clone(renewals);
     let lease = job.lease();
-    Some(server.connect(move || lock(&renewals).has_lease(lease)))
+    Some(server.connect(host.label(), move || lock(&renewals).has_lease(lease)))
 }
 
 /// Writes all that is `outgoing`, and periodic `renewals`, to the `stdin` of `ssh`, until the session ends.

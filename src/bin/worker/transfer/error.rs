@@ -21,6 +21,10 @@ pub enum TransferError {
     Shortage(String),
     /// The disk of the user's machine was full. That machine halts the job if the disk stays full.
     NoRoomForOutput,
+    /// The input needs more room than it has got, and is requeued at no cost in attempts.
+    Elsewhere,
+    /// The host's disk is full without any file of this job's inputs.
+    HostFull(String),
     /// The base files cannot be fetched, so no input can run on this host.
     NoBase(String),
 }

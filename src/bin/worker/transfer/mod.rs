@@ -1,7 +1,7 @@
 //! Implements `--transfer`: an input's files travel to a host, and its output comes back whole or not at all.
 //!
 //! ```text
-//! user: up to date? ─► input's files ─► host: scratch directory, command ─► output ─► user: stage, stamp, rename
+//! user: up to date? room? ─► input's files ─► host: scratch directory, command ─► output ─► user: stage, stamp, rename
 //! ```
 //!
 //! A host is a processor with a temporary disk. It names an input, never a path, and everything that lasts happens on
@@ -28,9 +28,11 @@ mod user;
 mod tests;
 
 pub use error::TransferError;
-pub use host::{Client, FILES_VARIABLE, Fetched, Returned, Scratch, Workspace};
+pub use host::{
+    Client, FILES_VARIABLE, Fetched, Load, Parcel, Returned, Scratch, describe_full_disk,
+};
 pub use link::{FilePacket, MustStop};
 pub use missing::Complaints;
 pub use settings::{OutputUse, TransferSettings};
 pub use traffic::TrafficMeter;
-pub use user::{HostFiles, Server};
+pub use user::{HostFiles, OtherHosts, Server};

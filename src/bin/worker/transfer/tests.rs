@@ -4,7 +4,7 @@ use super::error::TransferError;
 use super::link::{Channel, Stream};
 use super::messages::{CommandReport, Reply, Request, Success, Verdict};
 use super::tree::{Entry, Header, Piece, Source, receive_files};
-use super::{HostFiles, OutputUse, Server, TransferSettings};
+use super::{HostFiles, OtherHosts, OutputUse, Server, TransferSettings};
 use crate::fuzz::check;
 use crate::output_file::{AttemptEnd, ExtraFiles, OutputSettings};
 use crate::sink::{JobList, ListedInput, Listing};
@@ -71,6 +71,7 @@ impl Rig {
             settings,
             directory.path().to_owned(),
             Box::new(TwoInputs),
+            OtherHosts::Listed(1),
             Report::new(LogFormat::Text, Verbosity::Quiet, Color::Never, Vec::new()),
         );
         Self::connected(directory, server.unwrap())
@@ -79,7 +80,7 @@ impl Rig {
     fn connected(directory: TempDir, server: Arc<Server>) -> Self {
         let has_lease = Arc::new(AtomicBool::new(true));
         let lease = Arc::clone(&has_lease);
-        let (files, to_host) = server.connect(move || lease.load(Ordering::SeqCst));
+        let (files, to_host) = server.connect("host", move || lease.load(Ordering::SeqCst));
         let (host, to_user) = Channel::new(Arc::default());
 
         // Each thread ends with the channel whose packets it carries.
@@ -103,7 +104,12 @@ impl Rig {
 
     fn begin_request(&self, position: u64) -> Stream {
         let mut stream = Stream::new(self.host.open().unwrap(), Arc::new(|| false));
-        stream.send(&Request::Run(position)).unwrap();
+        stream
+            .send(&Request::Run {
+                position,
+                room: u64::MAX,
+            })
+            .unwrap();
         stream
     }
 
@@ -120,7 +126,7 @@ impl Rig {
     /// Runs the first input, and returns these `entries` as its output.
     fn give_back(&self, entries: &[Entry]) -> Stream {
         let (mut stream, reply) = self.ask(1, "a.in");
-        assert_eq!(reply, Reply::Run);
+        assert!(matches!(reply, Reply::Run(_)), "{reply:?}");
         let scratch = tempfile::tempdir().unwrap();
         receive_files(&mut stream, scratch.path(), Source::User).unwrap();
 
@@ -206,6 +212,15 @@ fn an_honest_host_makes_the_output_and_its_extra_files() {
 }
 
 #[test]
+fn an_output_that_this_call_has_made_counts_as_done_if_its_input_comes_again() {
+    let rig = Rig::new();
+    let verdict = rig.give_back(&[file("a.out")]).receive();
+
+    assert_eq!(verdict, Ok(Verdict::Ended(AttemptEnd::Created)));
+    assert_eq!(rig.ask(1, "a.in").1, Reply::Done);
+}
+
+#[test]
 fn a_host_that_asks_for_another_file_gets_nothing() {
     let rig = Rig::new();
     for (position, body) in [(1, "secret"), (0, "secret"), (2, "a.in"), (2, "taken.in")] {
@@ -249,7 +264,7 @@ fn unfinished_requests_share_one_limit_which_spares_ordinary_requests() {
     let mut second = rig.begin_request(1);
     assert_eq!(send(&mut second, 60), Err(TransferError::Closed));
     assert!(matches!(second.receive(), Ok(Reply::Failed(_))));
-    assert_eq!(rig.ask(1, "a.in").1, Reply::Run);
+    assert!(matches!(rig.ask(1, "a.in").1, Reply::Run(_)));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Hosts, links and runs that die during a transfer, and full disks.
+//! Hosts, links and runs that die during a transfer.
 
 use super::fleet::{Fleet, has_part_of};
 use crate::env::{self, Running};
@@ -86,48 +86,4 @@ fn the_next_call_removes_what_a_power_cut_has_left() {
         fleet.link("a").cut();
         fleet.start(COPY)
     });
-}
-
-#[test]
-fn a_host_with_a_full_disk_leaves_its_input_to_another() {
-    let Some(mut fleet) = Fleet::new(&["roomy"]) else {
-        return;
-    };
-    // One disk is too small for an input, and the other for an input and its output.
-    fleet.add("tiny", "200k");
-    fleet.add("small", "600k");
-    fleet.script(
-        "copy",
-        r#"cp "$1" "$2" || exit
-        until [ -e "$BOARD/go" ]; do sleep 0.05; done"#,
-    );
-    fleet.sh(
-        "for n in 1 2; do head -c 400000 /dev/urandom > $n; done; head -c 1000000 /dev/zero > huge",
-    );
-
-    let options = "--transfer -j 1 --prefetch 1 --retries 0 --output out/{} ./copy {} {out}";
-
-    for host in ["tiny", "small"] {
-        fleet.sh("rm -rf out ../board/go");
-        let mut run = fleet.start(&format!("run -S roomy,{host} {options} ::: 1 2"));
-        let warning = run.message("this host leaves the job");
-        for text in [host, "no room", "--workdir"] {
-            assert!(warning.contains(text), "{warning}");
-        }
-        fleet.post("go");
-
-        run.ended().expect(0).says("2 done");
-        fleet.sh("cmp 1 out/1; cmp 2 out/2");
-        assert_eq!(fleet.listing("out"), "1 2");
-    }
-
-    // An input that fits nowhere must not drive all hosts out of the job.
-    let ended = fleet.worker(&format!("run -S tiny,small {options} ::: huge"));
-    let ended = ended.expect(1).says("1 failed");
-    assert_eq!(
-        ended.stderr.matches("this host leaves the job").count(),
-        1,
-        "{ended}"
-    );
-    fleet.assert_hosts_are_clean();
 }

@@ -9,7 +9,7 @@ mod differences;
 /// What the options accept and refuse before any login.
 mod command_line;
 
-/// Hosts, links and runs that die during a transfer, and full disks.
+/// Hosts, links and runs that die during a transfer.
 mod failures;
 
 /// The fixture: a user, and hosts with disks of their own.
@@ -29,6 +29,12 @@ mod mistakes;
 
 /// What comes back from a host.
 mod outputs;
+
+/// Files that travel while commands run, and inputs that move to another host.
+mod overlap;
+
+/// Hosts whose disks are small or full.
+mod room;
 
 /// Transfers that take long: leases, timeouts, Ctrl+C and cancellations.
 mod slow_links;

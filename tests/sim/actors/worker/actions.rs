@@ -35,6 +35,9 @@ impl WorkerActor {
             WorkerAction::CheckOutput(..) => {
                 audit.violation(format!("{:?} checks an output without --output", self.port));
             }
+            WorkerAction::Fetch(..) | WorkerAction::DiscardFiles(_) => {
+                audit.violation(format!("{:?} moves files without --transfer", self.port));
+            }
             WorkerAction::Watch(occupation) => self.watching = Some(occupation),
             WorkerAction::StopWatching => self.watching = None,
             WorkerAction::Signal(signal) => {

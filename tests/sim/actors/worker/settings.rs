@@ -44,6 +44,7 @@ pub fn settings(
         is_simulated: false,
         is_persistent: plan.fleet.load_time.is_some(),
         has_outputs: false,
+        transfers: false,
         breaker: plan.fleet.breaker,
         start_interval: plan.fleet.start_interval,
     }

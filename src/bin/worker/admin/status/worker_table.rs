@@ -48,7 +48,9 @@ impl<'a> WorkerRow<'a> {
 
         let (health, state) = match worker.state {
             WorkerState::Active if worker.simulated => (Health::Normal, "simulating"),
-            WorkerState::Active if worker.running == 0 && worker.prefetched == 0 => {
+            WorkerState::Active
+                if [worker.running, worker.prefetched, worker.returning] == [0; 3] =>
+            {
                 (Health::Normal, "idle")
             }
             WorkerState::Active => (Health::Normal, "working"),
@@ -67,7 +69,10 @@ impl<'a> WorkerRow<'a> {
             name: address(worker),
             health,
             state,
-            reason: worker.reason.clone(),
+            reason: match worker.reason.as_str() {
+                "" => describe_transfers(worker),
+                reason => reason.to_owned(),
+            },
         }
     }
 
@@ -227,4 +232,17 @@ fn count_states(rows: &[WorkerRow]) -> String {
         .iter()
         .map(|((_, state), count)| format!("{count} {state}"));
     counts.collect::<Vec<_>>().join(", ")
+}
+
+/// Returns how many of the tasks of `worker` have files on their way, or nothing if none has.
+fn describe_transfers(worker: &WorkerStatus) -> String {
+    let counts = [
+        (worker.fetching, "fetching"),
+        (worker.returning, "returning"),
+    ];
+    let parts = counts.into_iter().filter(|(count, _)| *count > 0);
+    parts
+        .map(|(count, what)| format!("{count} {what}"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }

@@ -192,6 +192,7 @@ impl WorkArgs {
             is_simulated: command.is_none(),
             is_persistent: command.is_some_and(TaskCommand::is_persistent),
             has_outputs: command.is_some_and(|command| command.output().is_some()),
+            transfers: command.is_some_and(|command| command.transfer().is_some()),
             prefetch: self.initial_prefetch(slots),
             prefetch_mode: match self.prefetch {
                 Some(PrefetchOption::Auto) => PrefetchMode::Auto,

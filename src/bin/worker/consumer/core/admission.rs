@@ -6,9 +6,9 @@ use super::{Ack, Event, HoldCause, Worker, WorkerAction};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long a delivered task may wait to start under `--rate` before the worker returns it to the queue. By default the
-/// broker revokes a delivery after 30 minutes, and the task must also run in that time.
-const MAX_PERMIT_WAIT: Duration = Duration::from_secs(10 * 60);
+/// How long a delivered task may wait to start, under `--rate` or with its files, before the worker returns it to the queue.
+/// By default the broker revokes a delivery after 30 minutes, and the task must also run in that time.
+const MAX_WAIT: Duration = Duration::from_secs(10 * 60);
 
 /// How long a task that may be killing its workers waits to start, after the worker has returned its other tasks to the
 /// queue as copies. The wait lets the acknowledgements of the originals reach the broker. If the worker died before
@@ -26,6 +26,8 @@ pub(super) enum Blocker {
     LoneTask,
     /// `--min-memory` allows no additional running task until the next check of the available memory.
     Memory,
+    /// Under `--transfer`, too many outputs wait for the link.
+    Returns,
     RateLimit,
 }
 
@@ -84,6 +86,9 @@ impl Worker {
         }
         if !self.is_full() && !self.ramp.allows_more_than(self.running()) {
             return Err(Blocker::Memory);
+        }
+        if self.has_too_many_returns() {
+            return Err(Blocker::Returns);
         }
         if self.lacks_permit() {
             return Err(Blocker::RateLimit);
@@ -243,22 +248,27 @@ impl Worker {
     }
 
     /// Returns when the first waiting task must go back to the queue, because it has waited too long to start under
-    /// `--rate`.
-    pub(super) fn permit_wait_deadline(&self) -> Option<Instant> {
+    /// `--rate` or `--transfer`. The time for which its files travel does not count.
+    pub(super) fn wait_deadline(&self) -> Option<Instant> {
         let may_release = self.settings.ack == Ack::After && !self.tally.cannot_copy;
-        if self.admission.permit != Permit::Requested
-            || !may_release
-            || self.is_suspended()
-            || self.has_lone_task()
-        {
+        let may_wait_long = self.admission.permit == Permit::Requested || self.settings.transfers;
+        if !may_wait_long || !may_release || self.is_suspended() || self.has_lone_task() {
             return None;
         }
 
-        Some(self.tasks.first(STARTABLE)?.delivered_at + MAX_PERMIT_WAIT)
+        let first = self
+            .tasks
+            .first(STARTABLE)
+            .filter(|held| !self.transfers.is_fetching(held))?;
+        let since = self
+            .transfers
+            .end_of(first)
+            .map_or(first.delivered_at, |(_, at)| at);
+        Some(since + MAX_WAIT)
     }
 
-    pub(super) fn release_overdue_for_permit(&mut self) {
-        while self.permit_wait_deadline().is_some_and(|at| at <= self.now) {
+    pub(super) fn release_overdue(&mut self) {
+        while self.wait_deadline().is_some_and(|at| at <= self.now) {
             if let Some(held) = self.tasks.take_first(STARTABLE) {
                 self.release(held);
             }

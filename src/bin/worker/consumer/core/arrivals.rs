@@ -3,7 +3,7 @@
 
 use super::recently_finished::is_same_task;
 use super::settlement::AttemptReport;
-use super::tasks::{Held, IN_SLOT, Stage};
+use super::tasks::{Held, STARTED, Stage};
 use super::{Ack, DeliveredTask, Disposition, Event, TaskEvent, Worker};
 use std::time::Duration;
 use work_queue::amqp::AckToken;
@@ -29,7 +29,7 @@ impl Worker {
         // RabbitMQ 4.3 counts no redelivery after it has cancelled the consumer itself.
         let may_be_repeat = job.redelivered
             || self.recently_finished.expects_any(self.now)
-            || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
+            || self.tasks.iter(STARTED).any(|held| held.token.is_none());
         let needs_check = redeliveries(&job) > 0 || (may_be_repeat && job.task.has_generated_id());
         let held = Held::new(job, token, self.now);
 
@@ -99,7 +99,7 @@ impl Worker {
         let task = &held.job.task;
         let may_be_original =
             |in_slot: &Held| in_slot.token.is_none() && is_same_task(&in_slot.job.task, task);
-        if self.tasks.iter(IN_SLOT).any(may_be_original) {
+        if self.tasks.iter(STARTED).any(may_be_original) {
             return self.put(Stage::Duplicate, held);
         }
 

@@ -211,6 +211,9 @@ impl Worker {
             || self.readiness.is_withheld()
             || self.needs_task()
             || self.estimator.target() > self.consumer.sized_for
+            || (self.settings.transfers
+                && self.started() + self.prefetched()
+                    < self.settings.slots + self.estimator.target())
     }
 
     /// Whether a slot is free and no task is waiting for it.
@@ -265,6 +268,7 @@ impl Worker {
     /// Forgets the deliveries of a lost connection: discards the waiting tasks, and clears the acknowledgement
     /// tokens of all other tasks.
     fn invalidate_deliveries(&mut self) {
+        self.keep_files_for_redelivery();
         self.tasks.take_all(WAITING);
 
         for mut held in self.tasks.take_all(&[Stage::AckPending]) {

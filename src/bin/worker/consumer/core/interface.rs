@@ -3,7 +3,7 @@
 use super::policy::Disposition;
 use crate::requests::{Distance, TerminatedTask, WorkerStatus};
 use crate::sink::{Batches, Halt, OutputRemark};
-use crate::slots::{CannotRun, DeliveredTask, ExitStatus, Outcome, StopSignal};
+use crate::slots::{CannotRun, DeliveredTask, ExitStatus, FetchEnd, FilesId, Outcome, StopSignal};
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::sync::Arc;
@@ -64,6 +64,14 @@ pub enum Input {
     FinishedAndContinued(usize, Outcome),
     /// The command in this slot could not be started.
     NotStarted(usize, CannotRun),
+    /// The reply to [`WorkerAction::Fetch`].
+    Fetched(FilesId, FetchEnd),
+    /// Another host would start the task with these files sooner.
+    GiveUp(FilesId),
+    /// The command in this slot has ended, and its output is on its way to the user's machine.
+    Returning(usize),
+    /// The attempt with these files has ended after [`Input::Returning`].
+    Returned(FilesId, Result<Outcome, CannotRun>),
     /// The result of the [`WorkerAction::Publish`] whose message has this number.
     PublishOutcome(u64, PublishOutcome),
     /// A user cancelled tasks.
@@ -188,6 +196,10 @@ pub enum WorkerAction {
     /// Have this free slot check whether the task must run, or can be skipped because its `--output` file is up to
     /// date.
     CheckOutput(usize, Arc<Task>),
+    /// Under `--transfer`, fetch the task's files, which needs no slot.
+    Fetch(FilesId, DeliveredTask),
+    /// End any transfer of these files, and remove them from this host.
+    DiscardFiles(FilesId),
     /// Run the task in this slot.
     Start(usize, DeliveredTask),
     /// Signal all running commands.

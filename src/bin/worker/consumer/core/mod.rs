@@ -20,7 +20,7 @@
 //! 4. `outcome` applies the failure `policy`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
-//! `stop`, `halt` and `auto_ack` shut the worker down, and `snapshot` describes its state.
+//! `transfers` adds the stages of `--transfer`. `stop`, `halt` and `auto_ack` shut the worker down, and `snapshot` describes its state.
 //!
 //! Each of the other decisions belongs to a *part*, a module that owns its state. A part receives facts, returns
 //! decisions, and has no access to the worker. The module `parts` connects the parts to the worker.
@@ -30,7 +30,7 @@
 //! | `exit` | When does the worker exit by itself? |
 //! | `health` | May a task start on this host, and does its failure count? |
 //! | `budget` | How many more tasks may start? |
-//! | `prefetch`, `long_tasks` | How many tasks should wait in this worker? |
+//! | `prefetch`, `long_tasks`, `lookahead` | How many tasks should wait in this worker? |
 //! | `ramp` | How many slots may be in use under `--min-memory`? |
 //! | `readiness` | When is a worker without a consumer reported as ready? |
 //! | `turns` | Which slot can begin a task at the moment of its turn under `--rate`, and does the task need a turn? |
@@ -51,6 +51,7 @@ mod halt;
 mod health;
 mod interface;
 mod long_tasks;
+mod lookahead;
 pub mod messages;
 mod outcome;
 mod parts;
@@ -70,6 +71,7 @@ mod tasks;
 #[cfg(test)]
 mod testing;
 mod timers;
+mod transfers;
 mod turns;
 
 use consumer::Phase;
@@ -98,6 +100,7 @@ pub struct Worker {
     readiness: readiness::Readiness,
     estimator: prefetch::Estimator,
     long_tasks: long_tasks::LongTasks,
+    transfers: transfers::Transfers,
     admission: admission::Admission,
     ramp: ramp::Ramp,
     prepared: turns::PreparedSlots,
@@ -124,6 +127,7 @@ impl Worker {
             readiness: readiness::Readiness::default(),
             estimator: prefetch::Estimator::new(settings.prefetch_mode),
             long_tasks: long_tasks::LongTasks::default(),
+            transfers: transfers::Transfers::default(),
             admission: admission::Admission::default(),
             ramp: ramp::Ramp::default(),
             prepared: turns::PreparedSlots::default(),
@@ -214,6 +218,10 @@ impl Worker {
                 return;
             }
             Input::NotStarted(slot, cause) => self.on_not_started(slot, cause),
+            Input::Fetched(files, end) => self.on_fetched(files, end),
+            Input::GiveUp(files) => self.on_give_up(files),
+            Input::Returning(slot) => self.on_returning(slot),
+            Input::Returned(files, result) => self.on_returned(files, result),
             Input::PublishOutcome(number, outcome) => self.on_publish_outcome(number, outcome),
             Input::Cancelled(cancellation) => self.on_cancellation(cancellation),
             Input::Counts(counts) => self.on_counts(counts),
@@ -251,11 +259,27 @@ impl Worker {
         }
 
         self.apply_exit_decisions();
-        self.step();
+        if self.settings.transfers {
+            self.step_with_files();
+        } else {
+            self.step();
+        }
 
         if !self.stop.has_exited() {
             self.exit.check_election(self.situation());
             self.apply_exit_decisions();
+        }
+    }
+
+    /// Like [`Self::step`], under `--transfer`. Starting a task makes room for the files of another.
+    fn step_with_files(&mut self) {
+        self.adjust_lookahead();
+        self.reconcile_files();
+        self.let_fetched_tasks_overtake();
+        self.step();
+
+        if !self.stop.has_exited() {
+            self.reconcile_files();
         }
     }
 
@@ -293,12 +317,13 @@ impl Worker {
             return;
         }
 
-        self.release_overdue_for_permit();
+        self.release_overdue();
         self.check_long_tasks();
         if self.long_tasks.blocks_prefetch() {
             self.release_prefetched();
         }
-        let must_stay_cancelled = self.is_idle() && self.exit.is_confirming_empty();
+        let must_stay_cancelled =
+            self.transfers.is_yielding() || (self.is_idle() && self.exit.is_confirming_empty());
         if !must_stay_cancelled {
             self.adjust_consumer();
         }
@@ -318,7 +343,10 @@ impl Worker {
         if !self.is_full() || self.tasks.count(&[Stage::ResultPending]) >= self.batch_size() {
             self.send_results();
         }
-        if self.running() == 0 || self.tasks.count(&[Stage::AckPending]) >= self.batch_size() {
+        if self.running() == 0
+            || self.settings.transfers
+            || self.tasks.count(&[Stage::AckPending]) >= self.batch_size()
+        {
             self.send_acks();
         }
     }

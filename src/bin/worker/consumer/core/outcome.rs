@@ -9,13 +9,17 @@ const OUTPUT_CUT: &str = "the output is too large for a result and is truncated,
     counts this task as failed";
 
 impl Worker {
-    /// Handles the end of the command in `slot`, and decides whether that counts as an attempt.
+    /// Handles the end of the attempt in `slot`.
     pub(super) fn on_finished(&mut self, slot: usize, outcome: Outcome) {
-        let Some(held) = self.tasks.take_from_slot(slot) else {
-            return;
-        };
-        self.stop_starts_after_long_task(held.since);
+        if let Some(mut held) = self.tasks.take_from_slot(slot) {
+            self.stop_starts_after_long_task(held.since);
+            self.record_run(&mut held);
+            self.end_attempt(held, outcome);
+        }
+    }
 
+    /// Decides whether the `outcome` of `held` counts as an attempt.
+    pub(super) fn end_attempt(&mut self, held: Held, outcome: Outcome) {
         // After the worker has signalled a command, even exit code 0 does not mean that the work is
         // complete: the command may have trapped the signal.
         if self.stop.is_forced() {
@@ -46,7 +50,7 @@ impl Worker {
     }
 
     /// Returns a task to the queue without counting its attempt, either for its retries or for `--max-tasks`.
-    fn release_uncounted(&mut self, held: Held) {
+    pub(super) fn release_uncounted(&mut self, held: Held) {
         self.apply_health_decisions();
         self.budget.refund();
         self.release(held);
@@ -68,13 +72,17 @@ impl Worker {
     /// Reports an attempt that succeeded or failed without being interrupted or cancelled, and starts to acknowledge,
     /// retry or dead-letter its task.
     fn complete_attempt(&mut self, held: Held, outcome: Outcome) {
-        let elapsed = self.now.saturating_duration_since(held.since);
+        let elapsed = held
+            .ran_for
+            .unwrap_or(self.now.saturating_duration_since(held.since));
 
         // For the prefetch estimate, a task takes at least the interval of `--rate`, since tasks cannot start any
         // faster.
         let pace = elapsed.max(self.settings.start_interval.unwrap_or_default());
-        self.estimator
-            .record_run(held.since, pace, self.settings.slots);
+        if !self.settings.transfers {
+            self.estimator
+                .record_run(held.since, pace, self.settings.slots);
+        }
         self.exit.reset_idle_timer(self.now);
 
         let attempt = Attempt {
@@ -83,7 +91,7 @@ impl Worker {
             slot: held.job.slot,
             elapsed,
             is_probe: held.is_probe,
-            still_running: self.running(),
+            still_running: self.started(),
         };
         let disposition = self.health.on_attempt(&attempt, self.now);
 

@@ -49,7 +49,7 @@ impl Worker {
             return Probe::None;
         };
 
-        let mut running = self.tasks.iter(&[Stage::Running]);
+        let mut running = self.tasks.iter(&[Stage::Returning, Stage::Running]);
         match running.find(|held| held.job.slot == Some(slot)) {
             Some(held) => Probe::RunningSince(held.since),
             None if self.tasks.occupies(slot) => Probe::Unstarted,
@@ -88,7 +88,8 @@ impl Worker {
 
     /// Checks whether a long task is running, and stops prefetching if prefetched tasks would be delayed.
     pub(super) fn check_long_tasks(&mut self) {
-        if !self.estimator.is_enabled() {
+        // Under `--transfer`, the user's machine moves the tasks that wait too long.
+        if !self.estimator.is_enabled() || self.settings.transfers {
             return;
         }
 

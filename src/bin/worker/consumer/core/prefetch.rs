@@ -91,6 +91,17 @@ impl Estimator {
         self.target
     }
 
+    /// Replaces the estimate with one that knows more than run times.
+    pub fn set_target(&mut self, target: usize) {
+        if self.is_enabled {
+            self.target = target;
+        }
+    }
+
+    pub fn round_trip(&self) -> Duration {
+        self.round_trip
+    }
+
     /// Whether a task with a priority has been delivered. If so, the worker should not prefetch, because a task in the
     /// queue may be more urgent than a prefetched task.
     pub fn has_priorities(&self) -> bool {

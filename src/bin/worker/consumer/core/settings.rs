@@ -25,6 +25,8 @@ pub struct Settings {
     pub is_persistent: bool,
     /// Whether `--output` is given, so that a task whose output file is up to date starts no process.
     pub has_outputs: bool,
+    /// Whether `--transfer` is given, so that a task needs its files before it can start.
+    pub transfers: bool,
     /// The initial prefetch count.
     pub prefetch: Prefetch,
     pub prefetch_mode: PrefetchMode,

@@ -2,7 +2,7 @@
 
 use super::admission::Blocker;
 use super::consumer::Phase;
-use super::tasks::{Held, IN_SLOT, SETTLING, STARTABLE, Stage, WAITING};
+use super::tasks::{Held, IN_SLOT, SETTLING, STARTABLE, STARTED, Stage, WAITING};
 use super::{ConsumeOn, HoldCause, Worker};
 use crate::requests::{RunningTask, WorkerState, WorkerStatus};
 use std::cmp::Reverse;
@@ -41,7 +41,7 @@ impl Worker {
     /// Whether no task is running, waiting for a slot, or waiting for a message to be published. Tasks that were set
     /// aside for later (possible duplicates, and tasks whose dead letter the broker refused) do not count.
     pub(super) fn is_idle(&self) -> bool {
-        !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
+        !(self.tasks.has(STARTED) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
     }
 
     /// Returns the number of dead letters when the job was found finished, if they could be counted.
@@ -110,7 +110,12 @@ impl Worker {
         let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();
         tasks.sort_by_key(|task| Reverse(task.age_ms));
 
-        let settling = self.tasks.count(SETTLING) + self.tasks.count(&[Stage::AckPending]);
+        let fetching = self
+            .tasks
+            .iter(STARTABLE)
+            .filter(|held| self.transfers.is_fetching(held));
+        let settling =
+            self.tasks.count(SETTLING) + self.tasks.count(&[Stage::Returning, Stage::AckPending]);
         let (done, failed) = self.health.attempts();
 
         WorkerStatus {
@@ -133,6 +138,8 @@ impl Worker {
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,
             settling: settling as u64,
+            fetching: fetching.count() as u64,
+            returning: self.tasks.count(&[Stage::Returning]) as u64,
             tasks,
             ..WorkerStatus::default()
         }

@@ -9,6 +9,7 @@ use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
 use super::turns::Need;
 use super::{Ack, CannotRun, DeliveredTask, Disposition, Event, TaskEvent, Worker, WorkerAction};
 use crate::requests::TerminatedTask;
+use crate::slots::FetchEnd;
 use crate::terms::WORKER;
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -33,7 +34,10 @@ impl Worker {
     fn startable_stages(&self) -> &'static [Stage] {
         // No redelivered task starts while the worker is replacing other tasks by copies. The redelivered task may
         // kill the worker, and the queue would then hold both the original and the copy of each of those tasks.
-        if self.tasks.has(COPYING) {
+        let redelivered = self.tasks.first(&[Stage::Redelivered]);
+        let is_overtaken =
+            redelivered.is_some_and(|held| !held.runs_alone && self.transfers.is_fetching(held));
+        if self.tasks.has(COPYING) || is_overtaken {
             &[Stage::Ready]
         } else {
             STARTABLE
@@ -71,6 +75,9 @@ impl Worker {
             return self.place_first(stages, placement);
         }
 
+        if self.lacks_files(first) {
+            return ControlFlow::Break(());
+        }
         self.start_first_or_wait(stages)
     }
 
@@ -107,13 +114,16 @@ impl Worker {
     /// Starts the first task in `stages` without a permit of `--rate` if its `--output` file is up to date, because no
     /// command starts then. Otherwise requests the check of that file or a permit, and returns `Break`.
     fn start_first_if_up_to_date(&mut self, stages: &'static [Stage]) -> ControlFlow<()> {
-        if !self.settings.has_outputs {
-            self.request_permit();
-            return ControlFlow::Break(());
-        }
+        let need = self
+            .tasks
+            .first(stages)
+            .and_then(|held| match self.transfers.end_of(held) {
+                Some((FetchEnd::Decided, _)) => Some(Need::Nothing),
+                None if self.settings.has_outputs => self.output_check.need(&held.job.task),
+                _ => Some(Need::Turn),
+            });
 
-        let first = self.tasks.first(stages);
-        match first.and_then(|held| self.output_check.need(&held.job.task)) {
+        match need {
             // No slot has been asked to check the file yet.
             None => self.request_output_check(stages),
             // A slot is still checking the file.
@@ -175,7 +185,7 @@ impl Worker {
         self.prepared.first_ready().is_some()
     }
 
-    fn needs_placement(&self, held: &Held) -> bool {
+    pub(super) fn needs_placement(&self, held: &Held) -> bool {
         !held.is_placed && self.health.needs_placement(&held.job.task)
     }
 
@@ -241,6 +251,7 @@ impl Worker {
     pub fn next_tasks(&self) -> impl Iterator<Item = &DeliveredTask> {
         let is_order_certain = self.phase() == Phase::Consuming
             && self.settings.ack == Ack::After
+            && !self.settings.transfers
             && self.is_full()
             && !self.tasks.occupies_beyond(self.settings.slots)
             && self.prefetched() == self.tasks.count(&[Stage::Ready]);
@@ -301,6 +312,10 @@ impl Worker {
         let Some(mut held) = self.tasks.take_from_slot(slot) else {
             return;
         };
+        if matches!(cause, CannotRun::NotHere) {
+            return self.release_uncounted(held);
+        }
+
         let first_failed_at = *held.unstarted_since.get_or_insert(self.now);
         self.put(Stage::Unstarted, held);
 
@@ -308,6 +323,7 @@ impl Worker {
         let may_be_replacement = self.now < first_failed_at + REPLACEMENT_TIMEOUT;
         let reason = match cause {
             CannotRun::ForNow(reason) => format!("cannot start a command for now: {reason}"),
+            CannotRun::NotHere => return,
             CannotRun::Missing(fault) if may_be_replacement => fault.to_string(),
             CannotRun::Missing(fault) | CannotRun::Ever(fault) => {
                 self.stop.forbid_starts();
@@ -337,6 +353,11 @@ impl Worker {
             return;
         }
 
+        // The failed start has used up the task's files.
+        if self.settings.transfers {
+            return self.wait_again(held);
+        }
+
         if self.lacks_permit() {
             self.request_permit();
             return self.put(Stage::Unstarted, held);
@@ -350,12 +371,17 @@ impl Worker {
 
     /// Frees the slots of the tasks whose command could not be started. Those tasks wait for a slot again.
     pub(super) fn free_slots_of_unstarted(&mut self) {
-        for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
-            self.budget.refund();
-            held.job.slot = None;
-            if held.token.is_some() {
-                self.put(Stage::Ready, held);
-            }
+        for held in self.tasks.take_all(&[Stage::Unstarted]) {
+            self.wait_again(held);
+        }
+    }
+
+    /// Lets a task whose command has not started wait for a slot again.
+    fn wait_again(&mut self, mut held: Held) {
+        self.budget.refund();
+        held.job.slot = None;
+        if held.token.is_some() {
+            self.put(Stage::Ready, held);
         }
     }
 
@@ -363,6 +389,7 @@ impl Worker {
     pub(super) fn on_cancellation(&mut self, cancellation: Cancellation) {
         let cancelled_at = cancellation.at;
         self.cancelled.add(cancellation);
+        self.abort_cancelled_returns();
 
         for held in self.tasks.running() {
             if !held.is_terminated && self.cancelled.has(&held.job.task) {

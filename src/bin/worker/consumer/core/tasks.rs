@@ -4,10 +4,10 @@
 //! only the first task needs a timer.
 
 use super::settlement::Settlement;
-use crate::slots::DeliveredTask;
+use crate::slots::{DeliveredTask, FilesId};
 use Stage::{
     AckPending, Copying, Duplicate, Publishing, PublishingSlowly, Ready, Redelivered,
-    ResultPending, Running, Stuck, Unstarted, Withdrawing,
+    ResultPending, Returning, Running, Stuck, Unstarted, Withdrawing,
 };
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -29,6 +29,8 @@ pub(super) enum Stage {
     Running,
     /// The task has a slot, but its command could not be started. The start is tried again shortly.
     Unstarted,
+    /// Under `--transfer`, the task's command has ended, and its output is on its way to the user's machine.
+    Returning,
     /// The worker is publishing a copy that will replace the task in the queue. The copy either records a redelivery in
     /// a header, or makes the task available to other workers.
     Copying,
@@ -49,6 +51,7 @@ pub(super) const STARTABLE: &[Stage] = &[Redelivered, Ready];
 pub(super) const POSTPONED: &[Stage] = &[Duplicate, Stuck];
 pub(super) const WAITING: &[Stage] = &[Redelivered, Ready, Duplicate, Stuck];
 pub(super) const IN_SLOT: &[Stage] = &[Running, Unstarted];
+pub(super) const STARTED: &[Stage] = &[Running, Unstarted, Returning];
 pub(super) const COPYING: &[Stage] = &[Withdrawing, Copying];
 pub(super) const SETTLING: &[Stage] = &[
     PublishingSlowly,
@@ -90,6 +93,8 @@ pub(super) struct Held {
     pub since: Instant,
     /// When the first try to start the task's command failed; `None` if no try has failed.
     pub unstarted_since: Option<Instant>,
+    /// Under `--transfer`, for how long the task's command has run, once it has ended.
+    pub ran_for: Option<Duration>,
     /// Whether a copy of the task may be in the queue, because the worker published one but got no confirm.
     pub has_copy: bool,
     /// Whether the task was cancelled while it was running, and its command was signalled.
@@ -112,6 +117,7 @@ impl Held {
             delivered_at: now,
             since: now,
             unstarted_since: None,
+            ran_for: None,
             has_copy: false,
             is_terminated: false,
             is_probe: false,
@@ -149,6 +155,12 @@ impl Tasks {
                 self.occupied.resize(slot + 1, false);
             }
             self.occupied[slot] = true;
+        }
+
+        // A task that waits again, or for something else, must fetch its files anew.
+        if !STARTED.contains(&stage) {
+            held.job.files = None;
+            held.ran_for = None;
         }
 
         // The `redelivered` flag is set here because the broker may not have set it. A worker counts a redelivery by
@@ -189,6 +201,21 @@ impl Tasks {
         self.take(IN_SLOT, |tasks| tasks.iter().position(is_in_slot))
     }
 
+    pub fn take_with_files(&mut self, stages: &[Stage], files: FilesId) -> Option<Held> {
+        self.take(stages, |tasks| {
+            tasks.iter().position(|held| held.job.files == Some(files))
+        })
+    }
+
+    /// Sorts the tasks within each of `stages`, and keeps the order of equal ones.
+    pub fn sort<K: Ord>(&mut self, stages: &[Stage], key: impl Fn(&Held) -> K) {
+        for stage in stages {
+            self.stages[*stage as usize]
+                .make_contiguous()
+                .sort_by_key(&key);
+        }
+    }
+
     /// Removes and returns the task that waits for the confirm of the message with this `number`. A binary search works
     /// because the tasks of each stage are sorted by message number.
     pub fn take_by_message(&mut self, number: u64) -> Option<Held> {
@@ -204,6 +231,12 @@ impl Tasks {
         stages
             .iter()
             .flat_map(|stage| &self.stages[*stage as usize])
+    }
+
+    /// Returns the tasks that wait for a slot, in the order of [`STARTABLE`].
+    pub fn startable_mut(&mut self) -> impl Iterator<Item = &mut Held> {
+        let (ready, later) = self.stages.split_at_mut(Redelivered as usize);
+        later[0].iter_mut().chain(&mut ready[Ready as usize])
     }
 
     pub fn first(&self, stages: &'static [Stage]) -> Option<&Held> {

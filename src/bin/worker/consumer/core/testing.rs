@@ -49,6 +49,7 @@ pub(super) fn settings() -> Settings {
         is_simulated: false,
         is_persistent: false,
         has_outputs: false,
+        transfers: false,
         breaker: BreakerMode::Off,
         start_interval: None,
     }

@@ -25,6 +25,7 @@ mod result_batching;
 mod results;
 mod stopping;
 mod timeouts;
+mod transfers;
 mod until_done;
 mod working;
 
@@ -209,6 +210,8 @@ fn describe_action(action: &WorkerAction) -> Option<String> {
         WorkerAction::CheckPeers => "check peers".to_owned(),
         WorkerAction::Prepare(slot) => format!("prepare {slot}"),
         WorkerAction::CheckOutput(slot, task) => format!("check {} in {slot}", body(task)),
+        WorkerAction::Fetch(files, job) => format!("fetch {} as {files}", body(&job.task)),
+        WorkerAction::DiscardFiles(files) => format!("discard {files}"),
         WorkerAction::RequestPermit => "request permit".to_owned(),
         WorkerAction::Watch(Occupation::Idle) => "watch".to_owned(),
         WorkerAction::Watch(Occupation::Busy) => "watch while busy".to_owned(),

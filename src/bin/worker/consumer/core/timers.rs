@@ -22,7 +22,7 @@ impl Worker {
                 self.exit.idle_deadline(self.situation()),
                 long_task_check,
                 self.health.wakes_at(self.probe_state()),
-                self.permit_wait_deadline(),
+                self.wait_deadline(),
                 self.lone_task_deadline(),
             ];
             timers.into_iter().flatten().min()
@@ -31,6 +31,7 @@ impl Worker {
         let stage_deadlines = self.stage_deadlines().map(|(_stage, at)| at);
         stage_deadlines
             .chain(next_timer)
+            .chain(self.transfers.wakes_at())
             .chain(self.exit.election_deadline())
             .min()
     }

@@ -97,6 +97,8 @@ impl EventLoop<'_> {
             WorkerAction::Report(event) => self.report(event),
             WorkerAction::Prepare(slot) => self.executor.prepare(slot),
             WorkerAction::CheckOutput(slot, task) => self.executor.check_output(slot, task),
+            WorkerAction::Fetch(files, job) => self.executor.fetch(files, job),
+            WorkerAction::DiscardFiles(files) => self.executor.discard_files(files),
             WorkerAction::Start(slot, job) => self.start(slot, job),
             WorkerAction::TerminateTask(slot, task) => self.executor.terminate_task(slot, task),
             WorkerAction::Signal(signal) => self.executor.signal(signal),

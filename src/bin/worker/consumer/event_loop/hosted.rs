@@ -103,7 +103,7 @@ impl EventLoop<'_> {
     /// Keeps suspended commands suspended after the connection is lost. The broker requeues the tasks of a lost
     /// connection, so those tasks may already run elsewhere.
     pub(super) fn hold_lost_tasks(&self) {
-        let has_lost_tasks = self.core.running() > 0 && self.config.core.ack != Ack::Auto;
+        let has_lost_tasks = self.core.started() > 0 && self.config.core.ack != Ack::Auto;
         if !has_lost_tasks {
             return;
         }

@@ -47,6 +47,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use work_queue::base::{ExitCode, Fault};
 use work_queue::output::Report;
+use work_queue::output::marked::Tag;
 use work_queue::queues::QueueType;
 
 pub struct EventLoop<'a> {
@@ -210,6 +211,17 @@ impl<'a> EventLoop<'a> {
                 task,
                 needs_process,
             }),
+            SlotMessage::Fetched(files, end) => self.input(Input::Fetched(files, end)),
+            SlotMessage::GiveUp(files) => self.input(Input::GiveUp(files)),
+            SlotMessage::Returning(slot) => self.on_returning(slot),
+            SlotMessage::Returned { slot, files, run } => {
+                let result = run.map(|output| self.forward_returned_output(slot, files, output));
+                self.input(Input::Returned(files, result));
+            }
+            SlotMessage::HostFull(fault) => {
+                self.reporter.tell_launcher(Tag::NoRoom, "");
+                self.input(Input::Failed(fault));
+            }
             SlotMessage::Lines(lines) => self.forward_lines(&lines),
             SlotMessage::Suspect(positions) => self.report_suspects(positions),
             SlotMessage::CommandClosed(_) => {}

@@ -3,14 +3,14 @@
 
 use super::EventLoop;
 use crate::consumer::connection::Subscription;
-use crate::consumer::core::{DeliveredTask, Event, ExitStatus, Outcome, TaskEvent};
+use crate::consumer::core::{DeliveredTask, Event, ExitStatus, Input, Outcome, TaskEvent};
 use crate::consumer::counters::{Counters, Throughput};
 use crate::consumer::fleet::core::Notice;
 use crate::consumer::monitoring::Snapshot;
 use crate::consumer::reporter::Progress;
 use crate::observe::history::LatestFailures;
 use crate::requests::{FailedAttempt, WorkerStatus};
-use crate::slots::RunOutput;
+use crate::slots::{FilesId, RunOutput};
 use crate::stderr::describe_failure;
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
@@ -148,12 +148,38 @@ impl EventLoop<'_> {
 
     /// Prints the output of a command that has exited, and returns its outcome. Pending events are reported first, to
     /// keep the order.
-    pub(super) fn forward_output(&mut self, slot: usize, mut output: RunOutput) -> Outcome {
+    pub(super) fn forward_output(&mut self, slot: usize, output: RunOutput) -> Outcome {
         self.report_pending_events();
-
         if let Some(recorder) = &mut self.recorder {
             recorder.command_ended(slot, &output);
         }
+        self.pass_on_output(slot, output)
+    }
+
+    /// Frees the `slot` of a task whose output is returning to the user's machine.
+    pub(super) fn on_returning(&mut self, slot: usize) {
+        self.report_pending_events();
+        if let Some(recorder) = &mut self.recorder {
+            recorder.return_begun(slot);
+        }
+        self.input(Input::Returning(slot));
+    }
+
+    /// Like [`Self::forward_output`], for the attempt with these `files`, which has left its `slot` some time ago.
+    pub(super) fn forward_returned_output(
+        &mut self,
+        slot: usize,
+        files: FilesId,
+        output: RunOutput,
+    ) -> Outcome {
+        self.report_pending_events();
+        if let Some(recorder) = &mut self.recorder {
+            recorder.return_ended(files, &output);
+        }
+        self.pass_on_output(slot, output)
+    }
+
+    fn pass_on_output(&mut self, slot: usize, mut output: RunOutput) -> Outcome {
         if output.outcome.status != ExitStatus::Exit(0) {
             self.statistics
                 .stderr
@@ -186,8 +212,12 @@ impl EventLoop<'_> {
         self.statistics.counters.redeliveries += u64::from(is_redelivery);
     }
 
-    /// Shows the current state on the terminal and to monitoring.
+    /// Shows the current state on the terminal, to monitoring, and to the sender of its files.
     pub(super) fn show_state(&mut self) {
+        if let (Some(slots), Some(load)) = (self.executor.slots(), self.core.load()) {
+            slots.set_load(load);
+        }
+
         let snapshot = Snapshot {
             state: self.core.state(),
             reason: self.core.state_reason().to_owned(),

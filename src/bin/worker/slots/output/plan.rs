@@ -31,6 +31,8 @@ pub struct OutputPlan {
     tag: Option<TagTemplate>,
     /// The IDs of the job's batches of tasks. `None` unless `worker run` has started the worker.
     batches: Option<Batches>,
+    /// Whether a success may halt the job.
+    halts_on_success: bool,
 }
 
 impl OutputPlan {
@@ -48,6 +50,7 @@ impl OutputPlan {
             is_live: false,
             tag: None,
             batches: None,
+            halts_on_success: false,
         }
     }
 
@@ -67,12 +70,17 @@ impl OutputPlan {
             is_live,
             tag,
             batches: Some(settings.batches.clone()),
+            halts_on_success: settings.halts_on_success,
             ..self
         }
     }
 
     pub fn batches(&self) -> Option<&Batches> {
         self.batches.as_ref()
+    }
+
+    pub fn halts_on_success(&self) -> bool {
+        self.halts_on_success
     }
 
     pub fn is_for_run(&self) -> bool {

@@ -3,13 +3,15 @@
 
 use super::predecessor;
 use super::upstream::Upstream;
+use crate::disk;
 use crate::ssh::protocol::{Assignment, Frame};
-use crate::transfer::{FILES_VARIABLE, FilePacket, Scratch};
+use crate::transfer::{FILES_VARIABLE, FilePacket, Scratch, describe_full_disk};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Sender, unbounded};
 use rustix::io::{FdFlags, fcntl_setfd};
 use std::env;
 use std::ffi::OsString;
+use std::fmt;
 use std::fs::File;
 use std::io::{BufReader, Write as _};
 use std::os::fd::{AsRawFd as _, OwnedFd};
@@ -25,6 +27,18 @@ pub(super) struct Files {
     from_worker: File,
 }
 
+/// The error of a host whose disk, with this directory, is full.
+#[derive(Debug)]
+pub(super) struct FullDisk(PathBuf);
+
+impl fmt::Display for FullDisk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&describe_full_disk(&self.0))
+    }
+}
+
+impl std::error::Error for FullDisk {}
+
 /// Under `--transfer`, creates the scratch directory and the pipes, and names them in the environment of `command`, which
 /// starts the worker. Also returns the worker's ends of the pipes, which must stay open until `command` has started.
 pub(super) fn attach(
@@ -36,7 +50,13 @@ pub(super) fn attach(
     }
 
     let parent = scratch_parent(assignment);
-    let scratch = Scratch::create(&parent, &predecessor::machine()).with_context(|| {
+    let created = Scratch::create(&parent, &predecessor::machine());
+
+    // The check follows the removal of what earlier sessions have left.
+    if !disk::has_room(&parent, 0) {
+        return Err(FullDisk(std::path::absolute(parent)?).into());
+    }
+    let scratch = created.with_context(|| {
         let parent = parent.display();
         format!("cannot create a scratch directory in {parent} (--workdir names another place)")
     })?;

@@ -87,7 +87,11 @@ pub fn serve_launcher() -> Result<()> {
         Ok(started) => started,
         Err(error) => {
             // The launcher reports the error to the user.
-            Frame::Refused(format!("{error:#}")).write(&mut launcher)?;
+            let frame = match error.downcast::<files::FullDisk>() {
+                Ok(full) => Frame::NoRoom(full.to_string()),
+                Err(error) => Frame::Refused(format!("{error:#}")),
+            };
+            frame.write(&mut launcher)?;
             return Ok(());
         }
     };

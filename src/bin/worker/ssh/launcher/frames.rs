@@ -78,6 +78,7 @@ impl Launcher<'_> {
                 Event::Terminated(Failure::transient(text.to_owned()))
             }
             Frame::Killed(signal) => killed_event(signal, transcript.error.take()),
+            Frame::NoRoom(reason) => Event::Failed(Failure::transient(reason)),
             Frame::Refused(reason) => Event::Failed(Failure::permanent(reason)),
         };
         Some(event)
@@ -165,10 +166,11 @@ fn killed_event(signal: u8, error: Option<String>) -> Event {
 }
 
 /// Converts a remote worker's exit code and error message into an `Event`. A worker that did not find the program to
-/// run counts as never started.
+/// run counts as never started, and one with a full disk as lost.
 fn exit_event(code: ExitCode, error: Option<String>, transcript: &Transcript) -> Event {
     match error {
         Some(error) if transcript.lacks_program => Event::NotStarted(Failure::permanent(error)),
+        Some(error) if transcript.lacks_room => Event::Terminated(Failure::transient(error)),
         error => Event::Exited(
             Exit { code, error },
             transcript.reason.unwrap_or(Reason::Failed),

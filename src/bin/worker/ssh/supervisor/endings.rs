@@ -18,6 +18,7 @@ impl Supervisor {
         if !exit.is_normal(reason) {
             return self.on_abnormal_exit(index, exit);
         }
+        self.announce_return(index);
 
         // The queue may be empty only because the tasks of a lost worker are not requeued yet.
         if reason == Reason::NoTasks {
@@ -180,6 +181,7 @@ impl Supervisor {
         let was_running = self.hosts[index].phase == Phase::Running;
         self.disconnect(index);
         self.hosts[index].is_silent = false;
+        self.hosts[index].silence = None;
 
         if was_running {
             self.on_lost_worker(index, failure, requeue_time);

@@ -33,6 +33,7 @@ use super::protocol::AgentRequest;
 use silence::Takeover;
 use std::collections::VecDeque;
 use std::mem;
+use std::ops::Range;
 use std::time::Duration;
 use suspension::{Absence, ConsumerReport};
 use work_queue::amqp::connector::RetryFor;
@@ -104,6 +105,8 @@ struct HostState {
     was_lost: bool,
     /// Whether the user has been told that this host is silent.
     is_silent: bool,
+    /// A silence that has ended, until the user is told.
+    silence: Option<Range<Duration>>,
     /// Whether the worker on this host has exited because the queue was empty, although the job may go on.
     has_left_idle: bool,
     is_dismissed: bool,
@@ -146,6 +149,7 @@ impl Supervisor {
             is_failure_announced: false,
             was_lost: false,
             is_silent: false,
+            silence: None,
             has_left_idle: false,
             is_dismissed: false,
             trouble: None,
@@ -318,6 +322,7 @@ impl Supervisor {
             return self.on_broken_session(index, &Failure::transient(reason));
         }
 
+        self.check_return(index);
         self.check_recovery(index);
         if !self.is_ending() {
             self.check_silence(index);

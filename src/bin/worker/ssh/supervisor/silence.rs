@@ -2,7 +2,7 @@
 //! suspends its commands, and can continue them when it returns. Giving it up discards that work, and so is worthwhile
 //! only when another worker would otherwise be idle.
 
-use super::{Change, Failure, Phase, REQUEUE_TIME, Supervisor, SupervisorAction};
+use super::{Change, Failure, Phase, REQUEUE_TIME, Supervisor, SupervisorAction, TICK};
 use crate::ssh::protocol::MAX_SUSPENSION;
 use crate::terms::{TASK, WORKER};
 use std::time::Duration;
@@ -123,8 +123,7 @@ impl Supervisor {
         self.takeover.not_before = self.takeover.not_before.max(until);
     }
 
-    /// Records that a message has arrived from host `index`, and tells the user if the host had been reported as
-    /// silent.
+    /// Records that a message has arrived from host `index`.
     pub(super) fn on_heard(&mut self, index: usize) {
         let silence = self.silence(index);
         let host = &mut self.hosts[index];
@@ -135,7 +134,25 @@ impl Supervisor {
 
         if std::mem::take(&mut host.is_silent) {
             self.postpone_takeovers(silence);
-            let text = format!("back after {}", rounded(silence));
+            self.hosts[index].silence = Some(self.now.saturating_sub(silence)..self.now);
+        }
+    }
+
+    /// Tells the user if host `index` is back. That waits for a tick, because the last words of a host that is shutting
+    /// down end its silence too.
+    pub(super) fn check_return(&mut self, index: usize) {
+        let silence = self.hosts[index].silence.as_ref();
+        if silence.is_some_and(|silence| self.now > silence.end + TICK) {
+            self.announce_return(index);
+        }
+    }
+
+    pub(super) fn announce_return(&mut self, index: usize) {
+        if let Some(silence) = self.hosts[index].silence.take() {
+            let text = format!(
+                "back after {}",
+                rounded(silence.end.saturating_sub(silence.start))
+            );
             self.act(index, SupervisorAction::Announce(Change::Returned, text));
         }
     }

@@ -1,7 +1,7 @@
 //! Warns the user about the side effects of a host that has stopped responding. Its suspended commands keep their
 //! locks, and its worker still counts as a consumer of the queue but does not reply to the other workers.
 
-use super::{Phase, Supervisor, SupervisorAction};
+use super::{Phase, Supervisor, SupervisorAction, TICK};
 use crate::ssh::protocol::{MAX_SUSPENSION, PING_INTERVAL};
 use std::mem;
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(super) struct ConsumerReport {
 #[derive(Default)]
 pub(super) struct Absence {
     suspended_at: Option<Duration>,
+    without_commands_at: Option<Duration>,
     reminded_at: Option<Duration>,
     /// The number of attempts that failed on other hosts while this host's commands were suspended.
     failures: u64,
@@ -58,8 +59,18 @@ impl Absence {
 }
 
 impl Supervisor {
+    /// Records that host `index` runs no command, as far as is known at this tick.
+    pub fn on_no_commands(&mut self, index: usize) {
+        self.hosts[index].absence.without_commands_at = Some(self.now);
+    }
+
     pub(super) fn on_suspension(&mut self, index: usize) {
-        if !self.hosts[index].absence.is_suspended() {
+        let absence = &self.hosts[index].absence;
+        let has_no_commands = absence
+            .without_commands_at
+            .is_some_and(|at| self.now <= at + TICK);
+
+        if !absence.is_suspended() && !has_no_commands {
             self.hosts[index].absence.suspended_at = Some(self.now);
             let text = "its commands are suspended now, and keep any locks that they hold";
             self.act(index, SupervisorAction::Warn(text.to_owned()));

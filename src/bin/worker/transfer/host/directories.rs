@@ -1,7 +1,9 @@
 //! The worker's directories within the scratch directory: one for each attempt, and some for the base files.
 
+use crate::disk;
 use crate::output_file::{remove_tree, shown};
 use crate::transfer::error::TransferError;
+use std::collections::HashMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,6 +14,10 @@ use work_queue::base::lock;
 pub(super) struct Area {
     path: PathBuf,
     last_number: AtomicU64,
+    /// For the directory of each input, how many bytes have arrived in it.
+    arrived: Mutex<HashMap<PathBuf, Arc<AtomicU64>>>,
+    /// How many bytes of inputs the disk has taken before it refused more despite its free space, as under a quota.
+    ceiling: AtomicU64,
     has_leftovers: AtomicBool,
     /// The warning about the first directory that has stayed, until it is taken.
     warning: Mutex<Option<String>>,
@@ -28,6 +34,8 @@ impl Area {
         Arc::new(Self {
             path,
             last_number: AtomicU64::new(0),
+            arrived: Mutex::default(),
+            ceiling: AtomicU64::new(u64::MAX),
             has_leftovers: AtomicBool::new(false),
             warning: Mutex::default(),
         })
@@ -56,6 +64,53 @@ impl Area {
         Ok(directory)
     }
 
+    /// Creates the directory of an input, whose bytes are counted in `arrived`.
+    pub fn create_for_input(
+        self: &Arc<Self>,
+        arrived: Arc<AtomicU64>,
+    ) -> Result<Subdirectory, TransferError> {
+        let directory = self.create()?;
+        lock(&self.arrived).insert(directory.path.clone(), arrived);
+        Ok(directory)
+    }
+
+    pub fn has_inputs(&self) -> bool {
+        !lock(&self.arrived).is_empty()
+    }
+
+    /// Returns how many bytes would be free without the files that have arrived for inputs.
+    pub fn room(&self) -> u64 {
+        let free = disk::free_bytes(&self.path).unwrap_or(u64::MAX);
+        if !self.has_inputs() {
+            return free;
+        }
+        free.saturating_add(self.arrived_bytes())
+            .min(self.ceiling.load(Ordering::Relaxed))
+    }
+
+    /// Notes that a write has found the disk full. If its figures do not show that, no more inputs may arrive together.
+    pub fn on_full_disk(&self, missing: u64) {
+        if disk::free_bytes(&self.path).is_none_or(|free| free >= missing) {
+            self.ceiling.store(self.arrived_bytes(), Ordering::Relaxed);
+        }
+    }
+
+    /// Whether the disk takes no file, although it has none of any input.
+    pub fn is_full_without_inputs(&self) -> bool {
+        // An input may arrive during the check.
+        let before = self.last_number.load(Ordering::Relaxed);
+        !self.has_inputs()
+            && !disk::has_room(&self.path, 0)
+            && before == self.last_number.load(Ordering::Relaxed)
+    }
+
+    fn arrived_bytes(&self) -> u64 {
+        lock(&self.arrived)
+            .values()
+            .map(|bytes| bytes.load(Ordering::Relaxed))
+            .sum()
+    }
+
     pub fn take_warning(&self) -> Option<String> {
         lock(&self.warning).take()
     }
@@ -80,6 +135,7 @@ impl Subdirectory {
 impl Drop for Subdirectory {
     fn drop(&mut self) {
         remove_tree(&self.path);
+        lock(&self.area.arrived).remove(&self.path);
 
         // A directory that a background process is still writing to goes with the whole scratch directory.
         let is_denied =

@@ -2,18 +2,20 @@
 //!
 //! The agent owns the `scratch` directory, and relays the packets. In the worker, each attempt fetches its files into one
 //! of the `directories` there, and its `workspace` adds the `base` files. Comparing its `contents` shows the command's
-//! `results`, which return as a `parcel`.
+//! `results`, which return as a `parcel`. `control` tells the user's machine of the host's load.
 
 mod base;
 mod contents;
+mod control;
 mod directories;
 mod parcel;
 mod results;
 mod scratch;
 mod workspace;
 
-pub use parcel::Returned;
-pub use scratch::Scratch;
+pub use control::Load;
+pub use parcel::{Parcel, Returned};
+pub use scratch::{Scratch, describe_full_disk};
 pub use workspace::{Arrival, Workspace};
 
 use super::error::TransferError;
@@ -21,29 +23,28 @@ use super::link::{Channel, FilePacket, MAX_BLOCK, MustStop, Stream};
 use super::messages::{Reply, Request};
 use super::settings::TransferSettings;
 use super::tree::{Source, receive_files};
-use crate::disk;
 use crate::output_file::Skip;
 use crate::sink::ListedInput;
 use base::Base;
 use crossbeam_channel::Receiver;
-use directories::Area;
+use directories::{Area, Subdirectory};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufReader, Write as _};
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
 use std::time::Duration;
 use std::{env, thread};
-use work_queue::base::{Fault, Kind, spawn};
+use work_queue::base::{Fault, Kind, lock, spawn};
 
 /// The environment variable in which the agent gives its worker two descriptors and the scratch directory, separated
 /// by commas. The worker reads packets from the first descriptor, and writes packets to the second.
 pub const FILES_VARIABLE: &str = "WORK_QUEUE_FILES";
 
-/// How often a slot checks whether the base files have arrived, while another slot fetches them.
+/// How often an input checks whether the base files have arrived, while another input fetches them.
 const BASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Fetches the files of a worker's inputs.
@@ -51,13 +52,15 @@ pub struct Client {
     settings: TransferSettings,
     channel: Arc<Channel>,
     area: Arc<Area>,
-    slots: AtomicUsize,
+    load: Mutex<Load>,
     /// The base files, once an attempt has needed them.
     base: Mutex<Option<Arc<Base>>>,
 }
 
 pub enum Fetched {
     Skip(Skip),
+    /// This call has made the output already.
+    Done,
     Run(Box<Arrival>),
 }
 
@@ -78,7 +81,7 @@ impl Client {
             settings,
             channel,
             area: Area::new(scratch),
-            slots: AtomicUsize::new(1),
+            load: Mutex::default(),
             base: Mutex::default(),
         })
     }
@@ -88,26 +91,19 @@ impl Client {
         self.settings.program.as_deref()
     }
 
-    /// Tells the client how many commands run at once, each of which needs a copy of the base files.
-    pub fn set_slots(&self, count: usize) {
-        self.slots.store(count, Ordering::Relaxed);
-    }
+    /// Fails if the disk is full without any file of an input.
+    pub fn check_disk(&self) -> Result<(), TransferError> {
+        if !self.area.is_full_without_inputs() {
+            return Ok(());
+        }
 
-    /// Whether the scratch directory still takes a small file.
-    pub fn has_room(&self) -> bool {
-        disk::has_room(self.area.path(), 0)
+        let parent = self.area.path().parent().unwrap_or(Path::new("/"));
+        Err(TransferError::HostFull(describe_full_disk(parent)))
     }
 
     /// Returns the warning about a directory that cannot be removed, if it is due.
     pub fn take_warning(&self) -> Option<String> {
         self.area.take_warning()
-    }
-
-    /// Asks whether the command would run for `input`, which it does not if the output is up to date.
-    pub fn must_run(&self, input: ListedInput<'_>, must_stop: &MustStop) -> bool {
-        let stream = self.send_request(&Request::Check(input.position), input.body, must_stop);
-        let answer = stream.and_then(|mut stream| stream.receive());
-        answer.unwrap_or(true)
     }
 
     /// Fetches all that the command needs for `input`, whose output has the name `output` on the user's machine.
@@ -117,26 +113,60 @@ impl Client {
         output: Option<&Path>,
         must_stop: &MustStop,
     ) -> Result<Fetched, TransferError> {
-        let mut stream = self.send_request(&Request::Run(input.position), input.body, must_stop)?;
-        match stream.receive()? {
-            Reply::Run => {}
+        let request = Request::Run {
+            position: input.position,
+            room: self.area.room(),
+        };
+        let mut stream = self.send_request(&request, input.body, must_stop)?;
+        let size = match stream.receive()? {
+            Reply::Run(size) => size,
             Reply::Skip(skip) => return Ok(Fetched::Skip(skip)),
+            Reply::Done => return Ok(Fetched::Done),
+            Reply::Elsewhere => return Err(TransferError::Elsewhere),
             Reply::Impossible(reason) => return Err(TransferError::Impossible(reason)),
             Reply::Failed(reason) => return Err(TransferError::Failed(reason)),
             Reply::NoRoom => return Err(TransferError::NoRoomForOutput),
-        }
+        };
 
-        let directory = self.area.create()?;
-        let names = receive_files(&mut stream, &directory.work(), Source::User)?;
+        let (directory, names) = match self.receive_input(&mut stream, size) {
+            Err(TransferError::Disk(reason)) => return Err(self.blame_full_disk(reason, size)),
+            received => received?,
+        };
         self.base(must_stop)?;
 
         let output = output.map(Path::to_owned);
         Ok(Fetched::Run(Box::new(Arrival {
-            stream,
             directory,
+            stream,
             names,
             output,
         })))
+    }
+
+    /// Receives an input's files, which have `size` bytes, into a new directory. Returns that with their names.
+    fn receive_input(
+        &self,
+        stream: &mut Stream,
+        size: u64,
+    ) -> Result<(Subdirectory, Vec<PathBuf>), TransferError> {
+        let directory = self.area.create_for_input(Arc::clone(&stream.carried))?;
+        let received = receive_files(stream, &directory.work(), Source::User);
+
+        if matches!(received, Err(TransferError::Disk(_))) {
+            self.area
+                .on_full_disk(size.saturating_sub(stream.carried.load(Ordering::Relaxed)));
+        }
+        Ok((directory, received?))
+    }
+
+    /// Decides who is to blame that files of `size` bytes could not be written, for this `reason`.
+    fn blame_full_disk(&self, reason: String, size: u64) -> TransferError {
+        match self.check_disk() {
+            Err(full) => full,
+            // The user's machine now knows better how much room there is.
+            Ok(()) if self.area.has_inputs() || self.area.room() < size => TransferError::Elsewhere,
+            Ok(()) => TransferError::Disk(reason),
+        }
     }
 
     /// Prepares the directory of `arrival` for its command.
@@ -183,7 +213,7 @@ impl Client {
 
         if cached.is_none() {
             let mut stream = self.send_request(&Request::Base, &[], must_stop)?;
-            let slots = self.slots.load(Ordering::Relaxed);
+            let slots = lock(&self.load).slots;
             let base =
                 Base::receive(&mut stream, &self.area, slots).map_err(|error| match error {
                     TransferError::Failed(reason) | TransferError::Disk(reason) => {
@@ -196,7 +226,7 @@ impl Client {
         Ok(cached.clone())
     }
 
-    /// Locks the cached base files. Another slot may hold the lock for its whole fetch, so this polls for the lock in
+    /// Locks the cached base files. Another input may hold the lock for its whole fetch, so this polls for the lock in
     /// order to notice a stop meanwhile.
     fn lock_base(
         &self,

@@ -1,11 +1,12 @@
-//! Returns what a successful command has made to the user's machine.
+//! Returns what a command has made, or its error, to the user's machine.
 
 use super::results::Selection;
 use super::workspace::Arrival;
+use crate::disk;
 use crate::output_file::AttemptEnd;
 use crate::transfer::error::TransferError;
 use crate::transfer::link::MustStop;
-use crate::transfer::messages::{CommandReport, Success, Verdict};
+use crate::transfer::messages::{CommandReport, Verdict};
 use crate::transfer::tree::{Destination, send_files, size_of_tree};
 use std::path::PathBuf;
 
@@ -13,7 +14,7 @@ use std::path::PathBuf;
 pub struct Parcel {
     arrival: Arrival,
     names: Vec<PathBuf>,
-    success: Success,
+    report: CommandReport,
     warning: Option<String>,
 }
 
@@ -26,7 +27,7 @@ pub struct Returned {
 }
 
 impl Parcel {
-    pub(super) fn new(arrival: Arrival, selection: Selection, success: Success) -> Self {
+    pub(super) fn new(arrival: Arrival, selection: Selection, report: CommandReport) -> Self {
         let moved = selection
             .from_work
             .iter()
@@ -37,18 +38,32 @@ impl Parcel {
         Self {
             arrival,
             names,
-            success,
+            report,
             warning: selection.warning,
         }
     }
 
-    /// Whether the user's machine must hear of this success before it counts.
-    pub fn needs_verdict(&self) -> bool {
-        !self.names.is_empty() || !self.success.complaints.is_empty()
+    /// Whether this is an output that nothing but a fault would keep from being committed.
+    pub fn is_likely_accepted(&self) -> bool {
+        matches!(&self.report, CommandReport::Succeeded(success) if !self.names.is_empty() && success.complaints.is_empty())
     }
 
-    /// Sends the files, and waits until the user's machine has committed or refused them.
+    /// Whether the user's machine may yet change the command's outcome.
+    fn needs_verdict(&self) -> bool {
+        match &self.report {
+            CommandReport::Succeeded(success) => {
+                !self.names.is_empty() || !success.complaints.is_empty()
+            }
+            CommandReport::Failed { stderr } => disk::mentions_full_disk(stderr),
+        }
+    }
+
+    /// Sends the report and the files, and waits until the user's machine has committed or refused them.
     pub fn send(mut self, must_stop: MustStop) -> Result<Returned, TransferError> {
+        self.arrival.stream.must_stop = must_stop;
+        let sent = self.send_report();
+
+        // Otherwise the report only serves for hints and estimates, so nothing depends on its arrival.
         if !self.needs_verdict() {
             return Ok(Returned {
                 end: None,
@@ -56,31 +71,43 @@ impl Parcel {
             });
         }
 
-        let out = self.arrival.directory.out();
-        let stream = &mut self.arrival.stream;
-        stream.must_stop = must_stop;
-
-        self.success.size = self
-            .names
-            .iter()
-            .map(|name| size_of_tree(&out.join(name)))
-            .sum();
-        stream.send(&CommandReport::Succeeded(self.success))?;
-        match send_files(stream, &out, &self.names, Destination::User) {
+        match sent {
             // The user's machine says why before it closes the stream early.
-            Ok(_) | Err(TransferError::Closed) => {}
+            Ok(()) | Err(TransferError::Closed) => {}
             Err(error) => return Err(error),
         }
 
-        let end = match stream.receive()? {
+        let end = match self.arrival.stream.receive()? {
             Verdict::Accepted => None,
             Verdict::Ended(end) => Some(end),
             Verdict::Missed(reason) => return Err(TransferError::Impossible(reason)),
+            Verdict::Elsewhere => return Err(TransferError::Elsewhere),
             Verdict::NoRoom => return Err(TransferError::NoRoomForOutput),
         };
         Ok(Returned {
             end,
             warning: self.warning,
         })
+    }
+
+    fn send_report(&mut self) -> Result<(), TransferError> {
+        let out = self.arrival.directory.out();
+        let size = self
+            .names
+            .iter()
+            .map(|name| size_of_tree(&out.join(name)))
+            .sum();
+        if let CommandReport::Succeeded(success) = &mut self.report {
+            success.size = size;
+        }
+
+        let stream = &mut self.arrival.stream;
+        stream.announce(size);
+        stream.send(&self.report)?;
+
+        if self.names.is_empty() {
+            return stream.flush();
+        }
+        send_files(stream, &out, &self.names, Destination::User).map(drop)
     }
 }

@@ -5,7 +5,7 @@
 //! so a later session can tell what a killed session has left. The machine's name keeps hosts with a common home from
 //! judging each other's locks, which they may not see.
 
-use crate::output_file::remove_tree;
+use crate::output_file::{remove_tree, shown};
 use ring::digest::{SHA256, digest};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, DirBuilder, File};
@@ -72,6 +72,13 @@ impl Drop for Scratch {
     fn drop(&mut self) {
         self.remove();
     }
+}
+
+pub fn describe_full_disk(parent: &Path) -> String {
+    format!(
+        "the disk of {} is full (--workdir names another place)",
+        shown(parent)
+    )
 }
 
 fn short_name(bytes: &[u8]) -> String {

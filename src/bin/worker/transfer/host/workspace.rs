@@ -20,8 +20,8 @@ use std::sync::Arc;
 
 /// An input whose files are on this host.
 pub struct Arrival {
-    pub(super) stream: Stream,
     pub(super) directory: Subdirectory,
+    pub(super) stream: Stream,
     /// The files and directories that the input names.
     pub(super) names: Vec<PathBuf>,
     /// The output's name on the user's machine.
@@ -110,16 +110,17 @@ impl<'a> Workspace<'a> {
     }
 
     /// Ends an attempt whose command has failed with this `stderr`.
-    pub fn fail(mut self, stderr: &[u8]) {
+    pub fn fail(mut self, stderr: &[u8]) -> Parcel {
         if let Some((base, lent)) = self.base.take() {
             base.take_back(&self.work(), lent, &Contents::of(&self.work()));
         }
 
-        // The user's machine only looks for a hint in the report, so nothing depends on its arrival.
-        let stream = &mut self.arrival.stream;
         let stderr = stderr.to_vec();
-        let sent = stream.send(&CommandReport::Failed { stderr });
-        let _ = sent.and_then(|()| stream.flush());
+        Parcel::new(
+            self.arrival,
+            Selection::default(),
+            CommandReport::Failed { stderr },
+        )
     }
 
     /// Ends an attempt whose command has succeeded, and gathers what must return to the user's machine. `complaints` are
@@ -152,7 +153,11 @@ impl<'a> Workspace<'a> {
             }
         }
 
-        Ok(Parcel::new(self.arrival, gathered?, success))
+        Ok(Parcel::new(
+            self.arrival,
+            gathered?,
+            CommandReport::Succeeded(success),
+        ))
     }
 
     /// Chooses the files that return, and moves them all into the directory of `{out}`. `after` is what the working

@@ -1,16 +1,16 @@
 //! One end of the streams between the user's machine and a host.
 
 use super::packet::{FilePacket, MAX_DATA, length};
-use super::window::{self, Window};
+use super::window::{self, Speed, Window};
 use crate::transfer::error::TransferError;
 use crate::transfer::traffic::Traffic;
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
-use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Select, Sender, unbounded};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use work_queue::base::lock;
 
-/// The maximum number of open streams. Each slot of a host needs one.
+/// The maximum number of open streams. Each input on a host needs one.
 const MAX_STREAMS: usize = 10_000;
 
 /// The most data that can be waiting here, if the other end keeps to its window.
@@ -35,8 +35,12 @@ struct State {
     /// The bytes in all of these queues.
     unread: usize,
     window: Window,
-    /// The streams that wait for room in the window. They take turns, so a large file cannot hold up a small one.
-    waiting: VecDeque<u32>,
+    /// The streams that wait for room in the window, by their ranks and IDs.
+    waiting: BTreeSet<(u64, u32)>,
+    /// How many bytes all streams have sent.
+    sent: u64,
+    /// Whether the streams that have announced files must wait.
+    holds_files: bool,
     last_id: u32,
     is_closed: bool,
 }
@@ -46,6 +50,8 @@ pub struct Port {
     pub channel: Arc<Channel>,
     id: u32,
     inbox: Receiver<Vec<u8>>,
+    /// The stream with the lowest rank sends first.
+    rank: u64,
 }
 
 impl Channel {
@@ -96,6 +102,19 @@ impl Channel {
         None
     }
 
+    /// Leaves the link to messages, until [`Self::release_files`].
+    pub fn hold_files(&self) {
+        lock(&self.state).holds_files = true;
+    }
+
+    pub fn release_files(&self) {
+        lock(&self.state).holds_files = false;
+    }
+
+    pub fn speed(&self) -> Speed {
+        lock(&self.state).window.speed(Instant::now())
+    }
+
     /// Ends all streams, because the ssh session has ended. Data that has arrived can still be read.
     pub fn close(&self) {
         let mut state = lock(&self.state);
@@ -116,6 +135,7 @@ impl Channel {
             channel: Arc::clone(self),
             id,
             inbox,
+            rank: 0,
         })
     }
 
@@ -146,14 +166,44 @@ impl Channel {
 }
 
 impl Port {
-    /// Sends `data`, which must fit a packet, as soon as the window has room.
-    pub fn send(&self, data: Vec<u8>, must_stop: impl Fn() -> bool) -> Result<(), TransferError> {
+    /// Announces that this many `bytes` follow. The stream that could finish first gets the link, so a small file
+    /// overtakes a large one. But a file is never overtaken by more bytes than it has.
+    pub fn announce(&mut self, bytes: u64) {
+        self.rank = match bytes {
+            0 => 0,
+            _ => lock(&self.channel.state).sent.saturating_add(bytes),
+        };
+    }
+
+    /// Sends `data`, which must fit a packet, as soon as the window has room. A slow link gets it in smaller packets.
+    pub fn send(
+        &self,
+        mut data: Vec<u8>,
+        must_stop: impl Fn() -> bool,
+    ) -> Result<(), TransferError> {
+        while !data.is_empty() {
+            let (mut state, room) = self.await_turn(&must_stop)?;
+            let rest = data.split_off(room.min(data.len()));
+
+            state.sent += data.len() as u64;
+            state.window.on_sent(data.len(), Instant::now());
+            self.channel.emit(FilePacket::Data(self.id, data));
+            data = rest;
+        }
+        Ok(())
+    }
+
+    /// Waits until this stream may send, and returns how many bytes.
+    fn await_turn(
+        &self,
+        must_stop: impl Fn() -> bool,
+    ) -> Result<(MutexGuard<'_, State>, usize), TransferError> {
         let channel = &self.channel;
         let mut state = lock(&channel.state);
-        // Streams send in the order in which they have asked, so that none starves.
-        state.waiting.push_back(self.id);
+        let place = (self.rank, self.id);
+        state.waiting.insert(place);
 
-        let wait_result = loop {
+        let room = loop {
             let is_stream_open = state.inboxes.contains_key(&self.id);
             if !is_stream_open {
                 break Err(TransferError::Closed);
@@ -162,9 +212,14 @@ impl Port {
                 break Err(TransferError::Interrupted);
             }
 
-            let is_first_in_line = state.waiting.front() == Some(&self.id);
-            if is_first_in_line && state.window.has_room(Instant::now()) {
-                break Ok(());
+            let is_held = state.holds_files && self.rank > 0;
+            let is_first_in_line = state.waiting.first() == Some(&place);
+            if let Some(room) = state
+                .window
+                .room(Instant::now())
+                .filter(|_| is_first_in_line && !is_held)
+            {
+                break Ok(room);
             }
 
             let waited = channel.may_send.wait_timeout(state, POLL_INTERVAL);
@@ -172,13 +227,11 @@ impl Port {
         };
 
         // Leave the line even after an error, or the streams behind this one would wait forever.
-        state.waiting.retain(|id| *id != self.id);
-        channel.may_send.notify_all();
-        wait_result?;
-
-        state.window.on_sent(data.len(), Instant::now());
-        channel.emit(FilePacket::Data(self.id, data));
-        Ok(())
+        state.waiting.remove(&place);
+        if !state.waiting.is_empty() {
+            channel.may_send.notify_all();
+        }
+        Ok((state, room?))
     }
 
     /// Waits for the data of the next packet.
@@ -194,6 +247,13 @@ impl Port {
             }
         }
         Err(TransferError::Interrupted)
+    }
+
+    /// Waits briefly for data, and returns whether [`Self::receive`] would return at once.
+    pub fn poll(&self) -> bool {
+        let mut select = Select::new();
+        select.recv(&self.inbox);
+        select.ready_timeout(POLL_INTERVAL).is_ok() && (!self.inbox.is_empty() || !self.is_open())
     }
 
     pub fn is_open(&self) -> bool {

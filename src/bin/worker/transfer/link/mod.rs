@@ -12,3 +12,4 @@ pub(super) use channel::Channel;
 pub use packet::FilePacket;
 pub use stream::MustStop;
 pub(super) use stream::{MAX_BLOCK, Stream};
+pub(super) use window::Speed;

@@ -4,11 +4,11 @@
 use super::channel::Port;
 use super::packet::{MAX_DATA, length};
 use crate::transfer::error::TransferError;
-use crate::transfer::traffic::Traffic;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The maximum size of a block. A message with two paths of the greatest length fits.
 pub const MAX_BLOCK: usize = 64 * 1024;
@@ -19,6 +19,8 @@ pub type MustStop = Arc<dyn Fn() -> bool + Send + Sync>;
 pub struct Stream {
     port: Port,
     pub must_stop: MustStop,
+    /// Counts the bytes of files that this stream has carried.
+    pub carried: Arc<AtomicU64>,
     /// The start of the next packet to send. Small blocks share a packet.
     unsent: Vec<u8>,
     /// The last packet that has arrived, and how much of it has been read.
@@ -31,14 +33,38 @@ impl Stream {
         Self {
             port,
             must_stop,
+            carried: Arc::default(),
             unsent: Vec::new(),
             arrived: Vec::new(),
             consumed: 0,
         }
     }
 
-    pub fn traffic(&self) -> &Traffic {
-        &self.port.channel.traffic
+    pub fn count_sent(&self, bytes: usize) {
+        self.count(&self.port.channel.traffic.sent, bytes);
+    }
+
+    pub fn count_received(&self, bytes: usize) {
+        self.count(&self.port.channel.traffic.received, bytes);
+    }
+
+    fn count(&self, total: &AtomicU64, bytes: usize) {
+        for counter in [total, &self.carried] {
+            counter.fetch_add(bytes as u64, Ordering::Relaxed);
+        }
+    }
+
+    /// Announces files of this many `bytes`, which then wait for the link behind smaller ones.
+    pub fn announce(&mut self, bytes: u64) {
+        self.port.announce(bytes);
+    }
+
+    /// Waits briefly for a message, and returns it if one has begun to arrive.
+    pub fn poll<T: DeserializeOwned>(&mut self) -> Result<Option<T>, TransferError> {
+        if self.consumed < self.arrived.len() || self.port.poll() {
+            return self.receive().map(Some);
+        }
+        Ok(None)
     }
 
     pub fn is_open(&self) -> bool {

@@ -1,18 +1,23 @@
 //! Limits the bytes of files that are in transit, without I/O.
 //!
 //! Renewals of a lease and the broker's traffic wait behind those bytes in the buffers of ssh. The limit is what the
-//! other end has confirmed in the last half second, so that wait is about half a second on a link of any speed.
+//! other end has confirmed in the last [`PERIOD`], so that wait is about as long on a link of any speed.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-const PERIOD: Duration = Duration::from_millis(500);
+const PERIOD: Duration = Duration::from_millis(150);
 
-/// The limit of a link that has been idle.
-const MIN_SIZE: usize = 64 * 1024;
+/// The limit of a link whose speed is unknown, and the smallest limit.
+const FIRST_SIZE: usize = 64 * 1024;
+const MIN_SIZE: usize = 8 * 1024;
 
 /// The largest limit. ssh keeps no more than this in transit.
 pub(super) const MAX_SIZE: usize = 2 * 1024 * 1024;
+
+/// Older measurements of a link's speed lose half their weight after this much busy time, or this many bytes.
+const SPEED_PERIOD: Duration = Duration::from_secs(5);
+const SPEED_BYTES: usize = 1 << 28;
 
 #[derive(Default)]
 pub(super) struct Window {
@@ -23,12 +28,52 @@ pub(super) struct Window {
     /// When bytes were sent over the empty link, until their confirmation arrives.
     probed_at: Option<Instant>,
     shortest_round_trip: Option<Duration>,
+    /// How many bytes have been confirmed while the link was busy, and how long that has taken.
+    busy_bytes: usize,
+    busy_time: Duration,
+    /// Since when the link has been busy without a confirmation.
+    busy_since: Option<Instant>,
+}
+
+/// What is known of a link's speed towards the other end.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Speed {
+    pub round_trip: Duration,
+    /// The time per byte, in seconds. It is 0 until the link has been busy.
+    pub per_byte: f64,
 }
 
 impl Window {
-    pub fn has_room(&mut self, now: Instant) -> bool {
+    /// Returns how many bytes the next packet may have, or `None` if the window is full.
+    pub fn room(&mut self, now: Instant) -> Option<usize> {
         self.forget_old(now);
-        self.in_transit < self.confirmed.clamp(MIN_SIZE, MAX_SIZE)
+        let limit = self.limit();
+
+        // One packet travels while the other is confirmed.
+        (self.in_transit < limit).then_some(limit / 2)
+    }
+
+    fn limit(&self) -> usize {
+        // After a pause, the link is taken to be as fast as before.
+        let usual = match self.busy_bytes {
+            0 => FIRST_SIZE,
+            bytes => {
+                let per_period =
+                    bytes as u128 * self.period().as_nanos() / self.busy_time.as_nanos().max(1);
+                usize::try_from(per_period).unwrap_or(MAX_SIZE)
+            }
+        };
+        self.confirmed.max(usual).clamp(MIN_SIZE, MAX_SIZE)
+    }
+
+    /// Whether so much is in transit that the link's speed decides when it is confirmed.
+    fn is_busy(&self) -> bool {
+        self.in_transit >= self.limit().min(FIRST_SIZE) / 2
+    }
+
+    /// Returns the time whose confirmations count. The limit can only grow if that is longer than a round trip.
+    fn period(&self) -> Duration {
+        PERIOD.max(self.shortest_round_trip.unwrap_or_default() * 2)
     }
 
     pub fn on_sent(&mut self, bytes: usize, now: Instant) {
@@ -36,6 +81,10 @@ impl Window {
             self.probed_at = Some(now);
         }
         self.in_transit += bytes;
+
+        if self.is_busy() {
+            self.busy_since.get_or_insert(now);
+        }
     }
 
     pub fn on_confirmed(&mut self, bytes: usize, now: Instant) {
@@ -50,13 +99,41 @@ impl Window {
             self.in_transit -= bytes;
             self.confirmed += bytes;
             self.confirmations.push_back((now, bytes));
+            self.measure(bytes, now);
+        }
+    }
+
+    pub fn speed(&self, now: Instant) -> Speed {
+        let unconfirmed_for = self
+            .busy_since
+            .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
+        let bytes = u32::try_from(self.busy_bytes.max(FIRST_SIZE / 2)).unwrap_or(u32::MAX);
+
+        Speed {
+            round_trip: self.shortest_round_trip.unwrap_or_default(),
+            per_byte: (self.busy_time + unconfirmed_for).as_secs_f64() / f64::from(bytes),
+        }
+    }
+
+    /// Takes a confirmation of `bytes` into the link's speed, if the link was busy.
+    fn measure(&mut self, bytes: usize, now: Instant) {
+        let Some(since) = self.busy_since.take() else {
+            return;
+        };
+        self.busy_time += now.saturating_duration_since(since);
+        self.busy_bytes += bytes;
+
+        if self.busy_time > SPEED_PERIOD || self.busy_bytes > SPEED_BYTES {
+            self.busy_time /= 2;
+            self.busy_bytes /= 2;
+        }
+        if self.is_busy() {
+            self.busy_since = Some(now);
         }
     }
 
     fn forget_old(&mut self, now: Instant) {
-        // The limit can only grow if the period is longer than a round trip.
-        let period = PERIOD.max(self.shortest_round_trip.unwrap_or_default() * 2);
-
+        let period = self.period();
         while let Some(&(time, bytes)) = self.confirmations.front() {
             if now - time <= period {
                 break;
@@ -78,7 +155,6 @@ mod tests {
     /// which another message would have waited behind the files.
     fn fill(rate: f64, round_trip: Duration) -> (f64, Duration) {
         let start = Instant::now();
-        let packet_time = Duration::from_secs_f64(MAX_DATA as f64 / rate);
         let mut window = Window::default();
         let mut confirmations = VecDeque::new();
         let mut now = start;
@@ -87,17 +163,25 @@ mod tests {
         let mut confirmed = 0;
 
         while now < start + DURATION {
-            while window.has_room(now) {
-                window.on_sent(MAX_DATA, now);
-                free_at = free_at.max(now) + packet_time;
+            while let Some(room) = window.room(now) {
+                let size = room.min(MAX_DATA);
+                window.on_sent(size, now);
+                free_at = free_at.max(now) + Duration::from_secs_f64(size as f64 / rate);
                 longest_wait = longest_wait.max(free_at - now);
-                confirmations.push_back(free_at + round_trip);
+                confirmations.push_back((free_at + round_trip, size));
             }
 
-            now = confirmations.pop_front().unwrap();
-            window.on_confirmed(MAX_DATA, now);
-            confirmed += MAX_DATA;
+            let (at, size) = confirmations.pop_front().unwrap();
+            now = at;
+            window.on_confirmed(size, now);
+            confirmed += size;
         }
+
+        let measured = 1.0 / window.speed(now).per_byte;
+        assert!(
+            (0.8..1.2).contains(&(measured / rate)),
+            "{measured} for {rate}"
+        );
         (
             confirmed as f64 / rate / DURATION.as_secs_f64(),
             longest_wait,

@@ -12,7 +12,6 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 #[derive(Clone, Copy)]
@@ -110,9 +109,7 @@ impl TreeReceiver<'_> {
             let written = file.write_all_at(&block, offset);
             written.map_err(|error| TransferError::cannot_write(path, &error))?;
             offset = offset.saturating_add(block.len() as u64);
-
-            let received = &self.stream.traffic().received;
-            received.fetch_add(block.len() as u64, Ordering::Relaxed);
+            self.stream.count_received(block.len());
         }
     }
 

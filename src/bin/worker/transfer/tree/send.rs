@@ -12,7 +12,6 @@ use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
 
 /// The setuid and setgid bits of a mode.
 const SET_ID: u32 = 0o6000;
@@ -173,8 +172,7 @@ impl TreeSender<'_> {
                 Ok(0) => break Ok(range.end - data.limit()),
                 Ok(count) => {
                     self.stream.send_block(&self.buffer[..count])?;
-                    let sent = &self.stream.traffic().sent;
-                    sent.fetch_add(count as u64, Ordering::Relaxed);
+                    self.stream.count_sent(count);
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => break Err(error),

@@ -80,6 +80,23 @@ impl Advice {
         }
     }
 
+    pub fn on_lack_of_threads(&mut self, error: &std::io::Error) {
+        if self.count("threads") == 1 {
+            self.report.warn_always(&format!(
+                "cannot start a thread for an input's files: {error}; the input waits; use a smaller -j, or raise `ulimit -u`"
+            ));
+        }
+    }
+
+    /// Says why an input waits although `host` is idle.
+    pub fn on_short_disk(&mut self, host: &str) {
+        if self.count("disk") == 1 {
+            self.report.warn(&format!(
+                "{host}: its disk has too little room for the next input; waiting up to a minute"
+            ));
+        }
+    }
+
     /// Notes that the message with this `key` applies once more, and returns how often it has applied.
     fn count(&mut self, key: &'static str) -> u64 {
         let count = self.counts.entry(key).or_default();

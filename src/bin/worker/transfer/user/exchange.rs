@@ -1,7 +1,8 @@
 //! Answers one request of a host.
 
-use super::Server;
-use crate::disk::RoomWait;
+use super::dispatch::Ticket;
+use super::{HostFiles, Server};
+use crate::disk::{self, RoomWait};
 use crate::output_file::{
     Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, ExtraFiles, Fit, Skip, Start, Target,
     Warning,
@@ -13,11 +14,13 @@ use crate::transfer::messages::{CommandReport, Reply, Request, Success, Verdict}
 use crate::transfer::missing::Journey;
 use crate::transfer::names::{self, below_directory};
 use crate::transfer::settings::OutputUse;
-use crate::transfer::tree::{Destination, Source, receive_files, send_files};
+use crate::transfer::tree::{Destination, Source, receive_files, send_files, size_of_tree};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use work_queue::base::lock;
 
 /// How often a complete output checks whether its host has got its lease back.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,13 +35,16 @@ const SPECIAL_FILE: &str = "sockets, pipes and devices have no content";
 pub(super) struct Exchange<'a> {
     pub server: &'a Server,
     pub stream: Stream,
-    pub has_lease: &'a dyn Fn() -> bool,
+    pub files: &'a HostFiles,
+    /// The input's place on its host, once it has one.
+    pub ticket: Option<Ticket>,
 }
 
 impl Exchange<'_> {
     pub fn serve(mut self) {
         // The host has been told of any error that it can still hear of, and reports that error with its input.
         let _ = self.answer().and_then(|()| self.stream.flush());
+        self.leave_host();
     }
 
     fn answer(&mut self) -> Result<(), TransferError> {
@@ -48,25 +54,27 @@ impl Exchange<'_> {
             Err(TransferError::Failed(reason)) => return self.stream.send(&Reply::Failed(reason)),
             body => body?,
         };
-        let input = |position| ListedInput {
-            position,
-            body: &body.bytes,
-        };
 
         match request {
-            Request::Run(position) => self.run(input(position)),
-            Request::Check(position) => self.stream.send(&self.must_run(input(position))),
-            Request::Base => self.send_files(&names::outermost(server.settings.base())),
-        }
-    }
-
-    fn must_run(&self, input: ListedInput<'_>) -> bool {
-        let is_listed = matches!(self.server.list.look_up(input), Ok(Listing::Listed));
-        match &self.server.settings.output {
-            Some(settings) if is_listed => {
-                Target::new(settings, input.body).is_ok_and(|target| !target.is_skipped())
+            Request::Run { position, room } => {
+                lock(&server.dispatch).on_request(
+                    self.files.session,
+                    position,
+                    room,
+                    Instant::now(),
+                );
+                self.run(ListedInput {
+                    position,
+                    body: &body.bytes,
+                })
             }
-            _ => is_listed,
+            Request::Control => self.serve_control(),
+            Request::Base => {
+                self.stream.carried = Arc::clone(&self.files.base_sent);
+                // Every input needs the base files, so they count as the smallest file.
+                self.stream.announce(1);
+                self.send_files(&names::outermost(server.settings.base()))
+            }
         }
     }
 
@@ -121,6 +129,9 @@ impl Exchange<'_> {
     ) -> Result<(), TransferError> {
         let attempt = match self.start(target, warnings) {
             Ok(attempt) => attempt,
+            Err(Reply::Skip(_)) if lock(&self.server.is_made).get(input.position) => {
+                return self.stream.send(&Reply::Done);
+            }
             Err(reply) => return self.stream.send(&reply),
         };
 
@@ -134,6 +145,13 @@ impl Exchange<'_> {
                 }
             }
         };
+
+        if matches!(
+            verdict,
+            Verdict::Ended(AttemptEnd::Created | AttemptEnd::Replaced)
+        ) {
+            lock(&self.server.is_made).set(input.position, true);
+        }
         self.stream.send(&verdict)
     }
 
@@ -275,16 +293,38 @@ impl Exchange<'_> {
         };
         server.advise(&journey, &existing, output);
 
-        self.stream.send(&Reply::Run)?;
-        self.send_files(&names)?;
+        let size = names
+            .iter()
+            .map(|name| size_of_tree(&server.directory.join(name)))
+            .sum();
+        let reply = self.place(input.position, size)?;
+        self.stream.send(&reply)?;
+        if reply != Reply::Run(size) {
+            return Ok(None);
+        }
 
+        self.stream.announce(size);
+        self.send_files(&names)?;
+        self.stream.announce(0);
+        self.await_command(&journey)
+    }
+
+    /// Waits until the host's command has ended. Returns `None` if it has not succeeded, and the host knows that.
+    fn await_command(&mut self, journey: &Journey<'_>) -> Result<Option<Success>, TransferError> {
         let success = match self.stream.receive()? {
             CommandReport::Succeeded(success) => success,
             CommandReport::Failed { stderr } => {
-                server.advice().on_failure(&journey, &stderr);
-                return Ok(None);
+                self.server.advice().on_failure(journey, &stderr);
+                let gets_more_room = disk::mentions_full_disk(&stderr) && self.grant_more_room();
+                let verdict = if gets_more_room {
+                    Verdict::Elsewhere
+                } else {
+                    Verdict::Accepted
+                };
+                return self.stream.send(&verdict).map(|()| None);
             }
         };
+        lock(&self.server.dispatch).on_output(success.size);
 
         // A pipeline succeeds even if its first command has missed a file.
         let missed = journey.surely_missed(&success.complaints);
@@ -347,7 +387,7 @@ impl Exchange<'_> {
 
         // Without a lease, the input may be running on another host by now.
         while self.stream.is_open() {
-            if (self.has_lease)() {
+            if (self.files.has_lease)() {
                 return Ok(());
             }
             thread::sleep(LEASE_POLL_INTERVAL);

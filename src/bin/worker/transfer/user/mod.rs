@@ -1,29 +1,39 @@
 //! The end of `--transfer` on the user's machine. It trusts no host: a host names an input, and every path follows
 //! from that input and the command line.
 //!
-//! Each request has a thread, so that no disk holds up the launcher. An `exchange` answers one `request`. `advice` tells
-//! the user what has stayed behind, such as an input's `companions`.
+//! Each request has a thread, so that no disk holds up the launcher. An `exchange` answers one `request`, once
+//! `placement` has asked the `dispatch` whether the input belongs on that host. `advice` tells the user what has stayed
+//! behind, such as an input's `companions`.
 
 mod advice;
 mod companions;
+mod dispatch;
 mod exchange;
+mod placement;
 mod request;
+
+pub use dispatch::OtherHosts;
 
 use super::link::{Channel, FilePacket, Stream};
 use super::settings::TransferSettings;
 use super::traffic::Traffic;
+use super::tree::size_of_tree;
 use crate::disk::NoRoom;
 use crate::output_file::{OutputSettings, shown};
 use crate::sink::{ByteCounts, InputCheck};
+use crate::table::Table;
 use advice::Advice;
 use crossbeam_channel::Receiver;
+use dispatch::{Dispatch, SessionId};
 use exchange::Exchange;
 use request::Budget;
 use rustix::fs::Access;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 use std::{io, mem};
 use work_queue::base::{Fault, Kind, lock};
 use work_queue::output::Report;
@@ -39,6 +49,11 @@ pub struct Server {
     directory: PathBuf,
     list: InputCheck,
     requests: Budget,
+    dispatch: Mutex<Dispatch>,
+    /// Signals that an input has left its host, and has made room there.
+    on_departure: Condvar,
+    /// Whether this call has made the output of the input at each position.
+    is_made: Mutex<Table<bool>>,
     traffic: Arc<Traffic>,
     advice: Mutex<Advice>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -50,6 +65,10 @@ pub struct Server {
 #[derive(Clone)]
 pub struct HostFiles {
     server: Arc<Server>,
+    /// The host's name for messages.
+    host: Arc<str>,
+    session: SessionId,
+    base_sent: Arc<AtomicU64>,
     channel: Arc<Channel>,
     has_lease: Arc<dyn Fn() -> bool + Send + Sync>,
 }
@@ -61,6 +80,7 @@ impl Server {
         settings: TransferSettings,
         directory: PathBuf,
         list: InputCheck,
+        other_hosts: OtherHosts,
         report: Report,
     ) -> Result<Arc<Self>, Fault> {
         let programs = settings.program.iter().map(|path| (path, Access::EXEC_OK));
@@ -73,12 +93,21 @@ impl Server {
             })?;
         }
 
+        let base = super::names::outermost(settings.base());
+        let base_size = base
+            .iter()
+            .map(|name| size_of_tree(&directory.join(name)))
+            .sum();
+
         raise_open_file_limit();
         Ok(Arc::new(Self {
             settings,
             directory,
             list,
             requests: Budget::default(),
+            dispatch: Mutex::new(Dispatch::new(other_hosts, base_size, Instant::now())),
+            on_departure: Condvar::new(),
+            is_made: Mutex::default(),
             traffic: Arc::default(),
             advice: Mutex::new(Advice::new(report)),
             threads: Mutex::default(),
@@ -86,15 +115,21 @@ impl Server {
         }))
     }
 
-    /// Starts serving an ssh session, and returns the packets for its host. An output is committed only while
+    /// Starts serving an ssh session with `host`, and returns the packets for it. An output is committed only while
     /// `has_lease` holds.
     pub fn connect(
         self: &Arc<Self>,
+        host: &str,
         has_lease: impl Fn() -> bool + Send + Sync + 'static,
     ) -> (HostFiles, Receiver<FilePacket>) {
         let (channel, packets) = Channel::new(Arc::clone(&self.traffic));
+        let (session, base_sent) = lock(&self.dispatch).connect();
+
         let files = HostFiles {
             server: Arc::clone(self),
+            host: host.into(),
+            session,
+            base_sent,
             channel,
             has_lease: Arc::new(has_lease),
         };
@@ -150,20 +185,30 @@ impl HostFiles {
             let exchange = Exchange {
                 server: &files.server,
                 stream: Stream::new(port, Arc::new(|| false)),
-                has_lease: &*files.has_lease,
+                files: &files,
+                ticket: None,
             };
             exchange.serve();
         };
 
-        // If the thread cannot start, its stream is closed, and the host's attempt fails.
         let mut threads = lock(&self.server.threads);
         threads.retain(|thread| !thread.is_finished());
-        threads.extend(thread::Builder::new().name("files".into()).spawn(serve));
+        match thread::Builder::new().name("files".into()).spawn(serve) {
+            Ok(thread) => threads.push(thread),
+            // The stream has been closed with the closure, so the host asks again.
+            Err(error) => self.server.advice().on_lack_of_threads(&error),
+        }
+    }
+
+    /// Whether the host was running any command when it was last heard of.
+    pub fn has_commands(&self) -> bool {
+        lock(&self.server.dispatch).has_commands(self.session)
     }
 
     /// Ends the session's transfers. No further output is committed.
     pub fn close(&self) {
         self.channel.close();
+        lock(&self.server.dispatch).disconnect(self.session, Instant::now());
     }
 }
 

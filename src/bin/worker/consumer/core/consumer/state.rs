@@ -71,7 +71,7 @@ impl Consumer {
     }
 
     /// Returns how many more tasks the broker may deliver to the current consumer before its prefetch count is used up.
-    pub(super) fn credit(&self) -> usize {
+    pub fn credit(&self) -> usize {
         let unsettled = self
             .deliveries
             .last()

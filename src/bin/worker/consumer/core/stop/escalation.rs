@@ -1,6 +1,6 @@
 //! The steps by which a stopping worker ends its commands: TERM, then KILL, and then no more waiting.
 
-use super::super::tasks::IN_SLOT;
+use super::super::tasks::STARTED;
 use super::super::{Event, StopSignal, Worker, WorkerAction};
 use crate::terms::{TASK, Term};
 use std::time::Duration;
@@ -29,7 +29,7 @@ impl Worker {
     /// time that the previous step allowed, such as the wait between TERM and KILL.
     pub(super) fn on_escalation_due(&mut self) {
         match self.stop.escalation {
-            Escalation::None if self.running() == 0 => {
+            Escalation::None if self.started() == 0 => {
                 // No command is running, so the stopping worker is only waiting for the broker to cancel its consumer.
                 // The worker waits as long as sending TERM and then KILL to running commands could have taken.
                 let kill_after = self.settings.exit.kill_after.unwrap_or_default();
@@ -53,7 +53,7 @@ impl Worker {
 
         match self.stop.escalation {
             Escalation::None | Escalation::Idle => {
-                if self.running() > 0 {
+                if self.started() > 0 {
                     self.announce_interruption(self.settings.exit.kill_after);
                 }
                 self.terminate_commands();
@@ -71,9 +71,9 @@ impl Worker {
     fn abandon(&mut self) {
         self.stop.escalation = Escalation::Abandoned;
         self.stop.escalates_at = None;
-        if self.running() > 0 {
+        if self.started() > 0 {
             self.announce_interruption(None);
-            self.interrupt_all(IN_SLOT);
+            self.interrupt_all(STARTED);
         }
     }
 
@@ -81,13 +81,13 @@ impl Worker {
         let kill_after = self.settings.exit.kill_after.unwrap_or_default();
         self.stop.escalation = Escalation::Term;
         self.stop.escalates_at = Some(self.now + kill_after);
-        if self.running() > 0 {
+        if self.started() > 0 {
             self.act(WorkerAction::Signal(StopSignal::Term));
         }
     }
 
     fn announce_interruption(&mut self, kill_after: Option<Duration>) {
-        let tasks = counted(self.running() as u64, &format!("unfinished {TASK}"));
+        let tasks = counted(self.started() as u64, &format!("unfinished {TASK}"));
         self.report(Event::Note(
             match kill_after.map(humantime::format_duration) {
                 Some(time) => format!(

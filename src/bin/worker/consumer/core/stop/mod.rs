@@ -128,9 +128,9 @@ impl Worker {
             self.stop.escalates_at = self.settings.exit.grace.map(|grace| self.now + grace);
         }
 
-        if self.is_connected() && (self.running() > 0 || self.phase() != Phase::Stopped) {
+        if self.is_connected() && (self.started() > 0 || self.phase() != Phase::Stopped) {
             self.report(Event::Draining {
-                running: self.running(),
+                running: self.started(),
             });
         }
 
@@ -142,7 +142,7 @@ impl Worker {
     /// Returns for how long a worker that stops for `reason` may still start its prefetched tasks, or `None` if it
     /// starts no more tasks.
     fn start_window(&self, reason: StopReason) -> Option<Duration> {
-        if reason != StopReason::Signal {
+        if reason != StopReason::Signal || self.settings.transfers {
             return None;
         }
 
@@ -167,7 +167,7 @@ impl Worker {
         match self.stop.escalation {
             Escalation::None | Escalation::Idle if self.stop.signals == 1 => {
                 let again = format!("Ctrl+C again {TERMINATES}");
-                self.report(Event::Note(match self.running() {
+                self.report(Event::Note(match self.started() {
                     0 => "stopping".to_owned(),
                     n if self.settings.ack == Ack::Auto => format!(
                         "stopping after {}; Ctrl+C again loses all unfinished tasks (--ack auto)",
@@ -185,7 +185,7 @@ impl Worker {
 
     pub(super) fn on_drain(&mut self) {
         if !self.is_stopping() {
-            let tasks = counted(self.running() as u64, &format!("running {TASK}"));
+            let tasks = counted(self.started() as u64, &format!("running {TASK}"));
             self.report(Event::Note(format!(
                 "stopping after {tasks}, as requested by `worker stop`"
             )));
@@ -213,7 +213,7 @@ impl Worker {
             self.discard_pending_acks();
             // With `--ack auto` the commands are left running, because no other worker would run a terminated task.
             if self.settings.ack != Ack::Auto && !self.stop.is_forced() {
-                if self.running() > 0 {
+                if self.started() > 0 {
                     self.report(Event::Note("stdout is no longer writable".to_owned()));
                 }
                 self.escalate();
@@ -264,7 +264,7 @@ impl Worker {
         // either.
         let has_stopped = self.stop.escalation == Escalation::Abandoned
             || matches!(self.phase(), Phase::Stopped | Phase::Disconnected);
-        if !has_stopped || self.running() > 0 {
+        if !has_stopped || self.started() > 0 {
             return;
         }
 

@@ -1,0 +1,183 @@
+//! Runs the tasks of `--transfer`, whose files travel while other commands run.
+//!
+//! ```text
+//! fetching (a thread) ─► fetched ─► running (a slot) ─► returning (a thread) ─► outcome
+//! ```
+//!
+//! This module keeps the files of each attempt outside the slots, and `attempt` is what a slot does with them.
+
+mod attempt;
+
+pub(super) use attempt::attempt;
+
+use super::outbox::SlotMessage;
+use super::slot::Shared;
+use super::{DeliveredTask, FetchEnd, FilesId, output_file};
+use crate::sink::ListedInput;
+use crate::transfer::{Client, Fetched, Load, MustStop, TransferError};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use work_queue::base::{Fault, Kind, lock, spawn};
+
+/// The attempts whose files are on their way or on this host.
+#[derive(Default)]
+pub(super) struct Transfers(Mutex<BTreeMap<FilesId, Entry>>);
+
+struct Entry {
+    position: u64,
+    is_aborted: Arc<AtomicBool>,
+    /// What the fetch has brought, until a slot takes it.
+    fetched: Option<Result<Fetched, TransferError>>,
+}
+
+impl Transfers {
+    /// Ends all transfers, because the worker is terminating its commands.
+    pub fn abort_all(&self) {
+        for entry in lock(&self.0).values() {
+            entry.is_aborted.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Ends any transfer of these `files`, and removes them from this host.
+    pub fn discard(&self, files: FilesId) {
+        let Some(entry) = lock(&self.0).remove(&files) else {
+            return;
+        };
+        entry.is_aborted.store(true, Ordering::Relaxed);
+
+        // Removing large files must not hold up the event loop.
+        if entry.fetched.is_some() {
+            let _ = spawn("discard", move || drop(entry));
+        }
+    }
+
+    /// Returns the positions of the inputs with these `files`.
+    fn positions(&self, files: &[FilesId]) -> Vec<u64> {
+        let entries = lock(&self.0);
+        files
+            .iter()
+            .filter_map(|id| Some(entries.get(id)?.position))
+            .collect()
+    }
+
+    /// Takes what the fetch of these `files` has brought, with the condition under which their transfers end.
+    fn take(&self, files: FilesId) -> Option<(Result<Fetched, TransferError>, MustStop)> {
+        let mut entries = lock(&self.0);
+        let entry = entries.get_mut(&files)?;
+        Some((entry.fetched.take()?, must_stop(&entry.is_aborted)))
+    }
+}
+
+/// Starts the thread that agrees with the user's machine where the waiting tasks run.
+pub(super) fn start_control(shared: &Arc<Shared>) -> Result<(), Fault> {
+    let shared = Arc::clone(shared);
+    spawn("files control", move || {
+        let Some(client) = shared.command.transfer() else {
+            return;
+        };
+
+        let give_up = |position| {
+            let entries = lock(&shared.transfers.0);
+            if let Some((id, _)) = entries
+                .iter()
+                .rfind(|(_, entry)| entry.position == position)
+            {
+                shared.outbox.send(SlotMessage::GiveUp(*id));
+            }
+        };
+        if let Err(TransferError::HostFull(reason)) = client.serve_control(give_up) {
+            report_full_disk(&shared, reason);
+        }
+    })
+}
+
+/// Tells the user's machine of `load`, whose waiting tasks are given by their files.
+pub(super) fn set_load(shared: &Shared, client: &Client, mut load: Load) {
+    load.waiting = shared.transfers.positions(&load.waiting);
+    client.set_load(load);
+}
+
+/// Starts fetching the files of `job`.
+pub(super) fn fetch(shared: &Arc<Shared>, files: FilesId, job: DeliveredTask) {
+    // No input has the position 0, so the user's machine refuses a task from outside the list.
+    let batches = shared.output.batches();
+    let position = batches
+        .and_then(|batches| batches.position_in_any_list(&job.task))
+        .unwrap_or(0);
+
+    let is_aborted = Arc::default();
+    let must_stop = must_stop(&is_aborted);
+    lock(&shared.transfers.0).insert(
+        files,
+        Entry {
+            position,
+            is_aborted,
+            fetched: None,
+        },
+    );
+
+    let for_thread = Arc::clone(shared);
+    let started = spawn("fetch", move || {
+        let input = ListedInput {
+            position,
+            body: &job.task.body,
+        };
+        let fetched = fetch_input(&for_thread, &job, input, &must_stop);
+        store(&for_thread, files, fetched);
+    });
+
+    if let Err(fault) = started {
+        store(
+            shared,
+            files,
+            Err(TransferError::Shortage(fault.to_string())),
+        );
+    }
+}
+
+fn fetch_input(
+    shared: &Shared,
+    job: &DeliveredTask,
+    input: ListedInput<'_>,
+    must_stop: &MustStop,
+) -> Result<Fetched, TransferError> {
+    let client = shared.command.transfer().ok_or(TransferError::Closed)?;
+
+    let target = shared
+        .command
+        .output()
+        .map(|settings| output_file::target_of(settings, &job.task));
+    let target = target.transpose().map_err(TransferError::Impossible)?;
+    client.fetch(
+        input,
+        target.as_ref().map(|target| target.path()),
+        must_stop,
+    )
+}
+
+/// Keeps the result of a fetch for a slot, unless its task has gone meanwhile.
+fn store(shared: &Shared, files: FilesId, fetched: Result<Fetched, TransferError>) {
+    let end = match &fetched {
+        Ok(Fetched::Run(_)) => FetchEnd::Arrived,
+        Err(TransferError::Elsewhere) => FetchEnd::Elsewhere,
+        Err(TransferError::HostFull(reason)) => return report_full_disk(shared, reason.clone()),
+        Ok(_) | Err(_) => FetchEnd::Decided,
+    };
+
+    if let Some(entry) = lock(&shared.transfers.0).get_mut(&files) {
+        entry.fetched = Some(fetched);
+        shared.outbox.send(SlotMessage::Fetched(files, end));
+    }
+}
+
+fn report_full_disk(shared: &Shared, reason: String) {
+    shared
+        .outbox
+        .send(SlotMessage::HostFull(Fault::new(Kind::InputOutput, reason)));
+}
+
+fn must_stop(is_aborted: &Arc<AtomicBool>) -> MustStop {
+    let is_aborted = Arc::clone(is_aborted);
+    Arc::new(move || is_aborted.load(Ordering::Relaxed))
+}

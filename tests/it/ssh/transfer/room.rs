@@ -1,0 +1,79 @@
+//! Hosts whose disks are small or full.
+
+use super::fleet::Fleet;
+use std::fs;
+
+const COPY: &str = "--transfer --retries 0 --output out/{} cp {} {out}";
+
+fn fleet_of(disks: &[(&str, &str)]) -> Option<Fleet> {
+    let mut fleet = Fleet::new(&[])?;
+    for (name, size) in disks {
+        fleet.add(name, size);
+    }
+
+    fleet.sh("for n in 1 2 3 4; do head -c 400000 /dev/urandom > $n; done");
+    Some(fleet)
+}
+
+#[test]
+fn an_input_goes_to_a_host_where_it_and_its_output_fit_at_no_cost_in_attempts() {
+    // One disk is too small for an input, and the other for an input and its output.
+    let Some(fleet) = fleet_of(&[("tiny", "200k"), ("small", "600k"), ("roomy", "100m")]) else {
+        return;
+    };
+    fleet.link("roomy").slow_down(1_000_000);
+
+    let ended = fleet.worker(&format!("run -S tiny,small,roomy -j 1 {COPY} ::: 1 2 3 4"));
+
+    let ended = ended.expect(0).says("4 done");
+    assert!(!ended.stderr.contains("lost"), "{ended}");
+    fleet.sh("for n in 1 2 3 4; do cmp $n out/$n; done");
+    fleet.assert_hosts_are_clean();
+}
+
+#[test]
+fn inputs_take_turns_on_a_small_disk_and_one_that_fits_nowhere_fails_alone() {
+    let Some(fleet) = fleet_of(&[("a", "1m")]) else {
+        return;
+    };
+    fleet.sh("head -c 2000000 /dev/zero > huge");
+
+    let ended = fleet.worker(&format!("run -S a -j 4 {COPY} ::: 1 huge 2 3 4"));
+
+    let ended = ended.expect(1).says("4 done, 1 failed");
+    ended.says("its files have 2.00 MB, and no host has room for more than 1.0");
+    fleet.assert_hosts_are_clean();
+}
+
+#[test]
+fn a_command_that_says_no_space_does_not_drive_out_a_host_with_room() {
+    let Some(fleet) = fleet_of(&[("a", "100m")]) else {
+        return;
+    };
+
+    let ended = fleet.worker(
+        "run -S a -j 2 --transfer --retries 0 '[ {} != 1 ] || cat {} > /dev/full' ::: 1 2 3 4",
+    );
+
+    ended
+        .expect(1)
+        .says("3 done, 1 failed")
+        .says("No space left");
+}
+
+#[test]
+fn a_host_whose_disk_was_full_comes_back() {
+    let Some(fleet) = fleet_of(&[("a", "2m")]) else {
+        return;
+    };
+    fleet.script(
+        "job",
+        r#"[ "$1" != fills ] || cat /dev/zero > ~/ballast 2> /dev/null; echo "$1""#,
+    );
+
+    let mut run = fleet.start("run -S a -j 1 -p 1 --transfer --retries 0 ./job ::: fills 2 3");
+    assert!(run.message("a: lost").contains("is full"));
+    fs::remove_file(fleet.hosts.path_on("a", "home/ballast")).unwrap();
+
+    assert_eq!(run.ended().expect(0).stdout, "fills\n2\n3\n");
+}
