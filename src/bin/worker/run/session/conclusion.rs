@@ -1,6 +1,6 @@
 //! The end of a run: gathers the facts for the `ending`, and carries it out.
 
-use super::ending::{self, Deletion, Errors, Facts, RunEnding, Stop};
+use super::ending::{self, Deletion, Disposal, Errors, Facts, Plan, Stop};
 use super::sink::LedgerSink;
 use super::{Origin, kind_of};
 use crate::admin::{self, AdminAction, Consent};
@@ -32,12 +32,7 @@ pub struct Conclusion<'a> {
 
 impl Conclusion<'_> {
     /// Records the run's result, prints the summary, and returns the exit code.
-    pub fn finish(
-        mut self,
-        origin: Origin,
-        stop: Stop,
-        report: &mut Report,
-    ) -> anyhow::Result<ExitCode> {
+    pub fn finish(mut self, origin: Origin, stop: Stop, report: &mut Report) -> ExitCode {
         // A job that is finished or has halted on success is not resumed, so no output may be held back.
         if stop.verdict.is_some() || stop.has_halted_on_success() {
             self.sink.finish();
@@ -48,31 +43,36 @@ impl Conclusion<'_> {
         // Take these totals before `gather_facts` adds the outcomes of other workers.
         let own_totals = self.sink.totals();
         let facts = self.gather_facts(origin, stop, report);
-        let RunEnding {
-            mut code,
-            figures,
-            outcome,
-            deletion,
-        } = ending::decide(&facts);
 
-        // A new job in which nothing has run is removed, unless its queues cannot be deleted.
-        if let Some(deletion) = deletion {
-            let are_deleted = self.delete_queues(deletion, report).unwrap_or(false);
-            if are_deleted {
-                return self.discard(&facts.stop, report);
+        let disposal = self.carry_out(ending::plan(&facts), report);
+        let ending = ending::decide(&facts, &disposal);
+
+        if matches!(disposal, Disposal::Deleted) {
+            self.discard(&facts.stop, report);
+            return ending.code;
+        }
+
+        if let Some(fault) = ending.write_error {
+            self.errors.insert(0, fault.into());
+        }
+        let summary = self.summary(ending.figures, own_totals, facts.stop);
+        self.print(&summary, ending.code, report);
+        ending.code
+    }
+
+    /// Deletes the queues of a new job in which nothing has run. Saves the record of any other job, and of one whose
+    /// queues cannot be deleted.
+    fn carry_out(&mut self, plan: Plan, report: &Report) -> Disposal {
+        if let Some(deletion) = plan.deletion {
+            if self.delete_queues(deletion, report).unwrap_or(false) {
+                return Disposal::Deleted;
             }
         }
 
-        let saved = self.job.advance(Transition::Concluded(outcome));
-        // A failure to write the outcomes or the record is reported first, and decides the exit code.
-        if let Some(fault) = facts.errors.of_sink.or(saved.err()) {
-            code = fault.exit_code();
-            self.errors.insert(0, fault.into());
+        match self.job.advance(Transition::Concluded(plan.outcome)) {
+            Ok(()) => Disposal::Saved,
+            Err(fault) => Disposal::NotSaved(fault),
         }
-
-        let summary = self.summary(figures, own_totals, facts.stop);
-        self.print(&summary, code, report);
-        Ok(code)
     }
 
     /// Counts the job's tasks, and closes its ledger.
@@ -193,20 +193,18 @@ impl Conclusion<'_> {
         }
     }
 
-    /// Removes a job in which nothing has run and whose queue is already deleted, and returns the run's result.
-    fn discard(self, stop: &Stop, report: &Report) -> anyhow::Result<ExitCode> {
+    /// Removes a job in which nothing has run and whose queue is already deleted, and says why nothing has run.
+    fn discard(self, stop: &Stop, report: &Report) {
         self.job.remove(self.lock);
 
-        match self.errors.into_iter().next() {
-            Some(error) => Err(error),
+        match self.errors.first() {
+            Some(error) => report.error(error),
             None if stop.verdict.is_none() => {
-                let text = "the run was stopped before it had read any input";
-                Err(Fault::new(Kind::NotAccepted, text).into())
+                report.error(&anyhow::anyhow!(
+                    "the run was stopped before it had read any input"
+                ));
             }
-            None => {
-                report.note(&format!("the list is empty; {WORDS_TIP}"));
-                Ok(ExitCode::DONE)
-            }
+            None => report.note(&format!("the list is empty; {WORDS_TIP}")),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Decides how a run ends: its exit code, the change to the job's record, and what to delete. No I/O.
+//! Decides how a run ends: first what becomes of the job, and then the exit code. No I/O.
 
 use super::Origin;
 use super::halting::Halted;
@@ -73,28 +73,58 @@ pub enum Deletion {
     Mistyped,
 }
 
+/// What is to become of the job.
+pub struct Plan {
+    pub deletion: Option<Deletion>,
+    /// The change to the job's record, which is saved unless the job has been deleted.
+    pub outcome: Outcome,
+}
+
+/// What has come of a [`Plan`].
+pub enum Disposal {
+    Deleted,
+    Saved,
+    NotSaved(Fault),
+}
+
 pub struct RunEnding {
     pub code: ExitCode,
     /// The job's figures for the summary.
     pub figures: Result<Figures, Fault>,
-    /// The change to the job's record, which is saved unless the job has been deleted.
-    pub outcome: Outcome,
-    pub deletion: Option<Deletion>,
+    /// The failure to write the outcomes or the record, which is reported before any other error.
+    pub write_error: Option<Fault>,
 }
 
-pub fn decide(facts: &Facts) -> RunEnding {
-    let end = facts.end();
+pub fn plan(facts: &Facts) -> Plan {
+    Plan {
+        deletion: facts.deletion(),
+        outcome: facts.outcome(facts.end()),
+    }
+}
 
+/// Returns the run's final result.
+pub fn decide(facts: &Facts, disposal: &Disposal) -> RunEnding {
     let mut figures = facts.figures.clone();
-    if let (Ok(figures), Some(End::Failed)) = (&mut figures, end) {
+    if let (Ok(figures), Some(End::Failed)) = (&mut figures, facts.end()) {
         figures.state = JobStatus::Failed;
     }
 
+    let write_error = match disposal {
+        Disposal::Deleted => None,
+        Disposal::Saved => facts.errors.of_sink.clone(),
+        Disposal::NotSaved(fault) => facts.errors.of_sink.clone().or(Some(fault.clone())),
+    };
+
+    let code = match (disposal, &write_error) {
+        (Disposal::Deleted, _) => facts.exit_code_without_job(),
+        (_, Some(fault)) => fault.exit_code(),
+        (_, None) => facts.exit_code(figures.as_ref()),
+    };
+
     RunEnding {
-        code: facts.exit_code(figures.as_ref()),
+        code,
         figures,
-        outcome: facts.outcome(end),
-        deletion: facts.deletion(),
+        write_error,
     }
 }
 
@@ -113,10 +143,15 @@ impl Facts {
         }
     }
 
-    fn exit_code(&self, figures: Result<&Figures, &Fault>) -> ExitCode {
-        if let Some(fault) = &self.errors.of_sink {
-            return fault.exit_code();
+    fn exit_code_without_job(&self) -> ExitCode {
+        match (self.errors.code, self.stop.verdict) {
+            (Some(code), _) => code,
+            (None, None) => ExitCode::NOT_ACCEPTED,
+            (None, Some(_)) => ExitCode::DONE,
         }
+    }
+
+    fn exit_code(&self, figures: Result<&Figures, &Fault>) -> ExitCode {
         if let Some(code) = self.errors.code {
             return code;
         }

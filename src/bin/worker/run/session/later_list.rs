@@ -264,7 +264,7 @@ impl LaterList {
         if let Some(line_lock) = self.line_lock {
             line_lock.release();
         }
-        code
+        Ok(code)
     }
 
     /// Gives the job the new command line, and a list in which every input has succeeded.

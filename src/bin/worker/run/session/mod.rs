@@ -118,7 +118,7 @@ impl<'a> Session<'a> {
 
         let (stop, errors) = self.wind_down(worked, sending, &sink, report);
         let conclusion = self.into_conclusion(&stop, errors, sink)?;
-        conclusion.finish(origin, stop, report)
+        Ok(conclusion.finish(origin, stop, report))
     }
 
     fn options(&self) -> Result<CallOptions, Fault> {

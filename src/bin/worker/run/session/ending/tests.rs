@@ -3,7 +3,7 @@ use super::*;
 /// A change to the facts of a run that has created a job of ten inputs, and has done them all.
 type Change = fn(&mut Facts);
 
-fn ending(changes: &[Change]) -> RunEnding {
+fn facts(changes: &[Change]) -> Facts {
     let mut facts = Facts {
         origin: Origin::New,
         stop: Stop {
@@ -20,7 +20,7 @@ fn ending(changes: &[Change]) -> RunEnding {
     for change in changes {
         change(&mut facts);
     }
-    decide(&facts)
+    facts
 }
 
 fn figures(state: JobStatus, done: u64) -> Figures {
@@ -95,13 +95,35 @@ fn the_exit_code_and_the_record_follow_from_the_facts() {
     ];
 
     for (row, (changes, code, end, reason)) in table.into_iter().enumerate() {
-        let ending = ending(changes);
-        let stop_reason = ending.outcome.stop_reason.unwrap_or_default();
+        let facts = facts(changes);
+        let outcome = plan(&facts).outcome;
+        let stop_reason = outcome.stop_reason.unwrap_or_default();
         assert_eq!(
-            (ending.code, ending.outcome.end, stop_reason.as_str()),
+            (
+                decide(&facts, &Disposal::Saved).code,
+                outcome.end,
+                stop_reason.as_str()
+            ),
             (ExitCode(code), end, reason),
             "row {row}"
         );
+    }
+}
+
+#[test]
+fn the_exit_code_includes_what_became_of_the_job() {
+    let unsaved = || Disposal::NotSaved(Fault::new(Kind::InputOutput, ""));
+    let table: [(&[Change], Disposal, u8); 5] = [
+        (&[], unsaved(), 74),
+        (&[STOPPED, BROKER_LOST], unsaved(), 74),
+        (&[EMPTY, UNTOUCHED], Disposal::Deleted, 0),
+        (&[EMPTY, STOPPED], Disposal::Deleted, 75),
+        (&[CANNOT_START, UNTOUCHED], Disposal::Deleted, 78),
+    ];
+
+    for (row, (changes, disposal, code)) in table.into_iter().enumerate() {
+        let ending = decide(&facts(changes), &disposal);
+        assert_eq!(ending.code, ExitCode(code), "row {row}");
     }
 }
 
@@ -120,13 +142,13 @@ fn only_a_new_job_without_outcomes_is_deleted() {
     ];
 
     for (row, (changes, deletion)) in table.into_iter().enumerate() {
-        assert_eq!(ending(changes).deletion, deletion, "row {row}");
+        assert_eq!(plan(&facts(changes)).deletion, deletion, "row {row}");
     }
 }
 
 #[test]
 fn the_record_claims_only_what_is_known() {
-    let outcome = |changes: &[Change]| ending(changes).outcome;
+    let outcome = |changes: &[Change]| plan(&facts(changes)).outcome;
 
     assert_eq!(outcome(&[]).successes, Some(10));
     assert_eq!(outcome(&[DISK_FULL]).successes, None);
@@ -138,7 +160,7 @@ fn the_record_claims_only_what_is_known() {
 
 #[test]
 fn options_with_which_no_worker_starts_are_taken_back() {
-    let restores = |changes: &[Change]| ending(changes).outcome.earlier_options.is_some();
+    let restores = |changes: &[Change]| plan(&facts(changes)).outcome.earlier_options.is_some();
 
     assert!(restores(&[RESUMED, STOPPED, CANNOT_START]));
     assert!(!restores(&[RESUMED, STOPPED, BROKER_LOST]));
