@@ -78,7 +78,7 @@ pub struct Common {
 
     /// Give a classic queue priorities from 0 to N; RabbitMQ advises at most 5
     ///
-    /// A quorum queue does not need this option: its priorities depend on the version of RabbitMQ.
+    /// Without this option, an existing queue keeps its priorities. A quorum queue does not need the option: its priorities depend on the version of RabbitMQ.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), help_heading = "Queue")]
     max_priority: Option<u8>,
 

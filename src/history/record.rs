@@ -76,6 +76,10 @@ pub struct Batch {
     /// If `new_task` reads its tasks from a pipe, a name for that pipe that is unique among all machines.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pipe: Option<String>,
+    /// With `pipe`, a time in milliseconds since 1970 up to which all that was written to the pipe has been confirmed.
+    /// Releases before 0.9.0 do not record it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub drained_ms: Option<u64>,
     /// Whether `new_task` stopped before the end of its input.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cut_short: bool,

@@ -217,7 +217,8 @@ impl Writer {
             .map_err(|fault| Fault::new(fault.kind, format!("the history is incomplete: {fault}")))
     }
 
-    fn wake(&self) {
+    /// Makes the background thread write now, without waiting for the write.
+    pub fn wake(&self) {
         let _ = self.wake.try_send(());
     }
 }

@@ -142,6 +142,7 @@ fn open<'a>(
     }
 
     let size = list.size();
+    let pipe = list.pipe();
     let group_guard = list.group_guard();
     let chunks = list.read_in_background(Selection {
         logged: printer.take_logged(),
@@ -150,7 +151,7 @@ fn open<'a>(
     })?;
 
     let parts = Components {
-        pending: Pending::list(chunks, size, &files.source, &config.task),
+        pending: Pending::list(chunks, size, pipe, &config.task),
         recorder: Recorder::new(unsent, sent_log),
         history: None,
         printer,

@@ -127,6 +127,7 @@ impl List {
 
         let config = &self.config;
         let size = self.input.size();
+        let pipe = self.input.pipe();
         let group_guard = self.input.group_guard();
         // Put back the entries that were read ahead, so that they are sent first.
         let input = self.input.unread(self.read_ahead).filtered(filter);
@@ -143,7 +144,7 @@ impl List {
         };
 
         let mut parts = Components {
-            pending: Pending::list(chunks, size, &self.source, &config.task),
+            pending: Pending::list(chunks, size, pipe, &config.task),
             recorder: Recorder::default(),
             history: None,
             printer,

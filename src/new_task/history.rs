@@ -10,7 +10,7 @@ use crate::queues::{IndexWriter, WorkQueue};
 use std::process;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long the sender waits for its last history record to be confirmed before it exits.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,10 +18,15 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a sender that reads a pipe waits for its first history record to be written before it sends any task.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How often an idle sender checks how far its pipe has been drained.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
+
 pub struct BatchHistory {
     writer: Writer,
     batch: Batch,
     index: IndexWriter,
+    /// The number of tasks that had been sent when the pipe was last found drained.
+    sent_when_drained: u64,
     /// The sender's name, as `HOST:PID`.
     name: String,
     /// Whether the final history record, which states that the whole list was sent, has been passed to the writer.
@@ -54,10 +59,15 @@ impl BatchHistory {
 
         let batch = Batch {
             id: input.recorded_batch(),
-            pipe: input.pipe(),
+            pipe: input.pipe().map(|pipe| pipe.name.clone()),
+            drained_ms: input.pipe().map(|_| 0),
             ..Batch::default()
         };
         writer.set_batch(batch.clone());
+
+        if let Some(pipe) = input.pipe() {
+            pipe.observe();
+        }
 
         // After Ctrl+C, a closed pipe does not mean that the list is complete, so watch for signals.
         let was_signalled = if input.pipe().is_some() {
@@ -70,6 +80,7 @@ impl BatchHistory {
             writer,
             batch,
             index: IndexWriter::new(connector, queue),
+            sent_when_drained: 0,
             name: format!("{host}:{}", process::id()),
             is_finished: false,
             was_signalled,
@@ -103,6 +114,30 @@ impl BatchHistory {
         } else {
             self.writer.resume();
         }
+    }
+
+    /// Records up to which time all input from the pipe has been confirmed, for a `worker wait` that feeds the pipe.
+    /// Returns when to call this again, or `None` if no pipe is open.
+    pub fn record_drain(
+        &mut self,
+        counts: SendCounts,
+        input: &Pending,
+        now: Instant,
+    ) -> Option<Instant> {
+        input.pipe().filter(|_| !input.is_read())?;
+
+        let is_confirmed = counts.sent == counts.confirmed + counts.failed;
+        let drained_ms = input.drained_ms();
+        if is_confirmed && drained_ms > self.batch.drained_ms {
+            self.batch.drained_ms = drained_ms;
+            self.writer.set_batch(self.batch.clone());
+
+            // `worker wait` probably began just after the latest task, so it need not wait for the next regular record.
+            if std::mem::replace(&mut self.sent_when_drained, counts.sent) != counts.sent {
+                self.writer.wake();
+            }
+        }
+        Some(now + DRAIN_INTERVAL)
     }
 
     /// Whether a read error or a signal may have ended the input before the end of the list.

@@ -8,6 +8,7 @@ mod report;
 mod stdout;
 mod tagged;
 mod totals;
+mod wrap;
 
 pub use buffer::SpillBuffer;
 pub use color::Color;

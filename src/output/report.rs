@@ -3,7 +3,7 @@
 use super::color::{Color, style_of};
 use super::marked::{MARK_VARIABLE, Tag};
 use super::progress::{JobBar, fresh_line};
-use super::{is_stdout_piped, stdout_fault, to_line};
+use super::{is_stdout_piped, stdout_fault, to_line, wrap};
 use crate::base::{Fault, Kind, escape, redact};
 use anstyle::{AnsiColor, Style};
 use console::Term;
@@ -336,7 +336,7 @@ impl Report {
 
         let line = match self.mark {
             Some(_) => self.tagged(tag, &text),
-            None => format!("{style}{}:{style:#} {text}", tag.as_ref()),
+            None => fit_to_terminal(format!("{style}{}:{style:#} {text}", tag.as_ref())),
         };
         self.write_to_stderr(line);
     }
@@ -346,5 +346,13 @@ impl Report {
         // A failure to write to stderr cannot be reported.
         let write = || drop(io::stderr().write_all((line + "\n").as_bytes()));
         self.bar.suspend(write);
+    }
+}
+
+/// Breaks `line` between words if stderr is a terminal. In a file, each message stays one line.
+fn fit_to_terminal(line: String) -> String {
+    match Term::stderr().size_checked() {
+        Some((_, columns)) => wrap::between_words(&line, columns.into()),
+        None => line,
     }
 }

@@ -24,7 +24,8 @@ pub struct WorkQueue {
     pub name: QueueName,
     /// The queue type that the user requires. With `None`, an existing queue may be classic or quorum.
     pub queue_type: Option<QueueType>,
-    /// The highest task priority that the queue supports (`x-max-priority`), for a classic queue.
+    /// The highest task priority that a classic queue supports (`x-max-priority`). With `None`, an existing queue may
+    /// have any priorities.
     pub max_priority: Option<u8>,
     /// Whether this queue and its auxiliary queues are declared.
     pub declare: Declare,
@@ -43,15 +44,18 @@ impl WorkQueue {
         arguments
     }
 
-    /// If `fault` says that the queue already exists with another type, returns that type. Returns
-    /// `None` if the user has required a type.
+    /// If `fault` says that the existing queue has a type or priorities that the user has left open, returns the
+    /// queue's type.
     fn adoptable_type(&self, fault: &Fault) -> Option<String> {
         let mismatch = mismatch(fault)?;
-        let adoptable = self.queue_type.is_none() && mismatch.argument == "x-queue-type";
-        if adoptable {
-            Some(mismatch.current)
-        } else {
-            None
+        let may_be_classic = self.queue_type != Some(QueueType::Quorum);
+
+        match mismatch.argument.as_str() {
+            "x-queue-type" if self.queue_type.is_none() => Some(mismatch.current),
+            "x-max-priority" if self.max_priority.is_none() && may_be_classic => {
+                Some(QueueType::Classic.name().to_owned())
+            }
+            _ => None,
         }
     }
 
@@ -88,8 +92,8 @@ impl WorkQueue {
         })
     }
 
-    /// Uses the existing queue with its actual type, if the type is the reason for the broker's `refusal` and the user
-    /// required none. Otherwise fails with `refusal`.
+    /// Uses the existing queue as it is, if the reason for the broker's `refusal` is a setting that the user has left
+    /// open. Otherwise fails with `refusal`.
     fn adopt_after_refusal(
         &self,
         refusal: Fault,
@@ -226,7 +230,7 @@ pub fn priority_note(
         // A classic queue that accepted a declaration without `x-max-priority` has no priorities.
         (QueueType::Classic, None) => Some(format!(
             "--priority has no effect: queue `{name}` was created without priorities; use another \
-             name with --queue, and --max-priority 5 in every command that uses it"
+             name with --queue, and create that queue with --max-priority 5"
         )),
         (QueueType::Quorum, _) if version < FIRST_WITH_QUORUM_PRIORITIES => Some(format!(
             "--priority has no effect: queue `{name}` is a quorum queue; these have priorities \

@@ -104,7 +104,7 @@ class Producer(threading.Thread):
         unsent.unlink(missing_ok=True)
         window = self.random.choice(["1", "7", "100", "1000"])
         results = ["--results", "soak"] if self.job.plan.mode else []
-        self.ledger.sending(tasks)
+        self.ledger.sending(tasks, window=int(window))
         options = ["--null"] * (end == "\0") + self.random.choice([[], ["--keep-empty"]])
         # A window of one costs a round trip per task.
         done, events = self.call(

@@ -18,6 +18,7 @@ SHARED = "report"
 @dataclass
 class Sent:
     begun: float
+    window: int  # how many tasks its sender has in flight at most
     is_confirmed: bool = False
     ended: float = float("inf")
     id: str | None = None  # known for single tasks
@@ -46,10 +47,11 @@ class Ledger:
         self.discards = []
         self.left_dead_letters = set()  # the tasks whose dead letter was replayed or dropped
 
-    def sending(self, tasks, id=None):
+    def sending(self, tasks, id=None, window=1):
         """Records tasks before they are sent, since an unconfirmed one may run too."""
+        begun = time.time()
         with self.lock:
-            self.sent.update({task: Sent(time.time(), id=id) for task in tasks})
+            self.sent.update({task: Sent(begun, window, id=id) for task in tasks})
 
     def confirm(self, tasks, **identity):
         for task in tasks:
@@ -59,6 +61,14 @@ class Ledger:
         """The tasks whose `Sent` meets the condition."""
         with self.lock:
             return {task for task, sent in self.sent.items() if condition(sent)}
+
+    def windows(self, begun, ended):
+        """For each call that was sending during this time, a `Discard` of one window of its tasks."""
+        calls = {}
+        for task in self.select(lambda sent: sent.begun < ended and sent.ended >= begun):
+            sent = self.sent[task]
+            calls.setdefault(sent.begun, Discard(set(), sent.window)).tasks.add(task)
+        return list(calls.values())
 
     def confirmed(self):
         return self.select(lambda sent: sent.is_confirmed)

@@ -121,10 +121,12 @@ def record_discards(job, call):
         count = sum(event["tasks"] for event in call.events("emptied"))
         ledger.discards.append(Discard(earlier, count) if has_reported_all else Discard(earlier))
     elif call.words == ["delete", "--yes"] and (call.events("deleted") or not has_reported_all):
-        # The user knew of the tasks that were confirmed beforehand. Any others must be in the reported counts.
+        # The user knew of the tasks that were confirmed beforehand. Others are in the reported counts.
         known = ledger.select(lambda sent: sent.ended < call.begun)
         count = sum(event["messages"] or 0 for event in call.events("deleted"))
         ledger.discards += [Discard(known), Discard(earlier, count) if has_reported_all else Discard(earlier)]
+        # RabbitMQ confirms what reaches a queue while it is being deleted, and leaves it out of the count.
+        ledger.discards += ledger.windows(call.begun, call.ended)
     for event in call.events("discarded") + call.events("replayed"):
         task = event["body"].split()[0]
         tasks = ledger.select(lambda sent: sent.id == SHARED) if task == SHARED else {task}

@@ -1,18 +1,15 @@
 //! Joins the records of a list into groups, each of which becomes one task (`--group`).
 
+use super::pipe::MAX_SILENCE;
 use super::record::{Chunk, ListRecord};
 use crate::base::{Fault, spawn};
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 use std::io;
 use std::num::NonZeroU32;
-use std::time::Duration;
 
 /// The maximum size in bytes of a task that joins several lines (`--group`). It is half of RabbitMQ 4's default message
 /// limit, to leave room for a result that is larger than its task. A line above this size is sent alone.
 const MAX_GROUP_BYTES: usize = 8 << 20;
-
-/// How long to wait for more lines from a pipe before sending a task with fewer lines than `--group` asks for.
-const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 /// A guard that is held while tasks are being sent. `--group N` normally waits for a pipe to supply N lines for a task.
 /// Once all clones of this guard are dropped, it stops waiting and yields the lines that it has.

@@ -6,6 +6,7 @@ use super::file::{self, open_list_file, read_error};
 use super::filter::{self, Filter};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
+use super::pipe::{PipeReader, PipeWatch};
 use super::record::{Chunk, EmptyRecords, Reader};
 use crate::base::{Fault, Kind, escape, spawn};
 use crate::history::pipe_name;
@@ -20,6 +21,7 @@ use std::iter;
 use std::num::NonZeroU32;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The maximum number of chunks of input that are read ahead of the sender. A chunk holds a few
 /// tens of kilobytes, or one large record.
@@ -60,7 +62,7 @@ impl ListSource {
     }
 
     /// If the input is a pipe, returns the name that identifies the pipe in this sender's history records.
-    pub fn pipe_name(&self) -> Option<String> {
+    fn pipe_name(&self) -> Option<String> {
         let metadata = match self {
             Self::Words { .. } | Self::Combined { .. } => return None,
             _ if file::is_stdin(self.path()) => file::open(self.path()).ok()?.metadata(),
@@ -105,6 +107,7 @@ pub struct TaskList {
     reader: Reader,
     /// The input's size in bytes, or 0 if unknown.
     size: u64,
+    pipe: Option<Arc<PipeWatch>>,
     /// The number of records read so far, including those that are not sent.
     records_read: u64,
     /// A guard that lets `--group` keep waiting for more lines from a pipe while a group is incomplete. It is held
@@ -120,8 +123,9 @@ impl TaskList {
         empty: EmptyRecords,
     ) -> Result<Self, Fault> {
         let path = source.path().to_owned();
+        let pipe = source.pipe_name().map(PipeWatch::new);
         let (mut reader, size) =
-            open_reader(source, empty).map_err(|error| read_error(&path, error))?;
+            open_reader(source, empty, pipe.clone()).map_err(|error| read_error(&path, error))?;
 
         let (guard, stop) = GroupGuard::new();
         if let Some(group) = group {
@@ -133,6 +137,7 @@ impl TaskList {
             path,
             reader: Box::new(reader.fuse()),
             size,
+            pipe,
             records_read: 0,
             group_guard: Some(guard),
         })
@@ -144,6 +149,10 @@ impl TaskList {
         } else {
             Some(self.size)
         }
+    }
+
+    pub fn pipe(&self) -> Option<Arc<PipeWatch>> {
+        self.pipe.clone()
     }
 
     /// Returns a guard for the caller to hold while it sends tasks. Once the guard is dropped, `--group` stops waiting
@@ -245,7 +254,18 @@ impl TaskList {
 }
 
 /// Returns the reader for `source`, and the input's size in bytes, which is 0 if unknown.
-fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, u64)> {
+fn open_reader(
+    source: &ListSource,
+    empty: EmptyRecords,
+    pipe: Option<Arc<PipeWatch>>,
+) -> io::Result<(Reader, u64)> {
+    let watched = |file: File| -> Box<dyn Read + Send> {
+        match pipe {
+            Some(watch) => Box::new(PipeReader::new(file, watch)),
+            None => Box::new(file),
+        }
+    };
+
     match source {
         ListSource::Lines { path, separator } => {
             let file = open_list_file(path)?;
@@ -255,7 +275,7 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             } else {
                 0
             };
-            Ok((line_reader(file, *separator, empty), size))
+            Ok((line_reader(watched(file), *separator, empty), size))
         }
         ListSource::Words { words, separator } => {
             let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -280,7 +300,7 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             } else {
                 0
             };
-            Ok((csv_reader(file, options.clone(), empty), size))
+            Ok((csv_reader(watched(file), options.clone(), empty), size))
         }
     }
 }
@@ -291,8 +311,8 @@ fn line_reader(input: impl Read + Send + 'static, separator: u8, empty: EmptyRec
 }
 
 /// Creates a reader of CSV rows. Reading the header may block, so it is put off until the first chunk is requested.
-fn csv_reader(file: File, options: CsvOptions, empty: EmptyRecords) -> Reader {
-    let opened = iter::once_with(move || CsvReader::open(file, &options));
+fn csv_reader(input: Box<dyn Read + Send>, options: CsvOptions, empty: EmptyRecords) -> Reader {
+    let opened = iter::once_with(move || CsvReader::open(input, &options));
     Box::new(opened.flat_map(move |opened| -> Reader {
         match opened {
             Ok(reader) => Box::new(reader.with_empty_rows(empty)),

@@ -1,5 +1,5 @@
 //! The sources of tasks. A thread reads the `list` in chunks of records, using `lines` or `csv`.
-//! `groups` may join records, and `pending` turns each record into a task when it is due.
+//! `groups` may join records, and `pending` turns each record into a task when it is due. `pipe` notes when a pipe is silent.
 //! For `worker run`, `combined` loads several lists, and `combinations` generates their records.
 
 mod combinations;
@@ -11,6 +11,7 @@ mod groups;
 mod lines;
 mod list;
 mod pending;
+mod pipe;
 mod record;
 
 pub use combinations::Link;

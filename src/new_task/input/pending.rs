@@ -1,11 +1,13 @@
 //! The tasks that have not been passed to the publisher yet.
 
-use super::list::{Chunks, ListSource};
+use super::list::Chunks;
+use super::pipe::PipeWatch;
 use super::record::{Chunk, ListRecord};
 use crate::base::Fault;
 use crate::publisher::Content;
 use crate::task::{Task, TaskOptions, Template, headers};
 use crossbeam_channel::{Receiver, TryRecvError};
+use std::sync::Arc;
 
 /// A task on its way to the broker.
 #[derive(Debug)]
@@ -31,8 +33,7 @@ pub struct Pending {
     received: Chunk,
     /// The input's size in bytes, if known.
     size: Option<u64>,
-    /// The name of the input, if it is a pipe.
-    pipe: Option<String>,
+    pipe: Option<Arc<PipeWatch>>,
     template: Template,
     generates_ids: bool,
     /// Whether each task's ID must contain the task's position in the list. `worker run` needs this, because it tells
@@ -55,13 +56,13 @@ impl Pending {
     pub fn list(
         chunks: Chunks,
         size: Option<u64>,
-        source: &ListSource,
+        pipe: Option<Arc<PipeWatch>>,
         options: &TaskOptions,
     ) -> Self {
         Self {
             chunks: Some(chunks),
             size,
-            pipe: source.pipe_name(),
+            pipe,
             ..Self::empty(options)
         }
     }
@@ -157,8 +158,17 @@ impl Pending {
         self.chunks.is_some() && self.size.is_none()
     }
 
-    pub fn pipe(&self) -> Option<String> {
-        self.pipe.clone()
+    pub fn pipe(&self) -> Option<&PipeWatch> {
+        self.pipe.as_deref()
+    }
+
+    /// Returns a time, in milliseconds since 1970, up to which all input from the pipe has been passed to the publisher.
+    /// Returns `None` while some input is waiting here.
+    pub fn drained_ms(&self) -> Option<u64> {
+        // The time is read first, because the records that it covers may arrive at any moment.
+        let drained_ms = self.pipe()?.drained_ms();
+        let is_empty = self.chunks().is_some_and(Receiver::is_empty) && self.held() == 0;
+        if is_empty { Some(drained_ms) } else { None }
     }
 
     /// Whether no task is left to send, because the input is used up or `--halt` has stopped the sending.

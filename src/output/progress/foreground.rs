@@ -1,6 +1,7 @@
 //! Keeps live displays from drawing or erasing while this process is in the background, because the terminal's last
 //! lines then belong to another program.
 
+use super::screen;
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use rustix::process::getpgrp;
 use rustix::termios::tcgetpgrp;
@@ -34,7 +35,7 @@ impl ForegroundBar {
             if is_in_background(io::stderr()) {
                 return None;
             }
-            self.bar.set_draw_target(ProgressDrawTarget::stderr());
+            self.bar.set_draw_target(screen::draw_target());
             self.is_on_screen.set(true);
         }
 

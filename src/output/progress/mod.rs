@@ -5,6 +5,7 @@ mod job;
 mod layout;
 mod meter;
 mod rows;
+mod screen;
 mod tasks;
 
 pub use foreground::is_in_background;
@@ -90,9 +91,7 @@ impl SendBar {
         let Some(bar) = self.bar.on_screen() else {
             return print();
         };
-        let printed = bar.suspend(print);
-        park_cursor();
-        printed
+        bar.suspend(print)
     }
 
     /// Removes the bar permanently.
@@ -124,7 +123,6 @@ impl SendBar {
 
         bar.set_message(text());
         bar.tick();
-        park_cursor();
     }
 }
 
@@ -160,12 +158,6 @@ fn is_due(last_draw: &mut Option<Instant>) -> bool {
         *last_draw = Some(now);
     }
     is_due
-}
-
-/// Moves the cursor to the first column. indicatif leaves the cursor after the last column, where the echo of Ctrl+C
-/// would wrap into a row that is never cleared.
-fn park_cursor() {
-    let _ = io::stderr().write_all(b"\r");
 }
 
 /// Returns bytes that move the cursor of `terminal` to the start of an empty line, without leaving a blank line if it

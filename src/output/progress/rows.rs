@@ -1,7 +1,7 @@
 //! Draws rows of text on stderr's terminal, and keeps them below all other output.
 
 use super::foreground::ForegroundBar;
-use super::{park_cursor, style};
+use super::style;
 use console::Term;
 use indicatif::ProgressBar;
 use std::cell::Cell;
@@ -43,7 +43,6 @@ impl Rows {
 
         bar.set_message(rows.join("\n"));
         bar.tick();
-        park_cursor();
     }
 
     /// Hides the rows while `print` writes to the terminal.
@@ -53,9 +52,7 @@ impl Rows {
         };
 
         self.update_size(bar);
-        let result = bar.suspend(print);
-        park_cursor();
-        result
+        bar.suspend(print)
     }
 
     /// Removes the rows until the next draw.

@@ -7,7 +7,9 @@ use super::route::{QueueState, Route, WORK_ROUTE};
 use super::throttle::Refusal;
 use crate::base::Fault;
 use crate::base::refusal::{Mismatch, is_missing, names_queue};
-use crate::queues::{Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness};
+use crate::queues::{
+    Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, QueueType, Stop, Thoroughness,
+};
 use std::ops::Range;
 use std::time::Instant;
 
@@ -124,7 +126,11 @@ impl<P: Content> Core<P> {
             self.pause_until_on_disk(index, now);
         }
 
-        if let Some(queue_type) = queue.queue_type {
+        // The type decides whether the queue has priorities, unless it is a classic queue with arguments of its own.
+        let is_telling = |queue_type: &QueueType| {
+            *queue_type == QueueType::Quorum || !queue.has_unknown_arguments
+        };
+        if let Some(queue_type) = queue.queue_type.filter(is_telling) {
             self.outbox
                 .push_back(PublisherAction::QueueTypeDetected(queue_type));
         }

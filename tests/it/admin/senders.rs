@@ -59,3 +59,30 @@ fn wait_does_not_wait_for_a_sender_that_it_feeds() {
     let output = shell.run(script);
     assert_eq!(output.stdout, "0\n0\n", "{output:?}");
 }
+
+#[test]
+fn wait_in_a_pipeline_is_a_barrier_although_the_sender_lags() {
+    let mut shell = Shell::new();
+    let script = r#"
+        export TASK_HISTORY=1
+        worker --quiet -- sh -c 'echo "$(cat)" >> log' & worker=$!
+        barrier() { worker wait > /dev/null 2>&1; echo "wait $?" >> log; }
+        { printf 'name,size\nrow,1\n'; barrier; } | new_task --quiet --csv -
+        { echo grouped; barrier; } | new_task --quiet --group 5 --file -
+        {
+            echo first; until grep -q first log; do sleep 0.05; done
+            kill -STOP "$(cat sender)"; (sleep 6; kill -CONT "$(cat sender)") > /dev/null &
+            echo stalled; barrier
+        } | sh -c 'echo $$ > sender; exec new_task --quiet --file -'
+        cat log; kill $worker; wait; worker delete --yes >&2"#;
+    let output = shell.run(script);
+    let row = r#"{"name":"row","size":"1"}"#;
+    let expected = [
+        row, "wait 0", "grouped", "wait 0", "first", "stalled", "wait 0",
+    ];
+    assert_eq!(
+        output.stdout.lines().collect::<Vec<_>>(),
+        expected,
+        "{output:?}"
+    );
+}

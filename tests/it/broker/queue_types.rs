@@ -235,7 +235,7 @@ fn an_ineffective_priority_is_reported() {
     let fresh = Admin::new(broker, "priority");
     let with = ["--max-priority", "5", "--priority", "5", "x"];
     assert!(!send(&fresh, &with).contains(no_effect));
-    assert!(!send(&fresh, &with).contains(no_effect));
+    assert_eq!(send(&fresh, &["--priority", "5", "x"]), "");
     let quorum = Admin::with_queue(broker, "priority", Kind::Quorum);
     let stderr = send(&quorum, &["--priority", "5", "x"]);
     assert_eq!(

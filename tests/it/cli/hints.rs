@@ -24,6 +24,10 @@ fn worker_usage_errors_include_a_hint() {
             &["convert.sh", "{}"][..],
             "tip: put `--` before the command: worker [OPTIONS] -- convert.sh",
         ),
+        (
+            &["echo", ":::", "a"],
+            "write `worker run` instead of `worker`",
+        ),
         (&["--timeout", "1:30"], "write it as `90` (seconds), `1.5s`"),
         (&["--fatal-exit", "64, x"], "a number from 0 to 255"),
         (&["--ok-exit", "256", "--", "cat"], "a number from 0 to 255"),

@@ -142,7 +142,7 @@ fn a_bulk_wait_shows_its_total_and_counts_outstanding_results_on_ctrl_c() {
     assert!(screen.contains(" left: "), "{screen}");
     terminal.interrupt();
     let (_, screen) = terminal.ended();
-    let expected = "warning: 15 results are still to be collected: new_task -q ";
+    let expected = "warning: 15 results are still to be collected:\nnew_task -q ";
     assert!(screen.contains(expected), "{screen}");
     assert!(!screen.contains(" of 20 results"), "{screen}");
 }

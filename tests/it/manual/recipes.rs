@@ -117,6 +117,16 @@ fn a_download_continues_a_partial_file() {
 }
 
 #[test]
+fn a_crawl_makes_a_file_for_each_url() {
+    for (mut shell, _) in run("A file for each URL") {
+        let pages = shell.run("cd pages/file:$PWD/site && ls && cat page_page.html");
+        let mut lines: Vec<_> = pages.stdout.lines().collect();
+        lines.sort_unstable();
+        assert_eq!(lines, ["_page.html", "hello", "page_page.html"]);
+    }
+}
+
+#[test]
 fn the_second_stage_gets_the_output_of_the_first() {
     for (mut shell, _) in run("A two-stage pipeline") {
         delete_queue(&mut shell, "-checksums");

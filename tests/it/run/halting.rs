@@ -78,7 +78,7 @@ fn the_end_names_failed_inputs_and_their_first_errors() {
             } else {
                 "4 inputs on "
             })
-            .says("input `d` failed (attempt 2: exit code 1; giving up)");
+            .says("input `d` failed (attempt 1: exit code 1; retry in 1ms or later)");
         assert!(
             !ended.stderr.contains("dead letter") && !ended.stderr.contains("--ok-exit"),
             "{ended}"

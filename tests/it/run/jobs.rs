@@ -220,9 +220,25 @@ fn inputs_that_wait_for_a_retry_are_mentioned() {
     let line = "run --verbose --backoff 1h -j 1 test {} = a ::: b c a";
     let mut run = env::spawn(user.command(line));
     run.message("input `c` failed");
-    run.stopped().expect(75);
+    let causes = "2 inputs that are left have failed, and wait for a retry:\n2 inputs: exit code 1\n    b\n    c\n";
     let hint = format!("worker history list --failed --job {}", user.latest_name());
-    for subcommand in ["jobs", "dead --job last", "dead list --job last"] {
+    run.stopped().expect(75).says(causes).says(&hint);
+
+    // A later call has not seen the failures itself.
+    let line = format!("run --verbose --resume {}", user.latest_name());
+    let mut resumed = env::spawn(user.command(&line));
+    resumed.message("connected");
+    resumed.stopped().expect(75).says(causes);
+
+    let log = user.worker("logs --job last b").expect(1);
+    assert!(!log.stderr.contains("went to"), "{log}");
+
+    for subcommand in [
+        "jobs",
+        "status --job last",
+        "dead --job last",
+        "dead list --job last",
+    ] {
         let ended = user.worker(subcommand).expect(0);
         ended
             .says("2 inputs have failed and wait for a retry")

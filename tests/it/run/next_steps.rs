@@ -19,8 +19,8 @@ fn a_failed_run_ends_with_each_cause_once() {
     assert_eq!(lines[..6].join("|"), first);
     assert!(lines[6].starts_with("    xxx") && lines[6].chars().count() < 80);
     let last = format!(
-        "to run the failed inputs again:|  worker run --resume {name}|or with a corrected command:|  \
-         worker run --resume {name} 'COMMAND'|details: worker dead list --job {name}"
+        "to run the failed inputs again, with a corrected command if you add one:|  \
+         worker run --resume {name}|details: worker dead list --job {name}"
     );
     assert_eq!(lines[7..].join("|"), last);
     assert!(stderr.lines().all(|line| line.len() < 160), "{stderr}");
@@ -36,7 +36,7 @@ fn the_first_retry_is_explained_unless_retries_were_asked_for() {
         let ended = user.start(options, "bad1 bad2").ended().expect(1);
         ended
             .stderr
-            .matches("up to 3 times; if it must not run twice, add --retries 0")
+            .matches("up to 3 times; if its command must not run twice, add --retries 0")
             .count()
     };
     assert_eq!(["", "--retries 3"].map(notes), [1, 0]);

@@ -204,10 +204,11 @@ fn delete_queues(
         };
 
         emit(report, consent, "queue", &queue.name, Some((deleted, noun)));
+        // RabbitMQ confirms the messages that reach a queue while it is being deleted, but does not count them.
         if deleted > expected {
             let late = counted((deleted - expected).into(), noun);
             report.warn_always(&format!(
-                "also deleted {late} that arrived during the deletion"
+                "also deleted at least {late} that arrived during the deletion"
             ));
         }
     }

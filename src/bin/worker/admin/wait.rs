@@ -5,12 +5,17 @@ use super::dead::describe_ages;
 use super::stats_poller::StatsPoller;
 use crate::completion::core::{Completion, OnUnknown, Role};
 use crate::completion::{Caller, await_verdict};
+use crate::observe::history::AwaitsUs;
 use crate::observe::{Count, QueueStats, Snapshot};
 use serde_json::json;
+use std::sync::LazyLock;
 use std::time::Instant;
 use work_queue::base::{Fault, Kind, counted};
-use work_queue::history::feeds;
+use work_queue::history::{Batch, feeds, now_ms};
 use work_queue::output::Report;
+
+/// When this call began to wait, in milliseconds since 1970.
+static BEGAN_MS: LazyLock<u64> = LazyLock::new(now_ms);
 
 /// Waits until no task of the queue is waiting, running or delayed.
 ///
@@ -21,6 +26,8 @@ pub(super) fn run(
     on_unknown: OnUnknown,
     report: &mut Report,
 ) -> Result<(), Fault> {
+    LazyLock::force(&BEGAN_MS);
+
     let queues = config.job_queues();
     let core = Completion::new(Role::Wait(on_unknown), queues.work.clone(), Instant::now());
     let wait = Wait {
@@ -33,6 +40,15 @@ pub(super) fn run(
     finish(config, &snapshot, on_unknown, report)
 }
 
+/// Whether the sender of `batch` reads a pipe that this process keeps open, and has sent all that was written to the pipe
+/// before this call. Such a sender cannot reach the end of its input first.
+fn awaits_us(batch: &Batch) -> bool {
+    let has_caught_up = batch
+        .drained_ms
+        .is_none_or(|drained_ms| drained_ms >= *BEGAN_MS);
+    has_caught_up && batch.pipe.as_deref().is_some_and(feeds)
+}
+
 struct Wait<'a> {
     config: &'a Config,
     report: &'a Report,
@@ -40,7 +56,7 @@ struct Wait<'a> {
 }
 
 impl Caller for Wait<'_> {
-    const FEEDS: fn(&str) -> bool = feeds;
+    const AWAITS_US: AwaitsUs = awaits_us;
 
     fn warn(&self, text: &str) {
         self.report.warn(text);

@@ -127,7 +127,10 @@ impl Alarms {
 struct Restarts {
     count: u32,
     last_at: Instant,
+    /// Why the last restart has failed, if the broker has been down since then.
     last_error: Option<anyhow::Error>,
+    /// The lifetime of the broker that last ran. A failed start removes the flags that record it.
+    lifetime: Lifetime,
 }
 
 impl Restarts {
@@ -136,6 +139,7 @@ impl Restarts {
             count: 0,
             last_at: Instant::now(),
             last_error: None,
+            lifetime: Lifetime::UntilStopped,
         }
     }
 
@@ -160,7 +164,10 @@ impl Restarts {
             report.warn_always(&format!("{cause}; starting it again"));
         }
 
-        self.last_error = restart(report).err();
+        if self.last_error.is_none() {
+            self.lifetime = recorded_lifetime(path);
+        }
+        self.last_error = restart(self.lifetime, report).err();
         self.count += 1;
         self.last_at = Instant::now();
         Ok(())
@@ -195,6 +202,7 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
 
         // A broker whose state cannot be read counts as running, so that it is not restarted needlessly.
         if is_running(path).unwrap_or(true) {
+            restarts.last_error = None;
             alarms.explain_new(path, report);
             continue;
         }
@@ -235,9 +243,17 @@ fn final_fault(cause: &str, restart_error: Option<&anyhow::Error>) -> Fault {
     Fault::new(Kind::Unreachable, text).with_commands(remedy)
 }
 
-/// Starts the broker again, unless another command has started it or `worker broker stop` was called meanwhile. The new
-/// broker keeps the previous broker's setting of whether it stops itself when idle.
-fn restart(report: &Report) -> anyhow::Result<()> {
+/// Returns whether the broker that last ran in `path` was to stop itself when idle.
+fn recorded_lifetime(path: &Path) -> Lifetime {
+    if Flag::MayStop.is_set(path) || Flag::Idle.is_set(path) {
+        Lifetime::UntilIdle
+    } else {
+        Lifetime::UntilStopped
+    }
+}
+
+/// Starts the broker again, unless another command has started it or `worker broker stop` was called meanwhile.
+fn restart(lifetime: Lifetime, report: &Report) -> anyhow::Result<()> {
     let directory = Directory::lock(report)?;
     let path = directory.path();
     if Flag::Stopped.is_set(path) {
@@ -251,10 +267,5 @@ fn restart(report: &Report) -> anyhow::Result<()> {
         path.display()
     );
 
-    let lifetime = if Flag::MayStop.is_set(path) || Flag::Idle.is_set(path) {
-        Lifetime::UntilIdle
-    } else {
-        Lifetime::UntilStopped
-    };
     super::ensure_running(&directory, None, lifetime, report).map(drop)
 }

@@ -1,6 +1,7 @@
 //! Performs the I/O for the state machine `Completion`, until it has decided whether the job is finished.
 
 use super::core::{Answer, Completion, Outages, Question, Step};
+use crate::observe::history::AwaitsUs;
 use crate::observe::{
     HOLD_NOTICE, JobQueues, MARKER_PREFIX, Observer, PauseState, Plan, Poller, QueueStats,
     Snapshot, Workers,
@@ -16,9 +17,7 @@ use work_queue::queues::{Auxiliary, QueueName};
 /// The operations that differ between the two callers of `await_verdict`: `worker wait`, and a worker with
 /// `--until-done`.
 pub trait Caller {
-    /// A function that takes the name of the pipe from which a sender (such as `new_task`) reads, and returns whether
-    /// this process keeps that pipe open. If so, the sender cannot finish first, and must not be waited for.
-    const FEEDS: fn(&str) -> bool = |_| false;
+    const AWAITS_US: AwaitsUs = |_| false;
 
     fn warn(&self, text: &str);
 
@@ -60,7 +59,7 @@ pub fn await_verdict<C: Caller>(
         may_write_index: true,
     };
     driver.observer.prepare_for_verdict();
-    driver.observer.feeds = C::FEEDS;
+    driver.observer.awaits_us = C::AWAITS_US;
 
     let mut wakes_at = Instant::now();
     loop {

@@ -157,6 +157,9 @@ impl CommandLine for EntryArgs {
             Some("run") => run::tip(word, arguments).map(str::to_owned),
             // clap would suggest the similar `--job`, but a user who writes `--jobs` wants `-j`.
             None if word == "--jobs" => Some("for N tasks at once, write -j N".to_owned()),
+            None if has_list(arguments) => {
+                Some("for a list of inputs, write `worker run` instead of `worker`".to_owned())
+            }
             Some("resume") if names_job() => Some(format!(
                 "to end a pause, write --job {word}; to continue a job that has stopped: worker run --resume {word}"
             )),
@@ -184,6 +187,10 @@ impl CommandLine for EntryArgs {
             self.job.is_some() && self.subcommand.is_none() && self.admin_action().is_none();
         joins || self.worker.has_command() || matches!(self.subcommand, Some(WorkerCommand::Run(_)))
     }
+}
+
+fn has_list(arguments: &[OsString]) -> bool {
+    arguments.iter().any(|word| word == ":::" || word == "::::")
 }
 
 /// Whether `word` is `HOST2` in `-S HOST1 HOST2 -- COMMAND`. Without the `--`, `word` could be the command instead.

@@ -1,7 +1,7 @@
 //! Takes snapshots of a queue and its workers.
 
 use super::counter::{Counter, JobQueues};
-use super::history::{RecentSenders, SENDER_TIMEOUT, recent_senders};
+use super::history::{AwaitsUs, RecentSenders, SENDER_TIMEOUT, recent_senders};
 use super::pause::PauseReader;
 use super::plan::{Plan, Workers};
 use super::presence::Scope;
@@ -26,16 +26,14 @@ pub struct Observer {
     /// When the job's history was last checked for senders, and which senders were still sending then.
     active_senders: Option<(Instant, Vec<String>)>,
     lost_sender: Option<String>,
-    /// A function that takes the name of the pipe from which a sender (such as `new_task`) reads, and returns whether
-    /// this process keeps that pipe open. If so, the sender cannot finish first, and must not be waited for.
-    pub feeds: fn(&str) -> bool,
+    pub awaits_us: AwaitsUs,
 }
 
 /// The steps of an observation that use the client's connection: looking for senders, and asking the workers.
 struct ClientSteps<'a> {
     client: &'a mut Client,
     work: &'a QueueName,
-    feeds: fn(&str) -> bool,
+    awaits_us: AwaitsUs,
     reads_senders: bool,
     workers: Workers,
     is_concurrent: bool,
@@ -60,7 +58,7 @@ impl ClientSteps<'_> {
 
         let list_senders = || match history_connection {
             Some(Ok(mut connection)) => {
-                Some(recent_senders(&mut connection, self.work, self.feeds))
+                Some(recent_senders(&mut connection, self.work, self.awaits_us))
             }
             Some(Err(fault)) => Some(Err(fault)),
             None => None,
@@ -99,7 +97,7 @@ impl Observer {
             may_read_history: true,
             active_senders: None,
             lost_sender: None,
-            feeds: |_| false,
+            awaits_us: |_| false,
         }
     }
 
@@ -178,7 +176,7 @@ impl Observer {
         let mut client_steps = ClientSteps {
             client: &mut self.client,
             work: &self.work,
-            feeds: self.feeds,
+            awaits_us: self.awaits_us,
             reads_senders: plan.reads_senders && self.may_read_history,
             workers: plan.workers,
             is_concurrent,
@@ -204,8 +202,8 @@ impl Observer {
     /// Returns the senders that are still sending.
     pub fn senders(&mut self) -> Senders {
         let connection = self.client.connection();
-        let read =
-            connection.and_then(|connection| recent_senders(connection, &self.work, self.feeds));
+        let read = connection
+            .and_then(|connection| recent_senders(connection, &self.work, self.awaits_us));
         self.update_senders(read)
     }
 

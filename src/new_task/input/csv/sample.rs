@@ -1,22 +1,25 @@
 //! The first rows of a CSV file, from which its separator and header line are detected.
 
 use super::rows::{MAX_ROW, Quotes, Row, Rows};
+use crate::new_task::input::pipe::is_silence;
 use memchr::memchr2_iter;
 use std::io::{self, Read};
 
 /// Reads `input` into `buffer`, and returns the first `count` lines. The result does not depend on
-/// how many bytes each read returns.
+/// how many bytes each read returns. If a pipe reports silence after a header and a row, the sample ends there.
 pub fn read_lines<'a>(
     input: &mut impl Read,
     count: u64,
     buffer: &'a mut Vec<u8>,
 ) -> io::Result<&'a [u8]> {
     let mut lines = 0;
+    let mut complete_len = 0;
     let mut block = [0; 4096];
     while buffer.len() <= MAX_ROW {
         let size = match input.read(&mut block) {
             Ok(0) => break,
             Ok(size) => size,
+            Err(error) if is_silence(&error) && lines >= 2 => return Ok(&buffer[..complete_len]),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
@@ -31,8 +34,10 @@ pub fn read_lines<'a>(
             if !is_lf_of_crlf {
                 lines += 1;
             }
+
+            complete_len = line_end + 1;
             if lines == count {
-                return Ok(&buffer[..=line_end]);
+                return Ok(&buffer[..complete_len]);
             }
         }
     }

@@ -226,22 +226,25 @@ impl MessageSource for Sender<'_, '_> {
         now: Instant,
     ) -> Result<Option<Instant>, Fault> {
         self.parts.recorder.flush()?;
-        if let Some(history) = &mut self.parts.history {
-            history.update(self.parts.recorder.counts(), &self.parts.pending);
-        }
         self.last_progress = core.progress();
 
-        let mut redraw = None;
+        let mut next_tick = None;
+        if let Some(history) = &mut self.parts.history {
+            let counts = self.parts.recorder.counts();
+            history.update(counts, &self.parts.pending);
+            next_tick = history.record_drain(counts, &self.parts.pending, now);
+        }
+
         if self.parts.reporter.has_bar() {
             self.draw_progress();
-            redraw = Some(now + TICK);
+            next_tick = Some(now + TICK);
         }
 
         if !self.waits_for_results(core) {
-            return Ok(redraw);
+            return Ok(next_tick);
         }
         let deadline = wait_deadline(self.last_progress, self.results.wait_timeout, now)?;
-        Ok(redraw.into_iter().chain(deadline).min())
+        Ok(next_tick.into_iter().chain(deadline).min())
     }
 
     /// Whether `new_task` has finished and can exit. Even with `--halt now`, it first waits for the broker to confirm

@@ -1,19 +1,33 @@
 //! Conflicting queue declarations, and backlogs.
 
 use super::send;
-use crate::env::{self, Admin, Broker, Kind, Version};
+use crate::env::{self, Admin, Kind, Version};
 
 // Lesson 7 (Ctrl+C) is in `stopping`, and lesson 8 (a broker crash) is in `recovery`.
 
 #[test]
 fn lesson_9_a_queue_with_other_properties_is_refused() {
     let broker = env::shared();
-    for (kind, why) in [
-        (Kind::Priorities(5), "has `x-max-priority` set to 5"),
-        (Kind::Priorities(4), "use --max-priority 4"),
-        (Kind::Full(3), "use --no-declare to use it as it is"),
+    let other_priorities = &["--max-priority", "3"][..];
+    for (kind, options, why) in [
+        (
+            Kind::Priorities(5),
+            other_priorities,
+            "has `x-max-priority` set to 5",
+        ),
+        (
+            Kind::Priorities(4),
+            other_priorities,
+            "use --max-priority 4",
+        ),
+        (
+            Kind::Priorities(4),
+            &["--queue-type", "quorum"],
+            "exists and ",
+        ),
+        (Kind::Full(3), &[], "use --no-declare to use it as it is"),
     ] {
-        refuse_both(broker, &Admin::with_queue(broker, "differs", kind), why);
+        refuse_both(&Admin::with_queue(broker, "differs", kind), options, why);
     }
 }
 
@@ -22,7 +36,7 @@ fn lesson_9_a_queue_that_is_not_durable_is_refused() {
     let broker = env::shared();
     let version = broker.version();
     match Admin::try_queue(broker, "not-durable", Kind::NotDurable) {
-        Ok(admin) => refuse_both(broker, &admin, "is not durable"),
+        Ok(admin) => refuse_both(&admin, &[], "is not durable"),
         Err(error) => {
             assert!(version >= Version(4, 3, 0), "{version}: {error}");
             let why = format!("the broker itself refuses queues that are not durable: {error}");
@@ -32,11 +46,13 @@ fn lesson_9_a_queue_that_is_not_durable_is_refused() {
 }
 
 /// Asserts that both commands refuse the queue with the message `why`.
-fn refuse_both(broker: &Broker, admin: &Admin, why: &str) {
-    let sent = env::new_task(broker, &admin.queue, &["x"]).expect(73);
+fn refuse_both(admin: &Admin, options: &[&str], why: &str) {
+    let broker = env::shared();
+    let sent = env::new_task(broker, &admin.queue, &[options, &["x"]].concat()).expect(73);
     let sent = sent.says(why).says("406 PRECONDITION_FAILED");
     assert_eq!(sent.stdout, "");
-    let command = env::on("worker", &broker.url, &admin.queue);
+    let mut command = env::on("worker", &broker.url, &admin.queue);
+    command.args(options);
     env::spawn(command).ended().expect(73).says(why);
     assert_eq!(admin.ready(), 0);
 }

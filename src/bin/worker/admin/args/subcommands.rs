@@ -130,7 +130,8 @@ pub enum AdminCommand {
     /// Delete the queue and everything that belongs to it
     ///
     /// That includes delayed tasks, dead letters, the results of `new_task --results`, the history, and any
-    /// cancellations or pause. Nothing is deleted while workers are connected.
+    /// cancellations or pause. Nothing is deleted while workers are connected. Stop the senders first: tasks that
+    /// arrive at the moment of the deletion are deleted without being counted.
     Delete(ConsentArgs),
 }
 

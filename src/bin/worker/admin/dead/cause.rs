@@ -41,7 +41,7 @@ impl Cause {
         Self::new(error, &stderr, &task.body, task.id())
     }
 
-    fn new(error: &str, stderr: &str, body: &[u8], id: &str) -> Self {
+    pub(super) fn new(error: &str, stderr: &str, body: &[u8], id: &str) -> Self {
         let mut message = bounded(error.as_bytes());
         let mut status = String::new();
         if STATUS_PREFIXES

@@ -48,9 +48,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
     print_entries(&entries, &copies, report);
 
     note_total(config, letters.total(), report);
-    if letters.total() == 0 {
-        note_pending_retries(config, report);
-    }
+    note_pending_retries(config, letters.total(), report);
     letters.finish(report)
 }
 

@@ -24,7 +24,7 @@ pub(super) use discard::discard;
 pub use letter::Selection;
 pub(super) use list::list;
 pub(super) use owner::OwnerCheck;
-pub use pending::note_awaiting_retry;
+pub use pending::{note_awaiting_retry, retry_causes};
 pub(super) use replay::replay;
 pub(super) use summary::summarize;
 pub use summary::{CauseSummary, causes};

@@ -1,17 +1,47 @@
-//! Explains why the dead-letter queue can be empty although tasks have failed: their retries wait at the end of the
-//! work queue.
+//! The tasks that have failed and are no dead letters yet, because their retries wait at the end of the work queue.
 
+use super::cause::Cause;
+use super::summary::{CauseSummary, Group, Grouping};
 use crate::admin::config::Config;
-use crate::admin::history::awaiting_retry;
+use crate::admin::history::{awaiting_retry, latest_failures};
 use crate::observe::{Observer, Snapshot};
-use crate::terms::{TASK, Term};
+use crate::sink::Batches;
+use crate::terms::{self, TASK, Term};
 use work_queue::base::counted;
 use work_queue::output::Report;
 
-/// Prints a note on where to find the errors of tasks that may be waiting for a retry. Prints nothing if no task
-/// remains, or if the queue cannot be observed.
-pub(super) fn note_pending_retries(config: &Config, report: &Report) {
-    if report.is_quiet() {
+/// Returns why the tasks that wait for a retry have failed, the most frequent cause first. Returns `None` if the history
+/// cannot be read. With `lists`, only the tasks of the job's latest list count.
+pub fn retry_causes(config: &Config, lists: Option<Batches>) -> Option<Vec<CauseSummary>> {
+    let failures = latest_failures(config, lists, |header, attempt| {
+        let error = attempt.error.as_deref().unwrap_or_default();
+        let stderr = attempt.stderr.as_deref().unwrap_or_default();
+        let body = attempt.body.as_bytes();
+        Group::new(
+            Cause::new(error, stderr, body, &attempt.id),
+            Some(header.host.clone()),
+            body,
+        )
+    })?;
+
+    let mut grouping = Grouping::default();
+    for failure in failures {
+        grouping.add(failure);
+    }
+    Some(
+        grouping
+            .finish()
+            .into_iter()
+            .map(Group::into_summary)
+            .collect(),
+    )
+}
+
+/// Prints a note on where to find the errors of tasks that may be waiting for a retry, beside the given number of dead
+/// `letters`. Prints nothing if no task remains, or if the queue cannot be observed.
+pub(super) fn note_pending_retries(config: &Config, letters: u32, report: &Report) {
+    // For a plain queue, the note only explains why there is nothing to show.
+    if report.is_quiet() || (letters > 0 && !terms::is_job()) {
         return;
     }
 
@@ -23,7 +53,7 @@ pub(super) fn note_pending_retries(config: &Config, report: &Report) {
     }
 
     let failed = snapshot.total(|worker| worker.failed);
-    if failed > 0 {
+    if failed > 0 && letters == 0 {
         let reason = format!("{} may still be retried", counted(failed, "failed attempt"));
         refer_to_status(&reason, config, report);
         return;
@@ -34,6 +64,10 @@ pub(super) fn note_pending_retries(config: &Config, report: &Report) {
     if retrying > 0 {
         let hint = config.queue.name.hint("worker", "history list --failed");
         note_awaiting_retry(retrying, TASK.as_str(), &hint, report);
+        return;
+    }
+
+    if letters > 0 {
         return;
     }
 

@@ -52,13 +52,11 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
     }
 
     note_total(config, total_letters, report);
-    if total_letters == 0 {
-        note_pending_retries(config, report);
-    }
+    note_pending_retries(config, total_letters, report);
     Ok(())
 }
 
-/// A summary of the dead letters that failed for the same cause. The texts are escaped for display.
+/// A summary of the tasks that failed for the same cause. The texts are escaped for display.
 pub struct CauseSummary {
     pub count: u64,
     pub title: String,
@@ -70,20 +68,14 @@ pub struct CauseSummary {
 /// Returns the causes of all dead letters, the most frequent first.
 pub fn causes(config: &Config, report: &mut Report) -> Result<Vec<CauseSummary>, Fault> {
     let (groups, _) = read_groups(config, &Selection::default(), report)?;
-    let summary = |group: Group| CauseSummary {
-        count: group.count,
-        title: line(group.title().as_bytes()),
-        hosts: group.hosts_text(),
-        examples: group.examples,
-    };
-    Ok(groups.into_iter().map(summary).collect())
+    Ok(groups.into_iter().map(Group::into_summary).collect())
 }
 
 /// Prints a note with the total number of dead letters.
 pub(super) fn note_total(config: &Config, letters: u32, report: &Report) {
     report.note(&if terms::is_job() {
         let total = counted(letters.into(), "failed input");
-        format!("{total} in job {}", config.queue.name)
+        format!("{total} in job {} with no retries left", config.queue.name)
     } else {
         let total = counted(letters.into(), "dead letter");
         format!("{total} in queue `{}`", config.dead_letters)
@@ -99,45 +91,57 @@ fn read_groups(
     let session = Session::open(config, &config.dead_letters, report)?;
     let mut letters = session.letters(selection, Purpose::Read, report)?;
 
-    let groups = group_by_pattern(&mut letters)?;
+    let groups = group_letters(&mut letters)?;
     let total = letters.total();
     letters.finish(report)?;
 
     drop(session);
-    Ok((merged(groups), total))
+    Ok((groups, total))
 }
 
-/// Reads all `letters`, except for duplicates, and groups them by the pattern of their error: its text with
-/// placeholders for the words that may vary between tasks.
-fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
+/// Reads all `letters`, except for duplicates.
+fn group_letters(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
     let mut copies = Copies::default();
-    let mut groups: Vec<Group> = Vec::new();
-    let mut index_by_pattern: HashMap<Rc<str>, usize> = HashMap::new();
+    let mut grouping = Grouping::default();
 
     while let Some(batch) = letters.next_batch()? {
         for Letter { task, .. } in batch {
-            let recorded = copies.record(&task);
-            if recorded.is_repeat {
-                continue;
-            }
-
-            let mut new_group = Group::of(&task);
-            if let Some(&index) = index_by_pattern.get(&new_group.pattern) {
-                let existing = &mut groups[index];
-                existing.keep_common_words(&new_group);
-                existing.absorb(&mut new_group);
-            } else {
-                index_by_pattern.insert(Rc::clone(&new_group.pattern), groups.len());
-                groups.push(new_group);
+            if !copies.record(&task).is_repeat {
+                grouping.add(Group::of(&task));
             }
         }
     }
+    Ok(grouping.finish())
+}
 
-    // If a placeholder stands for the same word in all tasks of a group, the word is put back into the pattern.
-    for group in groups.iter_mut().filter(|group| group.count > 1) {
-        group.pattern = group.cause.pattern_with(&group.words).into();
+/// Groups failures by the pattern of their error: its text with placeholders for the words that may vary between tasks.
+#[derive(Default)]
+pub(super) struct Grouping {
+    groups: Vec<Group>,
+    index_by_pattern: HashMap<Rc<str>, usize>,
+}
+
+impl Grouping {
+    pub(super) fn add(&mut self, mut failure: Group) {
+        if let Some(&index) = self.index_by_pattern.get(&failure.pattern) {
+            let existing = &mut self.groups[index];
+            existing.keep_common_words(&failure);
+            existing.absorb(&mut failure);
+        } else {
+            self.index_by_pattern
+                .insert(Rc::clone(&failure.pattern), self.groups.len());
+            self.groups.push(failure);
+        }
     }
-    Ok(groups)
+
+    /// Returns the groups, largest first.
+    pub(super) fn finish(mut self) -> Vec<Group> {
+        // If a placeholder stands for the same word in all tasks of a group, the word is put back into the pattern.
+        for group in self.groups.iter_mut().filter(|group| group.count > 1) {
+            group.pattern = group.cause.pattern_with(&group.words).into();
+        }
+        merged(self.groups)
+    }
 }
 
 /// Sorts `groups`, largest first. A group is merged into a larger one if its first task's error
@@ -162,9 +166,9 @@ fn merged(mut groups: Vec<Group>) -> Vec<Group> {
     groups
 }
 
-/// The dead letters that failed for the same cause. The first of them serves as the example.
+/// The tasks that failed for the same cause. The first of them serves as the example.
 #[derive(Clone)]
-struct Group {
+pub(super) struct Group {
     pattern: Rc<str>,
     cause: Cause,
     /// For each `{}` in `pattern`, the word that it stands for, if that is the same in all tasks. See [`Cause::words`].
@@ -179,17 +183,33 @@ struct Group {
 }
 
 impl Group {
-    fn of(task: &Task) -> Self {
-        let cause = Cause::of(task);
-        let host = task.properties.header(headers::HOST);
+    pub(super) fn new(cause: Cause, host: Option<String>, body: &[u8]) -> Self {
         Self {
             pattern: cause.pattern().into(),
             words: cause.words(),
             cause,
-            exit_code: exit_code(task),
+            exit_code: None,
             count: 1,
             hosts: host.map_or_else(Vec::new, |host| vec![(host, 1)]),
+            examples: vec![line(body)],
+        }
+    }
+
+    fn of(task: &Task) -> Self {
+        let host = task.properties.header(headers::HOST);
+        Self {
+            exit_code: exit_code(task),
             examples: vec![task.line()],
+            ..Self::new(Cause::of(task), host, b"")
+        }
+    }
+
+    pub(super) fn into_summary(self) -> CauseSummary {
+        CauseSummary {
+            count: self.count,
+            title: line(self.title().as_bytes()),
+            hosts: self.hosts_text(),
+            examples: self.examples,
         }
     }
 

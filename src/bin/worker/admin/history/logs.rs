@@ -368,8 +368,21 @@ fn print_stored_stderr(
     advice: Option<&str>,
     report: &mut Report,
 ) -> Result<(), Fault> {
+    // The advice says where the job's output went, but only a last attempt's stdout goes there.
+    let is_last_attempt = matches!(
+        found.outcome,
+        Some(Outcome::Done | Outcome::Dead | Outcome::Dropped)
+    );
+    let advice = advice.filter(|_| is_last_attempt);
+
     let Some(stderr) = &found.stderr else {
-        let advice = advice.unwrap_or("give the workers --log-dir DIR");
+        let advice = advice.unwrap_or(
+            Term(
+                "give the workers --log-dir DIR",
+                "next time, add --log-dir DIR",
+            )
+            .as_str(),
+        );
         let text = format!("{name} has no log file; {advice}");
         return Err(Fault::new(Kind::Other, text));
     };

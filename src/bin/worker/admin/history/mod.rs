@@ -16,6 +16,7 @@ pub(super) use follower::{Follower, Recorded};
 pub use list::Filter;
 pub(super) use list::list;
 pub(super) use logs::print_log;
+pub(super) use outcomes::latest_failures;
 pub use outcomes::{attempts, awaiting_retry};
 pub(super) use spreadsheet::list_csv;
 pub(super) use summary::summarize;

@@ -4,9 +4,10 @@ use super::{Period, read};
 use crate::admin::config::Config;
 use crate::observe::history::{Reader, Scope};
 use crate::sink::Batches;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use work_queue::base::Fault;
-use work_queue::history::{Attempt, Header};
+use work_queue::history::{Attempt, Header, Outcome};
 use work_queue::output::Report;
 
 /// Passes every attempt in the job's history to `on_attempt`, waiting briefly for records that running workers have not
@@ -33,16 +34,35 @@ pub fn attempts(
 /// Returns how many tasks have failed and still have a retry to come, or 0 if the history cannot be read. If
 /// `lists` (the batch IDs of a job's successive input lists) is given, only the tasks of the latest list count.
 pub fn awaiting_retry(config: &Config, lists: Option<Batches>) -> u64 {
+    latest_failures(config, lists, |_, _| ()).map_or(0, |failures| failures.len() as u64)
+}
+
+/// Returns what `describe` makes of the latest failure of each task that has a retry to come, in the order of the tasks.
+/// Returns `None` if the history cannot be read.
+pub fn latest_failures<T>(
+    config: &Config,
+    lists: Option<Batches>,
+    describe: impl Fn(&Header, &Attempt<'_>) -> T,
+) -> Option<Vec<T>> {
     let scope = Scope {
         batches: Vec::from_iter(lists.as_ref().map(|lists| lists.latest().to_owned())),
         since_ms: None,
     };
     let mut reader = Reader::new(&config.queue.name, scope).skipping_replaced(lists);
 
-    let Ok(mut connection) = config.connector.without_retries().connect() else {
-        return 0;
-    };
-    let read = reader.read(&mut connection, |_, _| ControlFlow::Continue(()));
+    let mut failures = BTreeMap::new();
+    let mut connection = config.connector.without_retries().connect().ok()?;
+    let has_history = reader.read(&mut connection, |header, attempt| {
+        if attempt.outcome == Outcome::Failed {
+            failures.insert(attempt.task_number(), describe(header, attempt));
+        }
+        ControlFlow::Continue(())
+    });
     let _ = connection.close();
-    read.map_or(0, |_| reader.accounts().account(&[]).0.retrying)
+
+    if !has_history.ok()? {
+        return None;
+    }
+    failures.retain(|number, _| reader.accounts().awaits_retry(*number));
+    Some(failures.into_values().collect())
 }

@@ -13,7 +13,7 @@ use crate::requests::WorkerState;
 use crate::slots::{CommandOutput, OutputStream, RunOutput};
 use crate::terms::{A_TASK, TASK};
 use humantime::format_duration;
-use retries::{RetryFilter, RetryReport};
+use retries::RetryFilter;
 use rustix::pipe::PIPE_BUF;
 use serde_json::json;
 use std::time::Duration;
@@ -196,14 +196,8 @@ impl<'a> Reporter<'a> {
         let Some(text) = task_events::failure(&self.settings, job, event) else {
             return;
         };
-        if self.report.is_verbose() {
-            return self.warn(&text);
-        }
-
-        match self.retries.on_failure(event) {
-            RetryReport::Warning => self.warn(&text),
-            RetryReport::Note => self.note("similar retries are not shown; --verbose shows them"),
-            RetryReport::Nothing => {}
+        if self.report.is_verbose() || self.retries.is_news(job, event) {
+            self.warn(&text);
         }
     }
 

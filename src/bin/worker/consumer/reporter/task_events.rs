@@ -79,6 +79,9 @@ pub fn failure(settings: &Settings, job: &DeliveredTask, event: &TaskEvent) -> O
             match disposition {
                 Disposition::DeadLetter => GIVING_UP.to_owned(),
                 Disposition::Requeue | Disposition::FreeRetry => "it will run again".to_owned(),
+                // A retry that is due still waits behind the rest of the list.
+                Disposition::Retry(delay) =>
+                    format!("retry in {} or later", format_duration(*delay)),
                 other => consequence(settings.ack, *other),
             }
         ),

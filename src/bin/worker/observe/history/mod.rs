@@ -16,4 +16,4 @@ pub use failures::LatestFailures;
 pub use gap::Gap;
 pub use reader::Reader;
 pub use scope::Scope;
-pub use senders::{RecentSenders, SENDER_TIMEOUT, recent_senders};
+pub use senders::{AwaitsUs, RecentSenders, SENDER_TIMEOUT, recent_senders};

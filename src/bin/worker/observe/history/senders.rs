@@ -6,7 +6,7 @@ use std::time::Duration;
 use work_queue::amqp::Connection;
 use work_queue::base::Fault;
 use work_queue::control::stream::read_recent;
-use work_queue::history::Header;
+use work_queue::history::{Batch, Header};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// A sender that has written nothing to the job's history for this long is assumed to have died.
@@ -15,6 +15,9 @@ pub const SENDER_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum number of senders that are tracked. The limit is needed because anyone who may send tasks can write
 /// to the history.
 const MAX_SENDERS: usize = 10_000;
+
+/// A function that returns whether the sender of a batch has sent all that it can send before this process exits.
+pub type AwaitsUs = fn(&Batch) -> bool;
 
 /// The senders that have recently written to the job's history, each as `HOST:PID`, not escaped for printing.
 #[derive(Debug, Default)]
@@ -27,17 +30,15 @@ pub struct RecentSenders {
 /// A sender whose final message has not been seen.
 struct UnfinishedSender {
     name: String,
-    /// The name of the pipe from which the sender reads its tasks, if any.
-    input_pipe: Option<String>,
+    batch: Batch,
 }
 
 /// Returns the senders (such as `new_task`) that have recently written to the job's history, or none if there is no
-/// history. `is_fed` returns whether this process writes into a given pipe. A sender that reads such a pipe is listed
-/// as finished, because it cannot end before this process does and so must not be waited for.
+/// history. A sender whose batch `awaits_us` is listed as finished.
 pub fn recent_senders(
     connection: &mut Connection,
     work: &QueueName,
-    is_fed: fn(&str) -> bool,
+    awaits_us: AwaitsUs,
 ) -> Result<RecentSenders, Fault> {
     let stream = Auxiliary::History.name(work);
     if inspect_briefly(connection, &stream)?.is_none() {
@@ -65,7 +66,7 @@ pub fn recent_senders(
         } else if unfinished.len() < MAX_SENDERS {
             let sender = UnfinishedSender {
                 name: format!("{}:{}", header.host, header.pid),
-                input_pipe: batch.pipe,
+                batch,
             };
             unfinished.insert(header.writer, sender);
         }
@@ -73,8 +74,7 @@ pub fn recent_senders(
 
     let mut active = Vec::new();
     for sender in unfinished.into_values() {
-        let waits_for_this_process = sender.input_pipe.as_deref().is_some_and(is_fed);
-        if waits_for_this_process {
+        if awaits_us(&sender.batch) {
             finished.push(sender.name);
         } else {
             active.push(sender.name);

@@ -35,7 +35,7 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     }
 }
 
-/// Prints how many inputs of `job` are waiting for a retry, because the table of `worker jobs` has no column for that.
+/// Prints how many inputs of `job` are waiting for a retry, because the tables count them as waiting.
 pub(super) fn note_retries(
     job: &Job,
     figures: Figures,

@@ -3,7 +3,7 @@
 use crate::admin::CauseSummary;
 use crate::admin::columns::without_middle;
 use crate::sink::Failure;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use work_queue::base::counted;
 
 /// The maximum number of failure causes that the final summary lists, so that it fits on a screen.
@@ -23,7 +23,7 @@ const ERROR_WIDTH: usize = 200;
 #[derive(Clone, Default)]
 pub struct Failures {
     /// The first error of each input that is waiting for a retry, keyed by the input's position in the list.
-    retried: HashMap<u64, Failure>,
+    retried: BTreeMap<u64, Failure>,
     /// For each input whose last attempt failed in another way than its first, the error of the first attempt. The key
     /// is the input's text.
     first_errors: HashMap<String, String>,
@@ -113,16 +113,49 @@ impl Failures {
         lines
     }
 
+    pub fn has_retries(&self) -> bool {
+        !self.retried.is_empty()
+    }
+
+    /// Returns the lines about the inputs that wait for a retry. Without `causes` from the broker, the lines describe
+    /// the first such inputs that this run has seen.
+    pub fn to_retry(&self, causes: &[CauseSummary], has_hosts: bool) -> Vec<String> {
+        let mut count = causes.iter().map(|cause| cause.count).sum();
+        let mut lines = self.by_cause(causes, has_hosts);
+        if causes.is_empty() {
+            count = self.retried.len() as u64;
+            lines = self.list(self.retried.values(), count);
+        }
+
+        match count {
+            0 => return Vec::new(),
+            1 => lines.insert(
+                0,
+                "1 input that is left has failed, and waits for a retry:".to_owned(),
+            ),
+            _ => lines.insert(
+                0,
+                format!("{count} inputs that are left have failed, and wait for a retry:"),
+            ),
+        }
+        lines
+    }
+
     /// Returns lines for the final summary that describe the earliest failed inputs one by one. The summary uses these
     /// lines when it cannot group the failures by cause, because it has no dead letters from the broker to group.
     pub fn one_by_one(&self) -> Vec<String> {
+        self.list(self.earliest.iter(), self.count)
+    }
+
+    /// Describes the first of `count` failures.
+    fn list<'a>(&self, failures: impl Iterator<Item = &'a Failure>, count: u64) -> Vec<String> {
         let mut lines = Vec::new();
-        for Failure { input, error, .. } in &self.earliest {
+        for Failure { input, error, .. } in failures.take(MAX_CAUSES) {
             lines.push(format!("1 input: {}", without_middle(error, ERROR_WIDTH)));
             lines.extend(self.describe(input));
         }
 
-        if let more @ 1.. = self.count - self.earliest.len() as u64 {
+        if let more @ 1.. = count.saturating_sub(MAX_CAUSES as u64) {
             lines.push(format!("and {}", counted(more, "other failed input")));
         }
         lines

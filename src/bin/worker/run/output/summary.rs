@@ -50,6 +50,8 @@ pub struct Summary<'a> {
     pub figures: Result<Figures, Fault>,
     pub totals: Totals,
     pub earlier: Option<Earlier>,
+    /// Whether an earlier call has worked on the job, and may have left retries.
+    pub is_continued: bool,
     pub failures: Failures,
     pub observed: Observed,
     /// The number of tasks done by workers that this `worker run` did not start, such as `worker --job`.
@@ -71,7 +73,7 @@ impl Summary<'_> {
         let resume = self.resume_line();
         if report.is_quiet() || report.is_json() {
             if code != ExitCode::DONE {
-                self.print_as_error(resume, report);
+                self.print_as_error(resume, config, report);
             }
             return;
         }
@@ -134,10 +136,16 @@ impl Summary<'_> {
 
     /// Prints the run's summary as an error message, because `--quiet` and JSON output suppress the normal summary.
     /// With JSON output, the failed inputs are left out, because the JSON events have already named them.
-    fn print_as_error(&self, resume: Option<String>, report: &Report) {
+    fn print_as_error(
+        &self,
+        resume: Option<String>,
+        config: Option<&admin::Config>,
+        report: &Report,
+    ) {
         let mut lines = Vec::new();
         if !report.is_json() {
             lines = self.failures.one_by_one();
+            lines.extend(self.inputs_to_retry(config));
         }
         lines.extend(resume);
 
@@ -172,6 +180,9 @@ impl Summary<'_> {
         lines.extend(self.incidents());
 
         lines.extend(self.failed_inputs(config, report));
+        let to_retry = self.inputs_to_retry(config);
+        let has_retries = !to_retry.is_empty();
+        lines.extend(to_retry);
         if self.failures.suggest_ok_exit() {
             lines.push("if exit code 1 is not a failure, as with grep, add --ok-exit 1".to_owned());
         }
@@ -181,6 +192,8 @@ impl Summary<'_> {
         }
         let subcommand = if self.has_dead() {
             "dead list"
+        } else if has_retries {
+            "history list --failed"
         } else {
             "status"
         };
@@ -204,23 +217,39 @@ impl Summary<'_> {
         self.failures.by_cause(&causes, has_hosts)
     }
 
+    /// Describes the inputs that have failed and wait for a retry, grouped by cause if the history can be read.
+    fn inputs_to_retry(&self, config: Option<&admin::Config>) -> Vec<String> {
+        let has_inputs_left = self
+            .figures
+            .as_ref()
+            .ok()
+            .is_none_or(|figures| figures.left > 0);
+        if !has_inputs_left || !(self.is_continued || self.failures.has_retries()) {
+            return Vec::new();
+        }
+
+        let record = &self.job.record;
+        let lists = (record.queues.later_lists > 0).then(|| record.batches());
+        let causes = config.and_then(|config| admin::retry_causes(config, lists));
+        self.failures
+            .to_retry(&causes.unwrap_or_default(), record.work().has_hosts())
+    }
+
     fn ways_to_continue(&self, resume: &str) -> Vec<String> {
         let figures = self.figures.as_ref();
         let only_failed =
             figures.is_ok_and(|figures| figures.state == JobStatus::Failed && figures.left == 0);
-        let purpose = if only_failed {
-            "to run the failed inputs again:"
-        } else {
-            "to continue:"
-        };
-        let mut lines = vec![purpose.to_owned(), format!("  {resume}")];
+        let takes_command =
+            self.has_dead() && resume.starts_with(&self.broker.resume_hint(&self.job.name));
 
-        if only_failed && self.has_dead() {
-            let start = self.broker.resume_hint(&self.job.name);
-            lines.push("or with a corrected command:".to_owned());
-            lines.push(format!("  {start} 'COMMAND'{}", current_redirection()));
-        }
-        lines
+        let purpose = match (only_failed, takes_command) {
+            (true, true) => {
+                "to run the failed inputs again, with a corrected command if you add one:"
+            }
+            (true, false) => "to run the failed inputs again:",
+            (false, _) => "to continue:",
+        };
+        vec![purpose.to_owned(), format!("  {resume}")]
     }
 
     fn has_dead(&self) -> bool {

@@ -55,7 +55,7 @@ impl Conclusion<'_> {
         if let Some(fault) = ending.write_error {
             self.errors.insert(0, fault.into());
         }
-        let summary = self.summary(ending.figures, own_totals, facts.stop);
+        let summary = self.summary(ending.figures, own_totals, facts);
         self.print(&summary, ending.code, report);
         ending.code
     }
@@ -209,7 +209,7 @@ impl Conclusion<'_> {
     }
 
     /// Builds the summary. `own` has the totals without the outcomes of other workers.
-    fn summary(&self, figures: Result<Figures, Fault>, own: Totals, stop: Stop) -> Summary<'_> {
+    fn summary(&self, figures: Result<Figures, Fault>, own: Totals, facts: Facts) -> Summary<'_> {
         let done = figures.as_ref().map_or(0, |figures| figures.done);
 
         Summary {
@@ -218,10 +218,11 @@ impl Conclusion<'_> {
             figures,
             totals: self.sink.totals(),
             earlier: self.sink.earlier(),
+            is_continued: !matches!(facts.origin, Origin::New),
             failures: self.sink.failures(),
             observed: self.sink.observed(),
             by_others: done.saturating_sub(own.inputs.done + own.added.done),
-            halt_reason: stop.halted.map(|halted| halted.reason),
+            halt_reason: facts.stop.halted.map(|halted| halted.reason),
             elapsed: self.started.elapsed(),
         }
     }

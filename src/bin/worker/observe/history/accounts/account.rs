@@ -60,6 +60,12 @@ impl Accounts {
         (totals, gaps)
     }
 
+    /// Whether the task with this `number` is among those asked about, and its retry has no outcome yet.
+    pub fn awaits_retry(&self, number: u128) -> bool {
+        let task = self.tasks.get(&number);
+        task.is_some_and(|task| task.is_in_scope && task.outcome == Outcome::Failed)
+    }
+
     /// Adds up the sent tasks, from the senders' records and the number of attempted tasks in each batch.
     fn count_sent(&self, mut tasks_per_batch: HashMap<u64, u64>) -> SentTasks {
         let mut with_sender = 0_u64;

@@ -211,6 +211,7 @@ pub fn note_next_step(
     if let Some(row) = with_connection(connector, report, count)? {
         let broker = Broker::offline(common, given, report)?;
         next_step::note(&row.job, row.figures, row.has_queue, &broker, report);
+        next_step::note_retries(&row.job, row.figures, &broker, connector, report);
     }
     Ok(())
 }

@@ -63,6 +63,8 @@ impl State {
         let position = self.ledger.position(outcome.position);
         let joined = self.join_unprinted(outcome.position, output)?;
         let output = joined.as_ref().unwrap_or(output);
+        let shortened = self.without_repeated_error(position, outcome, output)?;
+        let output = shortened.as_ref().unwrap_or(output);
 
         let step = self.ledger.step(position);
         if step == Step::Discard {
@@ -90,6 +92,27 @@ impl State {
         };
         lines.append(output)?;
         Ok(Some(lines))
+    }
+
+    /// Returns only the stdout of `output` if the last attempt has failed like the first, whose stderr is printed.
+    fn without_repeated_error(
+        &self,
+        position: u64,
+        outcome: &TaskOutcome,
+        output: &Output,
+    ) -> io::Result<Option<Output>> {
+        let failure = outcome.failure.as_deref();
+        if !failure.is_some_and(|failure| self.is_known_error(position, failure)) {
+            return Ok(None);
+        }
+
+        let mut shortened = Output::default();
+        output.stdout.copy_to(&mut shortened.stdout)?;
+        Ok(Some(shortened))
+    }
+
+    fn is_known_error(&self, position: u64, failure: &Failure) -> bool {
+        self.failures.is_repeat(position, failure) && !self.report.is_verbose()
     }
 
     /// Prints `output` if `step` allows it, and returns the entry that says whether it was printed.
@@ -148,7 +171,7 @@ impl State {
     }
 
     fn note_held_failure(&mut self, position: u64, failure: &Failure) {
-        if failure.has_stderr {
+        if failure.has_stderr && !self.is_known_error(position, failure) {
             self.held_errors.insert(position);
             self.report.note(&format!(
                 "input `{}` has failed: {}; with --keep-order, its output follows that of the earlier inputs",
@@ -196,8 +219,7 @@ impl State {
         // Remove the buffered lines even if they are not printed, or they would pile up while inputs wait for a retry.
         let buffered = self.unprinted.remove(&input).unwrap_or_default();
 
-        let is_repeat = input.is_some_and(|position| self.failures.is_repeat(position, failure));
-        if !is_repeat || self.report.is_verbose() {
+        if !input.is_some_and(|position| self.is_known_error(position, failure)) {
             stdout::print_stderr(&self.report, &buffered.stderr);
             stdout::print_stderr(&self.report, &output.stderr);
         }
@@ -206,8 +228,8 @@ impl State {
     fn announce_retries_once(&mut self) {
         if let Some(max_retries) = self.unannounced_retries.take() {
             self.report.note(&format!(
-                "a failed command starts again from the beginning, up to {max_retries} times; \
-                 if it must not run twice, add --retries 0"
+                "a failed input goes to the end of the list and starts again, up to {max_retries} times; \
+                 if its command must not run twice, add --retries 0"
             ));
         }
     }

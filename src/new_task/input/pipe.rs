@@ -1,0 +1,115 @@
+//! Reads a list from a pipe, and notes when the pipe is silent.
+//!
+//! In `{ stage1; worker wait; stage2; } | new_task -f -`, `wait` cannot wait for the end of the sender's input. It
+//! waits instead until the sender has found the pipe empty, at a time after `wait` began, and has sent all that it read.
+
+use crate::base::milliseconds;
+use crate::history::now_ms;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use std::fs::File;
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+/// How long a pipe must be silent before the lines that are held back for a group or a CSV sample are sent.
+pub(super) const MAX_SILENCE: Duration = Duration::from_secs(1);
+
+/// The cause of an error of the kind `Interrupted`, with which a read reports a silent pipe. Readers that hold nothing
+/// back simply read again.
+#[derive(Debug)]
+struct Silence;
+
+impl std::fmt::Display for Silence {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("the pipe is silent")
+    }
+}
+
+impl std::error::Error for Silence {}
+
+pub(super) fn is_silence(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<Silence>())
+}
+
+/// What the thread that reads a pipe shares with the sender's history.
+#[derive(Debug)]
+pub struct PipeWatch {
+    /// The name that identifies the pipe in the history.
+    pub name: String,
+    is_observed: AtomicBool,
+    drained_ms: AtomicU64,
+}
+
+impl PipeWatch {
+    pub(super) fn new(name: String) -> Arc<Self> {
+        Arc::new(Self {
+            name,
+            is_observed: AtomicBool::new(false),
+            drained_ms: AtomicU64::new(0),
+        })
+    }
+
+    /// Makes reads report silence from now on, because `worker wait` may be waiting for the lines that are held back.
+    pub fn observe(&self) {
+        self.is_observed.store(true, Ordering::SeqCst);
+    }
+
+    /// Returns a time, in milliseconds since 1970, up to which the reader has passed on all that was written to the pipe.
+    pub fn drained_ms(&self) -> u64 {
+        self.drained_ms.load(Ordering::SeqCst)
+    }
+}
+
+pub(super) struct PipeReader {
+    file: File,
+    watch: Arc<PipeWatch>,
+    /// When the pipe was empty at the end of the previous read, which has reported silence.
+    empty_ms: Option<u64>,
+}
+
+impl PipeReader {
+    pub(super) fn new(file: File, watch: Arc<PipeWatch>) -> Self {
+        Self {
+            file,
+            watch,
+            empty_ms: None,
+        }
+    }
+
+    /// Waits for data or for the end of the pipe, and returns `false` if neither comes within [`MAX_SILENCE`].
+    fn await_data(&self) -> io::Result<bool> {
+        let timeout = Timespec::try_from(MAX_SILENCE).ok();
+        match poll(
+            &mut [PollFd::new(&self.file, PollFlags::IN)],
+            timeout.as_ref(),
+        ) {
+            Ok(count) => Ok(count > 0),
+            Err(Errno::INTR) => Err(io::ErrorKind::Interrupted.into()),
+            // The read that follows needs no help to block.
+            Err(_) => Ok(true),
+        }
+    }
+}
+
+impl Read for PipeReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        // A caller that reads again after a report of silence has passed on what it held.
+        if let Some(empty_ms) = self.empty_ms.take() {
+            self.watch.drained_ms.store(empty_ms, Ordering::SeqCst);
+        }
+
+        loop {
+            let silent_until_ms = now_ms() + milliseconds(MAX_SILENCE);
+            if self.await_data()? {
+                return self.file.read(buffer);
+            }
+
+            if self.watch.is_observed.load(Ordering::SeqCst) {
+                self.empty_ms = Some(silent_until_ms);
+                return Err(io::Error::new(io::ErrorKind::Interrupted, Silence));
+            }
+        }
+    }
+}
