@@ -106,3 +106,26 @@ fn a_full_state_directory_stops_the_starts_and_costs_no_repeat() {
     let ended = ended.says("waiting up to a minute").says("6000 done");
     assert_eq!(ended.stdout, "74 1\n6000\n", "{ended}");
 }
+
+#[test]
+fn a_success_that_leaves_the_disk_full_is_not_trusted() {
+    let script = r#"echo old > disk/a; touch -d -1hour disk/a; touch a
+        worker run --retries 0 --output disk/{} \
+            '[ -e filled ] || { cat /dev/zero > disk/filler; touch filled; } 2> /dev/null; seq 9000 > {out} 2>&1; : {}' ::: a 2> errors &
+        room_later; tail -n 1 disk/a"#;
+    if let Some(ended) = with_small_disk(&User::new(), script) {
+        assert_eq!(ended.expect(0).stdout, "9000\n");
+    }
+}
+
+#[test]
+fn a_disk_on_which_no_output_fits_counts_as_full() {
+    let script = "head -c 900k /dev/zero > disk/filler
+        worker run -j 1 --backoff 1ms --output disk/{} 'head -c 200k /dev/zero > {out}; : {} $? && test $(wc -c < {out}) = 204800' \
+            ::: $(seq 12) 2> errors &
+        until grep -qs 'waiting up to a minute' errors; do sleep 0.05; done
+        mount -o remount,size=9m disk; wait $!";
+    if let Some(ended) = with_small_disk(&User::new(), script) {
+        ended.expect(0).says("12 done");
+    }
+}

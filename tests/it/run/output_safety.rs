@@ -41,7 +41,7 @@ fn an_input_that_has_lost_a_file_fails_in_that_call_and_runs_in_the_next() {
 }
 
 #[test]
-fn the_next_call_reports_what_a_killed_attempt_has_taken_and_runs_its_input() {
+fn the_next_call_reports_what_a_killed_attempt_has_taken_and_fails_its_input_once() {
     let user = User::new();
     user.bash("mkdir d; echo only > d/1; touch d/2");
     let script = "mkdir {out} && mv $(ls -d {}/* | head -n 1) {out} && echo {} >> ran && until [ -e go ]; do sleep 0.02; done";
@@ -56,7 +56,8 @@ fn the_next_call_reports_what_a_killed_attempt_has_taken_and_runs_its_input() {
     killed.kill();
 
     user.write("go", "");
-    call().ended().expect(0).says("is kept in `out/.wq-");
+    call().ended().expect(1).says("is kept in `out/.wq-");
+    call().ended().expect(0);
     assert_eq!(stdout(&user, "cat out/.wq-*/*/d/1; ls out/d"), "only\n2\n");
 }
 
@@ -339,4 +340,30 @@ fn the_slower_of_two_calls_prints_no_error_and_names_the_way_to_share_a_job() {
     let ended = slow.ended().expect(0).says("worker --job");
     assert!(!ended.stderr.contains(".wq-"), "{ended}");
     assert_eq!(stdout(&user, "ls -A out"), "a\n");
+}
+
+#[test]
+fn a_listed_original_stays_although_its_rival_changes_while_it_waits() {
+    let user = User::new();
+    let ended = user.bash(
+        "touch slow.gif; touch -d -1hour a.gif; echo original > a.jpg
+        worker run -j 1 --output {.}.jpg '[ {} != slow.gif ] || touch -d +1hour a.gif; cp {} {out}' ::: slow.gif a.gif a.jpg",
+    );
+
+    ended.expect(1).says("is another input of the list");
+    assert_eq!(stdout(&user, "cat a.jpg"), "original\n");
+}
+
+#[test]
+fn an_edited_extra_file_is_set_aside_although_its_output_has_lost_the_stamp() {
+    let script = "call() { worker run --quiet --extra-files keep --output {.}.txt 'cat {} | tee {out.}.srt > {out}' ::: a.in; }
+        echo 1 > a.in; call; echo mine >> a.srt; sed -i s/1/one/ a.txt; touch -d +1hour a.in; call; cat .wq-*/*/a.srt";
+    assert_eq!(stdout(&User::new(), script), "1\nmine\n");
+}
+
+#[test]
+fn an_input_file_that_the_command_saves_anew_sets_nothing_aside() {
+    let script = "echo some text > a
+        for day in 1 2 3; do worker run --quiet --force --output {}.n 'sed -i s/s// {}; wc -c < {} > {out}' ::: a; done; ls -A";
+    assert_eq!(stdout(&User::new(), script), "a\na.n\n");
 }

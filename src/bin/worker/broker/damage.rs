@@ -64,9 +64,15 @@ pub(super) fn remove_stray_indexes(directory: &Path) {
     }
 }
 
-/// Removes what a first start has written before it was cut off. RabbitMQ may be unable to open such data.
-pub(super) fn remove_unused_data(directory: &Path) {
-    let _ = fs::remove_dir_all(directory.join(DATA_DIRECTORY));
+/// Moves away what a first start has written before it was cut off, because RabbitMQ may be unable to open such data. An
+/// earlier release may have used the data since, so it is not deleted.
+pub(super) fn set_aside_unused_data(directory: &Path) {
+    let data = directory.join(DATA_DIRECTORY);
+    if data.exists() {
+        let aside = data.with_extension("unused");
+        let _ = fs::remove_dir_all(&aside);
+        let _ = fs::rename(data, aside);
+    }
 }
 
 /// Syncs the files that RabbitMQ has written `since` it began to start. It does not sync all of them itself, and cannot

@@ -284,7 +284,7 @@ fn start(
     let mut state = state_for_start(saved, &installation, listen, report.host())?;
     let path = directory.path();
     if state.is_new {
-        damage::remove_unused_data(path);
+        damage::set_aside_unused_data(path);
     }
     let had_data = has_data(path);
 

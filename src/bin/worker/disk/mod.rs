@@ -2,7 +2,10 @@
 
 mod room;
 
-pub use room::{NoRoom, RoomWait, has_room, is_full, is_room_awaited, mentions_full_disk};
+pub use room::{
+    NoRoom, PROBE_SIZE, RoomWait, has_room, is_full, is_room_awaited, may_have_cut_output,
+    mentions_full_disk,
+};
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

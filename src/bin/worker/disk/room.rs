@@ -17,7 +17,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SHORTAGE_GAP: Duration = Duration::from_secs(5);
 
 /// How many bytes a disk must take, if it is not to count as full.
-const PROBE_SIZE: usize = 64 * 1024;
+pub const PROBE_SIZE: usize = 64 * 1024;
+
+/// A disk with more free bytes is not probed after each command.
+const NEARLY_FULL: u64 = 16 << 20;
 
 /// How programs say that a disk is full. Many remove their partial output, so the disk itself no longer shows it.
 const FULL_DISK_SIGNS: [&str; 2] = ["No space left on device", "Disk quota exceeded"];
@@ -100,6 +103,13 @@ pub fn is_full(error: &io::Error) -> bool {
 pub fn mentions_full_disk(stderr: &[u8]) -> bool {
     let has_sign = |sign: &&str| memmem::find(stderr, sign.as_bytes()).is_some();
     FULL_DISK_SIGNS.iter().any(has_sign)
+}
+
+/// Whether a command that has just ended may have failed to write to the disk of `path`. Some programs, such as ffmpeg and
+/// sqlite3, exit with 0 all the same. `stderr` counts only in the first `attempt`, because it may concern another disk.
+pub fn may_have_cut_output(path: &Path, stderr: &[u8], attempt: u64) -> bool {
+    let is_short = free_bytes(path).is_some_and(|free| free < NEARLY_FULL);
+    (is_short && !has_room(path, 0)) || (attempt == 1 && mentions_full_disk(stderr))
 }
 
 /// Whether some thread of this process is waiting for room.

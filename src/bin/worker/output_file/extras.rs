@@ -119,7 +119,10 @@ impl Extras<'_> {
     fn is_unstamped_extra(&self, path: &Path, file: &FileInfo, new: &Path) -> bool {
         let has_unstamped_output =
             self.old_output.found != Found::Nothing && self.old_output.origin.is_none();
-        has_unstamped_output && (!file.is_directory() || tree::has_all_names_of(new, path))
+        let is_unstamped = Stamp::read(path, Role::Extra).is_none();
+        has_unstamped_output
+            && is_unstamped
+            && (!file.is_directory() || tree::has_all_names_of(new, path))
     }
 
     /// Returns the paths at which extra files of earlier attempts may be.

@@ -42,13 +42,6 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// Whether an earlier attempt at a task may have been cut off.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Delivery {
-    First,
-    Repeated,
-}
-
 /// The directories of earlier attempts that hold nothing of value. They are judged before a new command starts, because
 /// that command may remove its input, and are removed after it, because they may belong to attempts on other hosts.
 pub(super) struct Leftovers {
@@ -60,7 +53,6 @@ impl Leftovers {
     pub fn inspect(
         target: &Target<'_>,
         now: &Survey,
-        delivery: Delivery,
         warnings: &mut Vec<Warning>,
     ) -> Result<Self, Obstacle> {
         let mut worthless = Vec::new();
@@ -84,7 +76,9 @@ impl Leftovers {
             }
 
             warnings.push(keep(&directory, Mark::Kept(0), target));
-            if remains.loss == Loss::Name && delivery == Delivery::Repeated {
+            // The input has already failed for an attempt that was marked as kept, but not for one that was killed.
+            let was_killed = matches!(mark, Some(Mark::Started(_)));
+            if remains.loss == Loss::Name && was_killed && !target.settings.works_on_copies {
                 return Err(Obstacle::LostFiles);
             }
         }

@@ -31,7 +31,6 @@ mod warning;
 mod tests;
 
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
-pub use leftovers::Delivery;
 pub use room::Fit;
 pub use rules::Skip;
 pub use settings::{ExtraFiles, OutputSettings};

@@ -57,27 +57,26 @@ pub enum Fit {
 }
 
 impl Target<'_> {
-    /// Whether the output's disk is full. `is_suspected` says that a write has just reported that.
-    pub fn is_disk_full(&self, is_suspected: bool) -> bool {
-        // Without such a report, the last outputs may just have been large.
-        let needed = if is_suspected {
-            self.settings.sizes.usual()
-        } else {
-            0
-        };
+    pub fn is_disk_full(&self) -> bool {
+        // An output must leave some room, or it cannot be told from one that was cut off.
+        let needed = self
+            .settings
+            .sizes
+            .usual()
+            .saturating_add(disk::PROBE_SIZE as u64);
         !disk::has_room(&self.path, needed)
     }
 
     /// Waits while the output's disk is full.
     pub fn await_room(&self, wait: RoomWait<'_>) -> Result<(), NoRoom> {
-        wait.until(&self.path, || !self.is_disk_full(true))
+        wait.until(&self.path, || !self.is_disk_full())
     }
 
     /// Waits until the disk has room for an output of this `size`, or is no longer full.
     pub fn await_room_for(&self, size: u64, wait: RoomWait<'_>) -> Result<Fit, NoRoom> {
         let too_little = || disk::free_bytes(&self.path).filter(|free| *free < size);
         wait.until(&self.path, || {
-            too_little().is_none() || !self.is_disk_full(true)
+            too_little().is_none() || !self.is_disk_full()
         })?;
 
         let Some(free) = too_little() else {
@@ -89,6 +88,12 @@ impl Target<'_> {
             DecimalBytes(size),
             DecimalBytes(free)
         )))
+    }
+
+    /// Records that a command has filled the disk, so that its output is larger than the room that it has left again.
+    pub fn on_overflow(&self) {
+        let free = disk::free_bytes(&self.path).unwrap_or(0);
+        self.on_misfit(free.saturating_add(free / 4 + 1));
     }
 
     /// Records that an output of this `size` has not fitted on a disk that is not full.

@@ -86,6 +86,16 @@ impl<'a> Target<'a> {
         &self.path
     }
 
+    /// Whether `file` is spelled like the output, or like a file that the input names.
+    pub fn concerns(&self, file: &Path) -> bool {
+        let plain = |path: &'_ Path| path.strip_prefix(".").unwrap_or(path).to_owned();
+        let file = plain(file);
+        self.names
+            .iter()
+            .chain([&self.path])
+            .any(|name| plain(name) == file)
+    }
+
     /// Whether the input would succeed without running.
     pub fn is_skipped(&self) -> bool {
         matches!(rules::judge(self.facts(&self.survey())), Decision::Skip(_))

@@ -3,8 +3,7 @@
 use super::slot::Slot;
 use crate::disk::{self, NoRoom, RoomWait};
 use crate::output_file::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, OutputSettings, Skip, Start, Target,
-    Warning,
+    Attempt, AttemptEnd, CannotStart, CommandEnd, OutputSettings, Skip, Start, Target, Warning,
 };
 use crate::sink::OutputRemark;
 use crate::slots::outbox::SlotMessage;
@@ -18,6 +17,10 @@ const MADE_TWICE: &str = "another attempt has made the same output at the same t
     line twice, add a worker with `worker --job NAME`, so that each input runs once";
 
 pub(super) const DISK_WAS_FULL: &str = "the disk of its output was full";
+
+/// Why a success does not count. The text has the system's words, by which a lack of room is recognized.
+pub(super) const MAY_BE_CUT: &str =
+    "the command succeeded, but its output may be incomplete: No space left on device";
 
 const OTHER_COMMAND: &str = "an output is up to date, but another command has made it; to make such \
     files again, use --force";
@@ -40,17 +43,25 @@ pub(super) fn make(
         warn: &|text| slot.outbox().warn_always(text),
     };
 
-    let delivery = match headers::redeliveries(&job.task, job.redelivered) {
-        0 => Delivery::First,
-        _ => Delivery::Repeated,
-    };
+    if may_only_skip(&job.task) && !target.is_skipped() {
+        let reason =
+            format!("its output `{target}` is another input of the list, and is never replaced");
+        return Ok(ExitStatus::Impossible(reason).into());
+    }
 
     let mut warnings = Vec::new();
-    let result = match Attempt::start_with_room(&target, delivery, wait, &mut warnings) {
+    let result = match Attempt::start_with_room(&target, wait, &mut warnings) {
         Ok(Start::Skip(skip)) => Ok(skipped(slot, skip)),
         Ok(Start::Run(attempt)) => {
-            let result = run(attempt.path());
+            let mut result = run(attempt.path());
+            let has_filled_disk = result
+                .as_mut()
+                .is_ok_and(|run| check_for_full_disk(&attempt, job, run));
+
             let result = finish(slot, *attempt, result, &mut warnings);
+            if has_filled_disk && headers::attempt(&job.task) == 1 {
+                target.on_overflow();
+            }
             result.and_then(|run| excuse_if_disk_is_full(&target, wait, run))
         }
         Err(CannotStart::NoRoom(end)) => Err(without_room(end)),
@@ -70,6 +81,21 @@ pub(super) fn make(
     result
 }
 
+/// Returns whether the command of `run` has left the disk of its output full, and keeps such a command from counting as
+/// a success. The exception is a command that has edited its input, which must not run twice.
+fn check_for_full_disk(attempt: &Attempt<'_>, job: &DeliveredTask, run: &mut RunOutput) -> bool {
+    let outcome = &mut run.outcome;
+    let number = headers::attempt(&job.task);
+    if !disk::may_have_cut_output(attempt.path(), &outcome.stderr, number) {
+        return false;
+    }
+
+    if outcome.status == ExitStatus::Exit(0) && !attempt.has_changed_input() {
+        outcome.status = ExitStatus::Refused(MAY_BE_CUT.to_owned());
+    }
+    !disk::has_room(attempt.path(), 0)
+}
+
 /// Returns `run`, unless it has failed on a full disk. Such an attempt does not count, and runs again once there is room.
 fn excuse_if_disk_is_full(
     target: &Target<'_>,
@@ -81,7 +107,20 @@ fn excuse_if_disk_is_full(
         outcome.status,
         ExitStatus::Exit(1..) | ExitStatus::Refused(_)
     );
-    if !may_run_again || !target.is_disk_full(disk::mentions_full_disk(&outcome.stderr)) {
+    if !may_run_again {
+        return Ok(run);
+    }
+
+    // Without a report of a full disk, the last outputs may just have been large.
+    let status = outcome.status.describe();
+    let is_full = if disk::mentions_full_disk(&outcome.stderr)
+        || disk::mentions_full_disk(status.as_bytes())
+    {
+        target.is_disk_full()
+    } else {
+        !disk::has_room(target.path(), 0)
+    };
+    if !is_full {
         return Ok(run);
     }
 
@@ -217,9 +256,15 @@ pub(super) fn target_of<'a>(
 ) -> Result<Target<'a>, String> {
     let target = Target::new(settings, task.item())?;
     match headers::count(task, headers::SAME_OUTPUT_AS) {
-        0 => Ok(target),
+        position if position == 0 || may_only_skip(task) => Ok(target),
         position => Err(target.conflict_with(position)),
     }
+}
+
+/// Whether the output of `task` is a listed file, and was up to date when the task was sent. The header that names the
+/// output's owner then has the task's own position.
+fn may_only_skip(task: &Task) -> bool {
+    task.number() == Some(headers::count(task, headers::SAME_OUTPUT_AS))
 }
 
 /// Whether `error` is a shortage of descriptors or memory, which is temporary and not the task's fault.

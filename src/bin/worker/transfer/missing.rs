@@ -13,7 +13,7 @@ use work_queue::base::quoted;
 const NO_SUCH_FILE: &str = "o such file";
 
 /// How programs may say that a file is missing, in lower case.
-const WEAK_SIGNS: [&str; 7] = [
+const WEAK_SIGNS: [&str; 9] = [
     "no such file",
     "not found",
     "cannot open",
@@ -21,7 +21,12 @@ const WEAK_SIGNS: [&str; 7] = [
     "could not open",
     "not exist",
     "cannot find",
+    "failed to open",
+    "no module named",
 ];
+
+/// What tar writes between a name and the error.
+const TAR_ACTIONS: [&str; 2] = [": Cannot open", ": Cannot stat"];
 
 const QUOTES: [char; 5] = ['\'', '"', '`', '‘', '’'];
 
@@ -55,9 +60,20 @@ impl Complaints {
         self.lines
     }
 
+    /// Whether the open line is a complaint. Weak signs may take only half of the room.
+    fn has_sign(&self) -> bool {
+        let has = |line: &[u8], sign: &str| memmem::find(line, sign.as_bytes()).is_some();
+        if self.lines.len() > MAX_COMPLAINTS / 2 {
+            return has(&self.open_line, NO_SUCH_FILE);
+        }
+
+        let line = self.open_line.to_ascii_lowercase();
+        WEAK_SIGNS.iter().any(|sign| has(&line, sign))
+    }
+
     fn end_line(&mut self) {
         let fits = self.lines.len() + self.open_line.len() < MAX_COMPLAINTS;
-        if fits && memmem::find(&self.open_line, NO_SUCH_FILE.as_bytes()).is_some() {
+        if fits && self.has_sign() {
             self.lines.extend(self.open_line.trim_ascii_end());
             self.lines.push(b'\n');
         }
@@ -173,10 +189,15 @@ fn subjects(line: &str) -> Vec<&str> {
         .trim_end_matches(['N', 'n'])
         .trim_end_matches("[Errno 2] ");
     let before = before.trim_end_matches([':', ' ', '(']);
+    let before = TAR_ACTIONS
+        .iter()
+        .fold(before, |text, action| text.trim_end_matches(action));
     let part = before.rsplit(": ").next().unwrap_or_default();
-    match part.rsplit(QUOTES).nth(1) {
-        Some(name) => vec![name],
-        None => [part].into_iter().chain(part.rsplit(' ').next()).collect(),
+
+    // A single quote character is an apostrophe, as in `can't read NAME`.
+    match part.rsplit(QUOTES).collect::<Vec<_>>()[..] {
+        [_, name, _, ..] => vec![name],
+        _ => [part].into_iter().chain(part.rsplit(' ').next()).collect(),
     }
 }
 
@@ -224,6 +245,14 @@ mod tests {
             (
                 "ls: cannot access 'a b': No such file or directory",
                 Some("a b"),
+            ),
+            (
+                "sed: can't read x.py: No such file or directory",
+                Some("x.py"),
+            ),
+            (
+                "tar: x.py: Cannot open: No such file or directory",
+                Some("x.py"),
             ),
             ("grep: y.py: No such file or directory", None),
             ("cannot read file 'y.py': No such file or directory", None),

@@ -209,3 +209,34 @@ fn only_a_job_with_a_newer_option_is_stored_so_that_older_releases_refuse_it() {
         touch "$XDG_CACHE_HOME/fixed"; worker run --quiet --resume"#;
     assert_eq!(stdout(script), "0\n1\n");
 }
+
+#[test]
+fn an_older_output_that_is_sent_by_name_stays_readable_under_its_own_name() {
+    let script = "echo new > a; echo old > a.log
+        run --quiet --force --tf {}.log --output {}.log 'cat {}.log {} > t; mv t {}.log' ::: a; cat a.log";
+    assert_eq!(stdout(script), "old\nnew\n");
+}
+
+#[test]
+fn one_slot_keeps_the_order_and_sees_the_outputs_of_earlier_inputs() {
+    let script = "touch $(seq 30); run --quiet -j 1 -p 5 echo ::: $(seq 30) | cmp - <(seq 30)
+        echo 0 > s0; run --quiet -j 1 -p 5 --colsep , --output {2} '{ cat {1}; echo x; } > {out}' ::: s0,s1 s1,s2 s2,s3
+        run --quiet -j 1 -p 5 --output {}.o 'echo {}; cp {} {out}' ::: 1 1 2 2; wc -l < s3";
+    assert_eq!(stdout(script), "1\n2\n4\n");
+}
+
+#[test]
+fn a_companion_is_pointed_out_late_in_the_list_and_a_weak_sign_after_a_success() {
+    let script = "touch $(seq -f %g.db 120) z.db z.db-wal ref.fa; run true ::: *.db
+        run 'echo Failed to open the file ref.fa >&2; : {}' ::: 1.db";
+    let ended = shell(&User::new(), script).expect(0);
+    ended
+        .says("add --transferfile '{}-wal'")
+        .says("add --basefile ref.fa");
+}
+
+#[test]
+fn a_program_that_cannot_start_ends_the_job() {
+    let script = "printf '#!/no/interpreter\\n' > program; chmod +x program; touch a b; run -j 1 ./program ::: a b";
+    shell(&User::new(), script).expect(78);
+}

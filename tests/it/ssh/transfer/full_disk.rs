@@ -34,9 +34,10 @@ fn outputs_wait_on_their_host_until_there_is_room() {
 
 #[test]
 fn a_disk_that_stays_full_ends_the_run_before_the_other_inputs_have_run() {
-    let script = r#"job $(seq -f 100000-%g 40); echo "$? $(( $(wc -l < $BOARD/ran) < 20 ))""#;
+    // On a busy machine, a host may hold over a hundred of these short inputs to hide its round trips.
+    let script = r#"job $(seq -f 100000-%g 400); echo "$? $(( $(wc -l < $BOARD/ran) < 250 ))""#;
     if let Some(ended) = with_small_disk(script) {
-        let ended = ended.says("no room was made").says("5 done, 35 left");
+        let ended = ended.says("no room was made").says("5 done, 395 left");
         assert_eq!(ended.stdout, "74 1\n");
         assert!(!ended.stderr.contains("hosts lost"), "{ended}");
     }

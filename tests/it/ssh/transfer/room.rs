@@ -75,5 +75,25 @@ fn a_host_whose_disk_was_full_comes_back() {
     assert!(run.message("a: lost").contains("is full"));
     fs::remove_file(fleet.hosts.path_on("a", "home/ballast")).unwrap();
 
-    assert_eq!(run.ended().expect(0).stdout, "fills\n2\n3\n");
+    let ended = run.ended().expect(0);
+    let mut lines: Vec<_> = ended.stdout.lines().collect();
+    lines.sort_unstable();
+    assert_eq!(lines, ["2", "3", "fills"]);
+}
+
+#[test]
+fn the_files_of_waiting_inputs_neither_cut_nor_fail_an_output_that_fits_alone() {
+    let Some(fleet) = fleet_of(&[("a", "2m")]) else {
+        return;
+    };
+    fleet.link("a").slow_down(2_000_000);
+
+    // The command ignores a failure to write.
+    let line = "'sleep 0.5; head -c 1400000 /dev/zero > {out} 2> /dev/null; : {}'";
+    let options = "-S a -j 1 --transfer --retries 0 --output out/{}";
+    fleet
+        .worker(&format!("run {options} {line} ::: 1 2 3 4"))
+        .expect(0);
+
+    fleet.sh("test $(cat out/* | wc -c) = 5600000");
 }

@@ -285,7 +285,6 @@ impl Worker {
         self.ramp.on_start(self.running() + 1, self.now);
 
         held.job.slot = Some(slot);
-        held.unstarted_since = None;
         held.is_probe = self.health.on_start(slot);
         let job = held.job.clone();
 
@@ -371,7 +370,8 @@ impl Worker {
 
     /// Frees the slots of the tasks whose command could not be started. Those tasks wait for a slot again.
     pub(super) fn free_slots_of_unstarted(&mut self) {
-        for held in self.tasks.take_all(&[Stage::Unstarted]) {
+        for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
+            held.unstarted_since = None;
             self.wait_again(held);
         }
     }

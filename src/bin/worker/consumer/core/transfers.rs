@@ -29,6 +29,8 @@ pub(super) struct Transfers {
     /// The files that the slots hold, or are fetching or returning.
     open: BTreeMap<FilesId, Files>,
     lookahead: Lookahead,
+    /// Whether the worker has ever had more than one slot.
+    may_overtake: bool,
     yields_until: Option<Instant>,
     /// Until when the files of tasks from a lost connection are kept.
     keeps_orphans_until: Option<Instant>,
@@ -115,6 +117,7 @@ impl Worker {
             .first(&[Stage::Running])
             .map(|held| self.now.saturating_duration_since(held.since));
         let lookahead = &mut self.transfers.lookahead;
+        let was_ahead = lookahead.target() > 0;
         lookahead.update(
             self.settings.slots,
             self.estimator.round_trip(),
@@ -126,6 +129,23 @@ impl Worker {
             && !self.health.is_probing();
         self.estimator
             .set_target(if may_prefetch { lookahead.target() } else { 0 });
+
+        // The commands have turned out to be long, so the waiting tasks had better be free for any worker.
+        let is_busy = self.running() >= self.settings.slots;
+        if was_ahead
+            && self.transfers.lookahead.target() == 0
+            && is_busy
+            && self.estimator.is_enabled()
+        {
+            let waiting: Vec<_> = self
+                .tasks
+                .iter(STARTABLE)
+                .filter_map(|held| held.job.files)
+                .collect();
+            for id in waiting {
+                self.on_give_up(id);
+            }
+        }
     }
 
     /// Requests the files of the tasks that start next, and discards the files that no task needs any more.
@@ -217,10 +237,22 @@ impl Worker {
     }
 
     /// Moves the waiting tasks whose files are there in front of the others.
+    ///
+    /// A single slot keeps the order of the requests instead. They get their room on the host in that order, so the first
+    /// task never waits for room that a later one holds.
     pub(super) fn let_fetched_tasks_overtake(&mut self) {
+        self.transfers.may_overtake |= self.settings.slots > 1;
+
         let transfers = &self.transfers;
         self.tasks.sort(STARTABLE, |held| {
-            !held.runs_alone && transfers.end_of(held).is_none()
+            let is_late =
+                transfers.may_overtake && !held.runs_alone && transfers.end_of(held).is_none();
+            let turn = if transfers.may_overtake {
+                0
+            } else {
+                held.job.files.unwrap_or(FilesId::MAX)
+            };
+            (is_late, turn)
         });
     }
 

@@ -68,6 +68,11 @@ impl Attempt<'_> {
         let first_extra = kept_extras.name(0);
         let is_stamped = self.stamp(&result, after, loss, first_extra);
 
+        // An output may be the marker of an edit in place, and must not reach the disk before that edit.
+        for input in self.edited_inputs(after) {
+            let _ = tree::sync(&input.path).and_then(|()| tree::sync(parent(&input.path)));
+        }
+
         self.check_for_new_directory(after).map_err(cannot_store)?;
         warnings.extend(replacement.commit().map_err(cannot_store)?);
 
@@ -128,14 +133,21 @@ impl Attempt<'_> {
         }
         let mut versions: Vec<_> = version_by_position.into_values().collect();
 
-        // A log that was truncated or rotated has lost its content, unlike one that has grown.
+        // A log that was truncated or moved has lost its content, unlike a file that has grown or was saved anew.
         let has_lost_content = self.changes(result, after).any(|(old, new)| {
-            new.file.version.size < old.file.version.size || new.file.identity != old.file.identity
+            new.file.version.size < old.file.version.size / 2 || old.file.version == result.version
         });
         if loss == Loss::Name || has_lost_content {
             versions.push(CONSUMED);
         }
         versions
+    }
+
+    fn edited_inputs<'b>(&'b self, after: &'b Survey) -> impl Iterator<Item = &'b Source> {
+        let versions = self.before.input_versions();
+        after
+            .input_files()
+            .filter(move |input| !versions.contains(&input.file.version))
     }
 
     /// Fails if a directory with the output's name has appeared or was filled during the attempt.

@@ -3,7 +3,7 @@
 mod commit;
 
 use super::inventory::Inventory;
-use super::leftovers::{self, Delivery, Leftovers, Obstacle};
+use super::leftovers::{self, Leftovers, Obstacle};
 use super::mark::Mark;
 use super::rules::{self, Decision, Facts, Fate, Found, Loss, Remains, Skip};
 use super::staging::{self, Staging};
@@ -68,7 +68,6 @@ impl<'a> Attempt<'a> {
     /// Like [`Self::start`], but waits while the output's disk is full.
     pub fn start_with_room(
         target: &'a Target<'a>,
-        delivery: Delivery,
         wait: RoomWait<'_>,
         warnings: &mut Vec<Warning>,
     ) -> Result<Start<'a>, CannotStart> {
@@ -77,10 +76,10 @@ impl<'a> Attempt<'a> {
             target.await_room(wait).map_err(CannotStart::NoRoom)?;
         }
 
-        match Self::start(target, delivery, warnings) {
+        match Self::start(target, warnings) {
             Err(CannotStart::Disk(error)) if disk::is_full(&error) => {
                 target.await_room(wait).map_err(CannotStart::NoRoom)?;
-                Self::start(target, delivery, warnings)
+                Self::start(target, warnings)
             }
             started => started,
         }
@@ -90,16 +89,14 @@ impl<'a> Attempt<'a> {
     /// [`finish`](Self::finish) the attempt.
     pub fn start(
         target: &'a Target<'a>,
-        delivery: Delivery,
         warnings: &mut Vec<Warning>,
     ) -> Result<Start<'a>, CannotStart> {
         // Look at the input's files as they are before the command, and at what earlier attempts have left.
         let before = target.survey();
         warnings.extend(target.settings.sharing.observe(target.body, &before));
-        let leftovers =
-            Leftovers::inspect(target, &before, delivery, warnings).map_err(|obstacle| {
-                CannotStart::Refused(format!("after an earlier attempt, {obstacle}"))
-            })?;
+        let leftovers = Leftovers::inspect(target, &before, warnings).map_err(|obstacle| {
+            CannotStart::Refused(format!("after an earlier attempt, {obstacle}"))
+        })?;
 
         let facts = target.facts(&before);
         match rules::judge(facts) {
@@ -158,6 +155,11 @@ impl<'a> Attempt<'a> {
     /// Whether the output would replace a file that the command reads.
     pub fn replaces_input(&self) -> bool {
         !self.before.own_inputs.is_empty()
+    }
+
+    /// Whether an input file has changed or gone since the attempt started.
+    pub fn has_changed_input(&self) -> bool {
+        self.target.survey().input_versions() != self.before.input_versions()
     }
 
     /// Returns the command's error `text` with the output's directory in place of the attempt's directory, whose name

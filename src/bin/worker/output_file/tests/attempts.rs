@@ -81,7 +81,7 @@ fn nothing_but_the_directories_of_attempts_is_removed() {
     let foreign = other.path().join(new_id());
     fs::create_dir(&foreign).unwrap();
     std::os::unix::fs::symlink(other.path(), staging::attempts_of(&linked.path)).unwrap();
-    assert!(Attempt::start(&linked, Delivery::First, &mut Vec::new()).is_err());
+    assert!(Attempt::start(&linked, &mut Vec::new()).is_err());
     assert!(foreign.exists());
 
     let input = directory.path().join("b");

@@ -4,9 +4,7 @@ mod attempts;
 mod model;
 mod rules;
 
-use super::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, OutputSettings, Start, Target, Warning,
-};
+use super::{Attempt, AttemptEnd, CannotStart, CommandEnd, OutputSettings, Start, Target, Warning};
 use crate::template::{OutputTemplate, Syntax};
 use std::path::Path;
 
@@ -24,7 +22,7 @@ fn target<'a>(settings: &'a OutputSettings, input: &'a Path) -> Target<'a> {
 
 /// Starts an attempt that is expected to run.
 fn start<'a>(target: &'a Target<'a>, warnings: &mut Vec<Warning>) -> Attempt<'a> {
-    match Attempt::start(target, Delivery::First, warnings) {
+    match Attempt::start(target, warnings) {
         Ok(Start::Run(attempt)) => *attempt,
         Ok(Start::Skip(skip)) => panic!("skipped: {skip:?}"),
         Err(CannotStart::Refused(reason)) => panic!("{reason}"),

@@ -176,8 +176,12 @@ impl World {
             self.give_up(&self.input.with_extension("extra"));
         }
 
-        match Attempt::start(&target, Delivery::First, &mut warnings) {
-            Err(error) => panic!("{error:?}"),
+        match Attempt::start(&target, &mut warnings) {
+            // An input fails once for a killed attempt that has taken its file.
+            Err(error) => {
+                assert!(format!("{error:?}").contains("is gone"), "{error:?}");
+                return assert!(!warnings.is_empty());
+            }
             Ok(Start::Skip(_)) => {}
             Ok(Start::Run(attempt)) => {
                 let content = self.run_command(attempt.path(), effect);

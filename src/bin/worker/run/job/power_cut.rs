@@ -23,8 +23,14 @@ pub fn recover(job: &Job, report: &Report) {
     );
     if let Some(path) = &job.record.stdout {
         let path = path.to_path();
-        let _ = remove_torn_end(&path, &checkpoint);
+        // A file to which this call does not append may have been put to another use.
+        if Checkpoint::now(0).stdout_inode == checkpoint.stdout_inode {
+            let _ = remove_torn_end(&path, &checkpoint);
+        }
         text += &format!(", and {} may get their output twice", path.display());
+    }
+    if job.record.output().is_some() {
+        text += "; an input whose output file exists is skipped, even if its stdout or its other files were lost";
     }
     report.warn_always(&text);
 }

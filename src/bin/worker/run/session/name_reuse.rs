@@ -71,7 +71,9 @@ pub fn free_name(
 
     if let left @ 1.. = leftovers.tasks + leftovers.dead {
         let inputs = counted(left, "unfinished input");
-        report.note(&format!("replacing job {name}, which has {inputs}"));
+        report.warn_always(&format!(
+            "replacing job {name}, which has {inputs}; only those in the new list run"
+        ));
     }
     delete_remaining_queues(&job, connector, report)?;
     job.remove(lock);
@@ -108,7 +110,8 @@ fn has_only_own_tasks(
         let totals = ledger.totals();
         let inputs = job.record.sent.unwrap_or(u64::MAX);
         let is_shared = totals.is_shared || job.record.work().has(Name::PassUrl);
-        if is_shared || leftovers.delayed > inputs.saturating_sub(totals.inputs.done) {
+        if is_shared || leftovers.tasks + leftovers.dead > inputs.saturating_sub(totals.inputs.done)
+        {
             return Ok(false);
         }
     }

@@ -19,6 +19,7 @@ use crate::run::job::record::{Record, is_inside_task};
 use crate::run::job::store::lock::LineLock;
 use crate::run::job::store::{Job, Lock};
 use crate::run::line::dry_run::print_commands;
+use crate::run::line::name::Name;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
 use crate::run::output::joblog;
@@ -250,6 +251,12 @@ fn note_unfinished(
             "starting a new job; job {name} runs the same command"
         ));
     }
+
+    // The files of `--output` show what is left to do, so the new job continues the work, with today's list.
+    if new.output().is_some() && !job.record.work().has(Name::Force) {
+        return;
+    }
+
     if let Ok(Some(Leftovers { tasks, dead, .. })) = Leftovers::count(connection, name) {
         if tasks + dead > 0 {
             let inputs = counted(tasks + dead, "input");

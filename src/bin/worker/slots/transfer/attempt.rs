@@ -1,14 +1,18 @@
 //! Runs a slot's command among the files that have arrived, and turns what becomes of its output into the outcome.
 
 use super::report_full_disk;
+use crate::disk;
 use crate::output_file::CommandEnd;
 use crate::slots::command::Paths;
 use crate::slots::outbox::SlotMessage;
+use crate::slots::output_file::MAY_BE_CUT;
 use crate::slots::slot::Slot;
 use crate::slots::{CannotRun, DeliveredTask, ExitStatus, FilesId, RunOutput, output_file};
 use crate::transfer::{Client, Fetched, MustStop, Parcel, Returned, TransferError};
 use crossbeam_channel::{SendError, bounded};
+use std::path::PathBuf;
 use work_queue::base::{Fault, Kind, spawn};
+use work_queue::task::headers;
 
 const INTERRUPTED: &str = "the transfer of its files was interrupted";
 
@@ -32,7 +36,7 @@ pub(in crate::slots) fn attempt(
     run: impl FnOnce(Paths<'_>) -> Result<RunOutput, CannotRun>,
 ) -> Option<Result<RunOutput, CannotRun>> {
     let files = job.files.unwrap_or_default();
-    let result = match run_command(slot, client, files, run) {
+    let result = match run_command(slot, client, job, run) {
         Ok(finished) if may_return_later(slot, &finished) => {
             return return_in_background(slot, files, finished);
         }
@@ -48,12 +52,12 @@ pub(in crate::slots) fn attempt(
 fn run_command(
     slot: &Slot,
     client: &Client,
-    files: FilesId,
+    job: &DeliveredTask,
     run: impl FnOnce(Paths<'_>) -> Result<RunOutput, CannotRun>,
 ) -> Result<Finished, Box<Result<RunOutput, CannotRun>>> {
     let without_command = |error| Box::new(status_of(slot, error).map(RunOutput::from));
 
-    let taken = slot.shared().transfers.take(files);
+    let taken = slot.shared().transfers.take(job.files.unwrap_or_default());
     let (fetched, must_stop) = taken.ok_or_else(|| without_command(TransferError::Closed))?;
     let workspace = match fetched.map_err(without_command)? {
         Fetched::Run(arrival) => client.enter(*arrival).map_err(without_command)?,
@@ -79,7 +83,14 @@ fn run_command(
         return Err(Ok(run).into());
     }
 
+    let number = headers::attempt(&job.task);
+    let may_be_cut =
+        |staged: PathBuf| disk::may_have_cut_output(&staged, &run.outcome.stderr, number);
     let parcel = match run.outcome.status {
+        ExitStatus::Exit(0) if workspace.staged().is_some_and(may_be_cut) => {
+            run.outcome.status = ExitStatus::Refused(MAY_BE_CUT.to_owned());
+            Ok(workspace.fail(MAY_BE_CUT.as_bytes()))
+        }
         ExitStatus::Exit(0) => {
             workspace.succeed(&run.complaints.take().unwrap_or_default().finish())
         }

@@ -13,19 +13,33 @@ pub(super) use attempt::attempt;
 use super::outbox::SlotMessage;
 use super::slot::Shared;
 use super::{DeliveredTask, FetchEnd, FilesId, output_file};
+use crate::output_file::Target;
 use crate::sink::ListedInput;
 use crate::transfer::{Client, Fetched, Load, MustStop, TransferError};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::Duration;
 use work_queue::base::{Fault, Kind, lock, spawn};
+
+/// How often a fetch that waits for its turn checks whether it must stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The attempts whose files are on their way or on this host.
 #[derive(Default)]
-pub(super) struct Transfers(Mutex<BTreeMap<FilesId, Entry>>);
+pub(super) struct Transfers {
+    entries: Mutex<BTreeMap<FilesId, Entry>>,
+    /// Signals that an attempt has got its answer, or has ended.
+    on_progress: Condvar,
+}
 
 struct Entry {
     position: u64,
+    /// The name of the input's output on the user's machine.
+    output: Option<PathBuf>,
+    /// Whether the user's machine has answered the request.
+    is_answered: bool,
     is_aborted: Arc<AtomicBool>,
     /// What the fetch has brought, until a slot takes it.
     fetched: Option<Result<Fetched, TransferError>>,
@@ -34,17 +48,18 @@ struct Entry {
 impl Transfers {
     /// Ends all transfers, because the worker is terminating its commands.
     pub fn abort_all(&self) {
-        for entry in lock(&self.0).values() {
+        for entry in lock(&self.entries).values() {
             entry.is_aborted.store(true, Ordering::Relaxed);
         }
     }
 
     /// Ends any transfer of these `files`, and removes them from this host.
     pub fn discard(&self, files: FilesId) {
-        let Some(entry) = lock(&self.0).remove(&files) else {
+        let Some(entry) = lock(&self.entries).remove(&files) else {
             return;
         };
         entry.is_aborted.store(true, Ordering::Relaxed);
+        self.on_progress.notify_all();
 
         // Removing large files must not hold up the event loop.
         if entry.fetched.is_some() {
@@ -52,9 +67,34 @@ impl Transfers {
         }
     }
 
+    /// Waits while any attempt before the one with these `files` `is_in_the_way`.
+    fn await_turn(
+        &self,
+        files: FilesId,
+        is_in_the_way: impl Fn(&Entry) -> bool,
+        must_stop: &MustStop,
+    ) {
+        let mut entries = lock(&self.entries);
+        while entries
+            .range(..files)
+            .any(|(_, entry)| is_in_the_way(entry))
+            && !must_stop()
+        {
+            let woken = self.on_progress.wait_timeout(entries, POLL_INTERVAL);
+            entries = woken.unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+
+    fn on_answer(&self, files: FilesId) {
+        if let Some(entry) = lock(&self.entries).get_mut(&files) {
+            entry.is_answered = true;
+        }
+        self.on_progress.notify_all();
+    }
+
     /// Returns the positions of the inputs with these `files`.
     fn positions(&self, files: &[FilesId]) -> Vec<u64> {
-        let entries = lock(&self.0);
+        let entries = lock(&self.entries);
         files
             .iter()
             .filter_map(|id| Some(entries.get(id)?.position))
@@ -63,7 +103,7 @@ impl Transfers {
 
     /// Takes what the fetch of these `files` has brought, with the condition under which their transfers end.
     fn take(&self, files: FilesId) -> Option<(Result<Fetched, TransferError>, MustStop)> {
-        let mut entries = lock(&self.0);
+        let mut entries = lock(&self.entries);
         let entry = entries.get_mut(&files)?;
         Some((entry.fetched.take()?, must_stop(&entry.is_aborted)))
     }
@@ -78,7 +118,7 @@ pub(super) fn start_control(shared: &Arc<Shared>) -> Result<(), Fault> {
         };
 
         let give_up = |position| {
-            let entries = lock(&shared.transfers.0);
+            let entries = lock(&shared.transfers.entries);
             if let Some((id, _)) = entries
                 .iter()
                 .rfind(|(_, entry)| entry.position == position)
@@ -106,12 +146,17 @@ pub(super) fn fetch(shared: &Arc<Shared>, files: FilesId, job: DeliveredTask) {
         .and_then(|batches| batches.position_in_any_list(&job.task))
         .unwrap_or(0);
 
+    let target = target_of(shared, &job).ok().flatten();
+    let output = target.map(|target| target.path().to_owned());
+
     let is_aborted = Arc::default();
     let must_stop = must_stop(&is_aborted);
-    lock(&shared.transfers.0).insert(
+    lock(&shared.transfers.entries).insert(
         files,
         Entry {
             position,
+            output,
+            is_answered: false,
             is_aborted,
             fetched: None,
         },
@@ -123,7 +168,7 @@ pub(super) fn fetch(shared: &Arc<Shared>, files: FilesId, job: DeliveredTask) {
             position,
             body: &job.task.body,
         };
-        let fetched = fetch_input(&for_thread, &job, input, &must_stop);
+        let fetched = fetch_input(&for_thread, files, &job, input, &must_stop);
         store(&for_thread, files, fetched);
     });
 
@@ -138,26 +183,46 @@ pub(super) fn fetch(shared: &Arc<Shared>, files: FilesId, job: DeliveredTask) {
 
 fn fetch_input(
     shared: &Shared,
+    files: FilesId,
     job: &DeliveredTask,
     input: ListedInput<'_>,
     must_stop: &MustStop,
 ) -> Result<Fetched, TransferError> {
     let client = shared.command.transfer().ok_or(TransferError::Closed)?;
 
-    let target = shared
-        .command
-        .output()
-        .map(|settings| output_file::target_of(settings, &job.task));
-    let target = target.transpose().map_err(TransferError::Impossible)?;
+    let target = target_of(shared, job).map_err(TransferError::Impossible)?;
+
+    // The user's machine still has the older version of a file that an earlier attempt is making.
+    let makes_needed_file = |entry: &Entry| {
+        let made = target.as_ref().zip(entry.output.as_deref());
+        made.is_some_and(|(target, output)| target.concerns(output))
+    };
+    // A single slot starts its inputs in order, so they must get their room in order.
+    let is_ordered = client.slots() <= 1;
+    let is_in_the_way =
+        |entry: &Entry| makes_needed_file(entry) || (is_ordered && !entry.is_answered);
+    shared.transfers.await_turn(files, is_in_the_way, must_stop);
+
+    let output = target.as_ref().map(Target::path);
     client.fetch(
         input,
-        target.as_ref().map(|target| target.path()),
+        output,
+        || shared.transfers.on_answer(files),
         must_stop,
     )
 }
 
+fn target_of<'a>(shared: &'a Shared, job: &'a DeliveredTask) -> Result<Option<Target<'a>>, String> {
+    let settings = shared.command.output();
+    settings
+        .map(|settings| output_file::target_of(settings, &job.task))
+        .transpose()
+}
+
 /// Keeps the result of a fetch for a slot, unless its task has gone meanwhile.
 fn store(shared: &Shared, files: FilesId, fetched: Result<Fetched, TransferError>) {
+    shared.transfers.on_answer(files);
+
     let end = match &fetched {
         Ok(Fetched::Run(_)) => FetchEnd::Arrived,
         Err(TransferError::Elsewhere) => FetchEnd::Elsewhere,
@@ -165,7 +230,7 @@ fn store(shared: &Shared, files: FilesId, fetched: Result<Fetched, TransferError
         Ok(_) | Err(_) => FetchEnd::Decided,
     };
 
-    if let Some(entry) = lock(&shared.transfers.0).get_mut(&files) {
+    if let Some(entry) = lock(&shared.transfers.entries).get_mut(&files) {
         entry.fetched = Some(fetched);
         shared.outbox.send(SlotMessage::Fetched(files, end));
     }

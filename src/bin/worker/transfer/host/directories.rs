@@ -18,6 +18,8 @@ pub(super) struct Area {
     arrived: Mutex<HashMap<PathBuf, Arc<AtomicU64>>>,
     /// How many bytes of inputs the disk has taken before it refused more despite its free space, as under a quota.
     ceiling: AtomicU64,
+    /// How many bytes were free when the disk last had no input's files.
+    idle_room: AtomicU64,
     has_leftovers: AtomicBool,
     /// The warning about the first directory that has stayed, until it is taken.
     warning: Mutex<Option<String>>,
@@ -36,6 +38,7 @@ impl Area {
             last_number: AtomicU64::new(0),
             arrived: Mutex::default(),
             ceiling: AtomicU64::new(u64::MAX),
+            idle_room: AtomicU64::new(u64::MAX),
             has_leftovers: AtomicBool::new(false),
             warning: Mutex::default(),
         })
@@ -80,11 +83,16 @@ impl Area {
 
     /// Returns how many bytes would be free without the files that have arrived for inputs.
     pub fn room(&self) -> u64 {
+        let had_inputs = self.has_inputs();
         let free = disk::free_bytes(&self.path).unwrap_or(u64::MAX);
-        if !self.has_inputs() {
+        if !had_inputs && !self.has_inputs() {
+            self.idle_room.store(free, Ordering::Relaxed);
             return free;
         }
+
+        // The sum is too high if files that have arrived are gone, as after `gzip` or during the cleanup.
         free.saturating_add(self.arrived_bytes())
+            .min(self.idle_room.load(Ordering::Relaxed))
             .min(self.ceiling.load(Ordering::Relaxed))
     }
 

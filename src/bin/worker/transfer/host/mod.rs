@@ -91,6 +91,10 @@ impl Client {
         self.settings.program.as_deref()
     }
 
+    pub fn slots(&self) -> usize {
+        lock(&self.load).slots
+    }
+
     /// Fails if the disk is full without any file of an input.
     pub fn check_disk(&self) -> Result<(), TransferError> {
         if !self.area.is_full_without_inputs() {
@@ -106,11 +110,13 @@ impl Client {
         self.area.take_warning()
     }
 
-    /// Fetches all that the command needs for `input`, whose output has the name `output` on the user's machine.
+    /// Fetches all that the command needs for `input`, whose output has the name `output` on the user's machine. Calls
+    /// `on_room` when the input has got its room on this host.
     pub fn fetch(
         &self,
         input: ListedInput<'_>,
         output: Option<&Path>,
+        on_room: impl FnOnce(),
         must_stop: &MustStop,
     ) -> Result<Fetched, TransferError> {
         let request = Request::Run {
@@ -127,6 +133,8 @@ impl Client {
             Reply::Failed(reason) => return Err(TransferError::Failed(reason)),
             Reply::NoRoom => return Err(TransferError::NoRoomForOutput),
         };
+
+        on_room();
 
         let (directory, names) = match self.receive_input(&mut stream, size) {
             Err(TransferError::Disk(reason)) => return Err(self.blame_full_disk(reason, size)),
@@ -213,14 +221,15 @@ impl Client {
 
         if cached.is_none() {
             let mut stream = self.send_request(&Request::Base, &[], must_stop)?;
-            let slots = lock(&self.load).slots;
             let base =
-                Base::receive(&mut stream, &self.area, slots).map_err(|error| match error {
-                    TransferError::Failed(reason) | TransferError::Disk(reason) => {
-                        TransferError::NoBase(reason)
-                    }
-                    other => other,
-                })?;
+                Base::receive(&mut stream, &self.area, self.slots()).map_err(
+                    |error| match error {
+                        TransferError::Failed(reason) | TransferError::Disk(reason) => {
+                            TransferError::NoBase(reason)
+                        }
+                        other => other,
+                    },
+                )?;
             *cached = Some(Arc::new(base));
         }
         Ok(cached.clone())

@@ -7,6 +7,9 @@ use crate::transfer::names::{below_directory, is_extra_of};
 use crate::transfer::settings::{OutputUse, TransferSettings};
 use std::path::{Path, PathBuf};
 
+const KEEP_ADVICE: &str = "; `--extra-files keep` brings back the files beside the output whose names begin with its stem \
+    (with --force for the outputs that exist), and `--extra-files delete` silences this warning";
+
 /// What a command has left.
 pub(super) struct Results<'a> {
     pub settings: &'a TransferSettings,
@@ -60,7 +63,13 @@ impl Results<'_> {
         }
 
         if !written.is_empty() {
-            selection.warning = Some(describe_left(&written, self.settings.extra_files));
+            let may_be_kept = self.settings.extra_files.is_none()
+                && !written.iter().all(|path| (self.is_input)(path));
+            let advice = if may_be_kept { KEEP_ADVICE } else { "" };
+            selection.warning = Some(format!(
+                "the command has also written {}, and such changes stay on the host and are deleted{advice}",
+                enumerated(&written)
+            ));
         }
         Ok(selection)
     }
@@ -94,7 +103,7 @@ impl Results<'_> {
         let name = PathBuf::from(output.file_name().unwrap_or_default());
         let own_name = below_directory(output);
         let is_written = |path: &&PathBuf| {
-            self.settings.output_use == OutputUse::OwnName
+            (self.settings.output_use == OutputUse::OwnName && !(self.is_input)(path))
                 || self.changes.created.contains(path)
                 || self.changes.changed.contains(path)
         };
@@ -218,20 +227,5 @@ fn describe_missing(output: &Path, created: &[PathBuf]) -> String {
     format!(
         "the command succeeded, but created {} instead of `{output}`",
         enumerated(created)
-    )
-}
-
-fn describe_left(paths: &[PathBuf], choice: Option<ExtraFiles>) -> String {
-    let text = format!(
-        "the command has also written {}, and such files are deleted on the host",
-        enumerated(paths)
-    );
-    if choice.is_some() {
-        return text;
-    }
-
-    format!(
-        "{text}; `--extra-files keep` brings back the files beside the output whose names begin with its stem (with \
-         --force for the outputs that exist), and `--extra-files delete` silences this warning"
     )
 }

@@ -70,8 +70,15 @@ impl<'a> Workspace<'a> {
             None => None,
         };
 
-        // An older output may have arrived inside another directory.
+        // An older output may have arrived inside another directory. One that the user has sent by name stays.
+        let own_name = own_name.filter(|name| !arrival.names.contains(name));
         if let (Some(name), OutputUse::OwnName) = (&own_name, settings.output_use) {
+            if let Some(file) = settings.base().find(|file| file.starts_with(name)) {
+                return Err(TransferError::Impossible(format!(
+                    "its output would replace the base file `{}`; make the command write to {{out}}",
+                    shown(file)
+                )));
+            }
             base::remove(&work.join(name))
                 .map_err(|error| TransferError::cannot_write(name, &error))?;
         }

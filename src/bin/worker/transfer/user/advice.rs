@@ -41,27 +41,37 @@ impl Advice {
 
     /// Points out a file that the failed command with this `stderr` seems to have missed.
     pub fn on_failure(&mut self, journey: &Journey<'_>, stderr: &[u8]) {
-        let names = journey.perhaps_missed(&String::from_utf8_lossy(stderr));
-        if names.is_empty() || self.remedies.len() >= MAX_HINTS {
-            return;
-        }
-
-        if self.remedies.insert(journey.remedy(&names)) {
-            self.report.warn_always(&format!(
-                "a command seems to miss {}",
-                journey.describe(&names)
-            ));
+        if let Some(hint) = self.new_hint(journey, &String::from_utf8_lossy(stderr)) {
+            self.report.warn_always(&hint);
         }
     }
 
-    /// Points out a file that is named like one of the `files` that travel, and that is not `is_expected` to stay.
+    /// Like [`Self::on_failure`], for a command that has succeeded despite its `complaints`.
+    pub fn on_complaints(&mut self, journey: &Journey<'_>, complaints: &str) {
+        if let Some(hint) = self.new_hint(journey, complaints) {
+            self.report.note(&hint);
+        }
+    }
+
+    fn new_hint(&mut self, journey: &Journey<'_>, stderr: &str) -> Option<String> {
+        let names = journey.perhaps_missed(stderr);
+        let is_new = !names.is_empty()
+            && self.remedies.len() < MAX_HINTS
+            && self.remedies.insert(journey.remedy(&names));
+        is_new.then(|| format!("a command seems to miss {}", journey.describe(&names)))
+    }
+
+    /// Points out a file that is named like one of the `files` that travel. See [`Companions::find`].
     fn on_departure(
         &mut self,
         journey: &Journey<'_>,
         files: &[PathBuf],
-        is_expected: impl Fn(&Path, &[PathBuf]) -> bool,
+        is_own: impl Fn(&Path) -> bool,
+        is_listed: impl Fn(&Path, &[PathBuf]) -> bool,
     ) {
-        let names = self.companions.find(journey.directory, files, is_expected);
+        let names = self
+            .companions
+            .find(journey.directory, files, is_own, is_listed);
         if !names.is_empty() {
             self.report.note(&format!(
                 "the command may need {}",
@@ -123,22 +133,25 @@ impl Server {
             below_directory(&template.path(input.as_os_str().as_encoded_bytes()).ok()?)
         };
 
-        let is_expected = |path: &Path, neighbours: &[PathBuf]| {
+        let is_part_of = |path: &Path, output: &Path| {
             let name = below_directory(path).unwrap_or_default();
-            let is_of = |output: &PathBuf| {
-                let is_extra = name
-                    .file_name()
-                    .is_some_and(|name| names::is_extra_of(name, output));
-                name == *output || (keeps_extras && is_extra)
-            };
-            let is_made_from = |other: &PathBuf| {
-                output_of(other).is_some_and(|output| is_of(&output)) && is_input(other)
-            };
-
+            let is_extra = name
+                .file_name()
+                .is_some_and(|name| names::is_extra_of(name, output));
+            name == output || (keeps_extras && is_extra)
+        };
+        let is_own = |path: &Path| {
+            let name = below_directory(path).unwrap_or_default();
             journey.sent.iter().any(|sent| name.starts_with(sent))
-                || output.as_ref().is_some_and(is_of)
-                || is_input(path)
-                || neighbours.iter().any(is_made_from)
+                || output
+                    .as_ref()
+                    .is_some_and(|output| is_part_of(path, output))
+        };
+        let is_listed = |path: &Path, neighbours: &[PathBuf]| {
+            let is_made_from = |other: &PathBuf| {
+                output_of(other).is_some_and(|output| is_part_of(path, &output)) && is_input(other)
+            };
+            is_input(path) || neighbours.iter().any(is_made_from)
         };
 
         let (below, elsewhere): (Vec<_>, Vec<_>) = existing
@@ -155,7 +168,8 @@ impl Server {
         advice.on_departure(
             journey,
             &[&below[..], &settings.base_files].concat(),
-            is_expected,
+            is_own,
+            is_listed,
         );
     }
 }

@@ -6,8 +6,11 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// How many inputs are examined. The inputs of one job are mostly alike.
-const MAX_INPUTS: usize = 100;
+/// For how many inputs the job's list is searched, which takes time in a long list.
+const MAX_SEARCHES: usize = 100;
+
+/// The names of how many directories are kept.
+const MAX_LISTINGS: usize = 100;
 
 /// How many files are examined beside one file, and how many are named.
 const MAX_NEIGHBOURS: usize = 20;
@@ -15,43 +18,49 @@ const MAX_NAMED: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Companions {
-    examined: usize,
+    searches: usize,
     /// The sorted names in each directory, as they were when its first input was examined.
     listings: HashMap<PathBuf, Vec<OsString>>,
 }
 
 impl Companions {
-    /// Returns the first files in `directory` that are named like one of the `files` of an input, and for which
-    /// `is_expected` does not hold, given all such files. Once it has returned any, it returns no more.
+    /// Returns the first files in `directory` that are named like one of the `files` of an input. Leaves out a file that
+    /// `is_own`, because it travels or is the output, and one that `is_listed`, given all such files, as another input or
+    /// its output. Once it has returned any, it returns no more.
     pub fn find(
         &mut self,
         directory: &Path,
         files: &[PathBuf],
-        is_expected: impl Fn(&Path, &[PathBuf]) -> bool,
+        is_own: impl Fn(&Path) -> bool,
+        is_listed: impl Fn(&Path, &[PathBuf]) -> bool,
     ) -> Vec<PathBuf> {
-        if self.examined >= MAX_INPUTS {
+        if self.searches >= MAX_SEARCHES {
             return Vec::new();
         }
-        self.examined += 1;
+        if self.listings.len() >= MAX_LISTINGS {
+            self.listings.clear();
+        }
 
-        let neighbours: Vec<_> = files
+        let mut neighbours: Vec<_> = files
             .iter()
             .flat_map(|file| self.named_like(directory, file))
             .collect();
+        neighbours.sort();
+        neighbours.dedup();
+
         let stays = |other: &&PathBuf| {
             let path = directory.join(other);
-            path.is_file() && !is_extra_file(&path) && !is_expected(other, &neighbours)
+            !is_own(other) && path.is_file() && !is_extra_file(&path)
         };
-        let found: Vec<_> = neighbours
-            .iter()
-            .filter(stays)
-            .take(MAX_NAMED)
-            .cloned()
-            .collect();
+        let staying: Vec<_> = neighbours.iter().filter(stays).collect();
+        self.searches += usize::from(!staying.is_empty());
 
-        if !found.is_empty() || self.examined == MAX_INPUTS {
-            self.examined = MAX_INPUTS;
-            self.listings.clear();
+        let unlisted = staying
+            .into_iter()
+            .filter(|other| !is_listed(other, &neighbours));
+        let found: Vec<_> = unlisted.take(MAX_NAMED).cloned().collect();
+        if !found.is_empty() {
+            self.searches = MAX_SEARCHES;
         }
         found
     }

@@ -4,8 +4,7 @@ use super::dispatch::Ticket;
 use super::{HostFiles, Server};
 use crate::disk::{self, RoomWait};
 use crate::output_file::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, Delivery, ExtraFiles, Fit, Skip, Start, Target,
-    Warning,
+    Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Fit, Skip, Start, Target, Warning,
 };
 use crate::sink::{ListedInput, Listing};
 use crate::transfer::error::TransferError;
@@ -168,9 +167,7 @@ impl Exchange<'_> {
             .as_ref()
             .is_some_and(|output| output.is_forced);
 
-        // An earlier attempt has had only copies of the input files, so it cannot have taken any.
-        let start =
-            |wait: RoomWait<'_>| Attempt::start_with_room(target, Delivery::First, wait, warnings);
+        let start = |wait: RoomWait<'_>| Attempt::start_with_room(target, wait, warnings);
         match self.waiting(start) {
             Ok(Start::Run(attempt)) => Ok(attempt),
             Ok(Start::Skip(Skip::InPlace)) if is_forced => {
@@ -250,7 +247,7 @@ impl Exchange<'_> {
         size: u64,
     ) -> Result<Verdict, TransferError> {
         let (reason, obstacle) = match error {
-            TransferError::Disk(_) if target.is_disk_full(true) => {
+            TransferError::Disk(_) if target.is_disk_full() => {
                 if let Err(end) = self.waiting(|wait| target.await_room(wait)) {
                     self.server.on_no_room(end);
                 }
@@ -332,6 +329,10 @@ impl Exchange<'_> {
             let reason = format!("the command has missed {}", journey.describe(&missed));
             return self.stream.send(&Verdict::Missed(reason)).map(|()| None);
         }
+
+        self.server
+            .advice()
+            .on_complaints(journey, &success.complaints);
         Ok(Some(success))
     }
 

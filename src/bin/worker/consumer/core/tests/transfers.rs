@@ -45,13 +45,13 @@ fn has(actions: &[String], start: &str) -> bool {
 }
 
 #[test]
-fn the_first_task_to_arrive_starts_while_the_last_output_returns() {
+fn the_next_task_starts_while_the_last_output_returns() {
     let mut script = running();
-    assert!(!has(&arrive(&mut script, 3), "start"));
+    assert!(!has(&arrive(&mut script, 2), "start"));
 
     let actions = end_command(&mut script);
     assert!(
-        has(&actions, "start c in 0") && !has(&actions, "ack"),
+        has(&actions, "start b in 0") && !has(&actions, "ack"),
         "{actions:?}"
     );
 
@@ -61,6 +61,18 @@ fn the_first_task_to_arrive_starts_while_the_last_output_returns() {
         [1, 2, 1]
     );
     assert!(has(&commit(&mut script, 1), "ack 1"));
+}
+
+#[test]
+fn a_task_overtakes_one_whose_files_are_late_unless_there_is_one_slot() {
+    for slots in [1, 2] {
+        let mut script = running();
+        script.worker.settings.slots = slots;
+
+        let mut actions = arrive(&mut script, 3);
+        actions.extend(end_command(&mut script));
+        assert_eq!(has(&actions, "start c"), slots > 1, "{actions:?}");
+    }
 }
 
 #[test]

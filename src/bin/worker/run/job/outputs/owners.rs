@@ -184,9 +184,14 @@ impl Owners {
             .or_else(|| self.rival_in_other_case(&name, claimant))
         {
             // Without a stamp, a listed file may well be what this input has made of an earlier list.
-            if !(rival.is_listed_file && self.is_skipped(record)) {
-                record.same_output_as = NonZeroU64::new(rival.position);
-            }
+            // The input's own position then tells the worker to skip the input or to fail, but never to run it.
+            let may_skip = rival.is_listed_file && self.is_skipped(record);
+            let position = if may_skip {
+                record.number
+            } else {
+                rival.position
+            };
+            record.same_output_as = NonZeroU64::new(position);
             return Vec::new();
         }
 

@@ -54,6 +54,8 @@ impl Dispatch {
 
         let mut others = host.admitted().peekable();
         if others.peek().is_none() {
+            // A grant may be for all the room that the host has ever had, which varies a little.
+            let need = input.size.max(need - need / 16);
             return match need {
                 _ if need <= host.room(self.base_size) => Admission::Send,
                 _ if self
@@ -112,7 +114,7 @@ impl Dispatch {
         }
     }
 
-    /// Notes that the command of `ticket` has run out of room. Returns whether some host can give it clearly more.
+    /// Notes that the command of `ticket` has run out of room. Returns whether some host can give it more.
     pub fn grant_more_room(&mut self, ticket: Ticket) -> bool {
         let Some((host, input)) = self.find(ticket) else {
             return false;
@@ -124,8 +126,8 @@ impl Dispatch {
 
         // Each grant is larger than the last, so an input cannot get them for ever.
         let had = host.best_room.saturating_sub(taken).max(self.need(input));
-        let more = had.saturating_add(had / 4 + 1);
-        if more > self.most_room() {
+        let more = had.saturating_add(had / 4 + 1).min(self.most_room());
+        if more <= had {
             return false;
         }
 
