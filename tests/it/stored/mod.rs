@@ -1,4 +1,4 @@
-//! Data that the releases from 38230b5 to 885bc159 stored in queues and files must stay readable.
+//! Data that the releases from 38230b5 to 49132a37 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
@@ -22,6 +22,9 @@ mod release_9fa47e46;
 
 /// A killed attempt, an output without a stamp, and two jobs of one line, as 885bc159 (0.7.0) stored them.
 mod release_885bc159;
+
+/// Stamps, a blocked attempt, file digests and a killed job with `--transfer`, as 49132a37 (0.8.0) stored them.
+mod release_49132a37;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};

@@ -56,12 +56,12 @@ const CONVERT_SEEN: &str =
 const IMPORT_SEEN: &str =
     r#"{"directories":[["e3b0c44298fc1c14","d078c4204ab1ae61"]],"absences":[]}"#;
 
-fn host() -> String {
+pub(super) fn host() -> String {
     let system = rustix::system::uname();
     system.nodename().to_str().unwrap().to_owned()
 }
 
-fn write_numbers(path: &Path, numbers: &[u128]) {
+pub(super) fn write_numbers(path: &Path, numbers: &[u128]) {
     let bytes: Vec<u8> = numbers
         .iter()
         .flat_map(|number| number.to_be_bytes())
@@ -70,7 +70,7 @@ fn write_numbers(path: &Path, numbers: &[u128]) {
 }
 
 /// Creates the directory of the job on `admin`'s queue, and returns it. `fields` are those in which the records differ.
-fn create_job(user: &User, admin: &Admin, fields: &Value) -> PathBuf {
+pub(super) fn create_job(user: &User, admin: &Admin, fields: &Value) -> PathBuf {
     let directory = fs::canonicalize(user.path("")).unwrap();
     let metadata = directory.metadata().unwrap();
     let created = metadata.created().ok();
