@@ -61,7 +61,9 @@ def run(lab: Lab, program: Program, job: Job) -> tuple[float, list[float]]:
         directory, starts = Path(name), home / "starts"
         for number in range(job.count):
             (directory / str(number)).write_bytes(urandom(job.size))
-        start(lab, home, directory, shlex.join([*worker(lab), "-S", "node1", "true", ":::", "1"])).finish(1, TIMEOUT)
+        start(lab, home, directory, shlex.join([*worker(lab), "-S", "node1", "true", ":::", "1"])).finish(
+            1, timeout=TIMEOUT
+        )
 
         for link, rate in zip(links, job.rates, strict=False):
             link.bytes_per_second = rate

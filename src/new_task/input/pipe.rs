@@ -30,7 +30,7 @@ impl std::fmt::Display for Silence {
 impl std::error::Error for Silence {}
 
 pub(super) fn is_silence(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|cause| cause.is::<Silence>())
+    matches!(error.get_ref(), Some(cause) if cause.is::<Silence>())
 }
 
 /// What the thread that reads a pipe shares with the sender's history.

@@ -88,10 +88,10 @@ fn the_successes_of_an_added_worker_need_a_checkpoint_too() {
     let owner = Owner::new();
 
     // The run's own slots are stuck with the first two inputs. The history is on the disk, unlike the files.
-    let job = r#"job() {
+    let job = r"job() {
         worker run --resume -q job -j 2 '[ {} -gt 2 ] || until [ -e ../go ]; do touch ../stuck{}; sleep 0.05; done
             seq 1000 > {}.file; echo {} >> ../ran' ::: $(seq 20)
-    }"#;
+    }";
     let first = "job & until [ -e ../stuck1 -a -e ../stuck2 ]; do sleep 0.05; done
         worker --job job -j 2 & await 18 ../ran; sleep 1.2
         find state -type f -exec sync {} + 2> /dev/null; true";
@@ -158,7 +158,7 @@ fn a_run_and_its_broker_come_through_a_full_disk() {
     let owner = Owner::new();
 
     // The retries need a new delay queue, whose files the broker cannot write.
-    let script = r#"mkdir disk; mount -t tmpfs -o size=120m none disk; trap 'worker broker stop; cat errors >&2' EXIT
+    let script = r"mkdir disk; mount -t tmpfs -o size=120m none disk; trap 'worker broker stop; cat errors >&2' EXIT
         worker run 'touch started; until [ -e go ]; do sleep 0.05; done; test $TASK_ATTEMPT -gt 1 -a -n {}' ::: a b 2> errors &
         until [ -e started ]; do sleep 0.05; done
         cat /dev/zero > disk/filler 2> /dev/null; touch go
@@ -166,7 +166,7 @@ fn a_run_and_its_broker_come_through_a_full_disk() {
         grep -q 'waiting up to a minute' errors || kill -9 -- -$(cat disk/state/*/broker/*/broker.pid)
         until grep -q 'waiting up to a minute' errors; do sleep 0.05; done
         worker broker; echo $?
-        rm disk/filler; wait $!"#;
+        rm disk/filler; wait $!";
     let line = [
         "unshare",
         "--map-root-user",

@@ -53,7 +53,7 @@ fn words_stay_as_they_are() {
 fn habits_from_parallel_are_refused_with_an_alternative() {
     let user = User::new();
     for (words, advice) in [
-        ("--transferfile|{}.gz|gzip|:::|a", "--basefile"),
+        ("--transferfile|{}.gz|gzip|:::|a", "needs -S"),
         ("-n|2|echo|:::|a", "--stdin xargs"),
         ("-X|echo|:::|a", "--stdin xargs"),
         ("eval gzip {}|:::|a", "--body-as-code"),

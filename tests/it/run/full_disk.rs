@@ -109,10 +109,10 @@ fn a_full_state_directory_stops_the_starts_and_costs_no_repeat() {
 
 #[test]
 fn a_success_that_leaves_the_disk_full_is_not_trusted() {
-    let script = r#"echo old > disk/a; touch -d -1hour disk/a; touch a
+    let script = r"echo old > disk/a; touch -d -1hour disk/a; touch a
         worker run --retries 0 --output disk/{} \
             '[ -e filled ] || { cat /dev/zero > disk/filler; touch filled; } 2> /dev/null; seq 9000 > {out} 2>&1; : {}' ::: a 2> errors &
-        room_later; tail -n 1 disk/a"#;
+        room_later; tail -n 1 disk/a";
     if let Some(ended) = with_small_disk(&User::new(), script) {
         assert_eq!(ended.expect(0).stdout, "9000\n");
     }

@@ -47,7 +47,7 @@ pub(super) struct Origin {
 
 impl Origin {
     /// Whether the output is still what the command has made.
-    pub fn is_intact(&self) -> bool {
+    pub fn is_intact(self) -> bool {
         self.condition == Condition::Unchanged
     }
 }
@@ -136,7 +136,7 @@ fn protect_input(facts: Facts) -> Option<Skip> {
     if !facts.is_input {
         return None;
     }
-    let Some(origin) = facts.origin.filter(Origin::is_intact) else {
+    let Some(origin) = facts.origin.filter(|origin| origin.is_intact()) else {
         return Some(Skip::InPlace);
     };
 

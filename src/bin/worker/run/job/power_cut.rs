@@ -2,6 +2,7 @@
 
 use super::ledger::{Checkpoint, Journal};
 use super::store::Job;
+use std::fmt::Write as _;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -27,7 +28,7 @@ pub fn recover(job: &Job, report: &Report) {
         if Checkpoint::now(0).stdout_inode == checkpoint.stdout_inode {
             let _ = remove_torn_end(&path, &checkpoint);
         }
-        text += &format!(", and {} may get their output twice", path.display());
+        let _ = write!(text, ", and {} may get their output twice", path.display());
     }
     if job.record.output().is_some() {
         text += "; an input whose output file exists is skipped, even if its stdout or its other files were lost";

@@ -267,16 +267,16 @@ impl Exchange<'_> {
         Ok(Verdict::Ended(AttemptEnd::Failed { reason, obstacle }))
     }
 
-    /// Sends the files of `input`, whose values are `named`, and waits until its command has ended. Returns `None` if the
+    /// Sends the files of `input`, whose `values` may name files, and waits until its command has ended. Returns `None` if the
     /// input has not succeeded, and the host knows that.
     fn run_on_host(
         &mut self,
         input: ListedInput<'_>,
-        named: Vec<PathBuf>,
+        values: Vec<PathBuf>,
         output: Option<&Path>,
     ) -> Result<Option<Success>, TransferError> {
         let server = self.server;
-        let existing = self.existing_files(input, named, output);
+        let existing = self.existing_files(input, values, output);
         let names = match self.travelling_names(input, &existing) {
             Ok(names) => names,
             Err(reason) => return self.refuse(reason).map(|()| None),

@@ -9,7 +9,7 @@
 
 use super::matching::digest_of;
 use crate::disk::is_on_private_disk;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
@@ -48,8 +48,8 @@ impl Checkpoint {
             boot: *BOOT,
             machine: this_machine(),
             safe_end,
-            stdout_inode: stdout.as_ref().map_or(0, |file| file.ino()),
-            stdout_size: stdout.as_ref().map_or(0, |file| file.size()),
+            stdout_inode: stdout.as_ref().map_or(0, Metadata::ino),
+            stdout_size: stdout.as_ref().map_or(0, Metadata::size),
         }
     }
 
