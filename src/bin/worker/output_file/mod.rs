@@ -21,6 +21,7 @@ mod room;
 mod rules;
 mod settings;
 mod sharing;
+mod sizes;
 mod staging;
 mod stamp;
 mod target;

@@ -1,8 +1,8 @@
 //! The options that apply to all outputs of a worker.
 
-use super::room::Sizes;
 use super::sharing::Sharing;
 use super::short_digest;
+use super::sizes::Sizes;
 use super::warning::Warning;
 use crate::template::OutputTemplate;
 use std::ffi::OsString;

@@ -5,7 +5,6 @@
 //! file may end before the second starts, so its warning is held back for a while.
 
 use super::short_digest;
-use super::target::Survey;
 use super::warning::Warning;
 use std::collections::VecDeque;
 use std::mem;
@@ -30,10 +29,13 @@ struct Use {
 }
 
 impl Sharing {
-    /// Notes the files that the input `body` names, and returns the warnings that have been held long enough.
-    pub fn observe(&self, body: &[u8], survey: &Survey) -> Vec<Warning> {
+    /// Notes the `files` that the input `body` names, and returns the warnings that have been held long enough.
+    pub fn observe<'a>(
+        &self,
+        body: &[u8],
+        files: impl Iterator<Item = &'a PathBuf>,
+    ) -> Vec<Warning> {
         let is_column = |file: &&PathBuf| file.as_os_str().as_encoded_bytes() != body;
-        let files = survey.input_files().map(|source| &source.path);
 
         let uses = &mut *lock(&self.0);
         for file in files.filter(is_column) {

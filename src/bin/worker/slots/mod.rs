@@ -27,6 +27,7 @@ mod run_output;
 mod shell;
 mod slot;
 mod transfer;
+mod travelling;
 
 pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};

@@ -6,7 +6,7 @@ use super::process::child::{Child, Stdin};
 use super::process::control::Control;
 use super::process::witness::{STOP_SIGNAL_LAG, Witness};
 use super::ready::ReadyQueue;
-use super::transfer::Transfers;
+use super::travelling::Transfers;
 use crate::output_file::Warning;
 use crate::slots::outbox::{Outbox, SlotMessage};
 use crate::slots::run_output::{OutputStream, RunOutput};

@@ -1,7 +1,7 @@
 //! The tasks that have failed and are no dead letters yet, because their retries wait at the end of the work queue.
 
 use super::cause::Cause;
-use super::summary::{CauseSummary, Group, Grouping};
+use super::grouping::{CauseSummary, Group, Grouping};
 use crate::admin::config::Config;
 use crate::admin::history::{awaiting_retry, latest_failures};
 use crate::observe::{Observer, Snapshot};

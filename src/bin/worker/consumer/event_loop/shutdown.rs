@@ -190,14 +190,14 @@ impl EventLoop<'_> {
                 }
                 Ok(Incoming::Input(Input::Signal)) => self.executor.signal(StopSignal::Term),
                 Ok(Incoming::Warning(text) | Incoming::Slot(SlotMessage::Warning(text))) => {
-                    self.reporter.warn(&text)
+                    self.reporter.warn(&text);
                 }
                 Ok(
                     Incoming::UrgentWarning(text)
                     | Incoming::Slot(SlotMessage::UrgentWarning(text)),
                 ) => self.reporter.warn_always(&text),
                 Ok(Incoming::Slot(SlotMessage::Suspect(positions))) => {
-                    self.report_suspects(positions)
+                    self.report_suspects(positions);
                 }
                 Ok(_) => {}
                 Err(_) => break,

@@ -5,7 +5,7 @@ mod commit;
 use super::inventory::Inventory;
 use super::leftovers::{self, Leftovers, Obstacle};
 use super::mark::Mark;
-use super::rules::{self, Decision, Facts, Fate, Found, Loss, Remains, Skip};
+use super::rules::{self, Decision, Facts, Fate, Found, Loss, Origin, Remains, Skip};
 use super::staging::{self, Staging};
 use super::target::{Survey, Target};
 use super::warning::Warning;
@@ -93,7 +93,8 @@ impl<'a> Attempt<'a> {
     ) -> Result<Start<'a>, CannotStart> {
         // Look at the input's files as they are before the command, and at what earlier attempts have left.
         let before = target.survey();
-        warnings.extend(target.settings.sharing.observe(target.body, &before));
+        let files = before.input_files().map(|source| &source.path);
+        warnings.extend(target.settings.sharing.observe(target.body, files));
         let leftovers = Leftovers::inspect(target, &before, warnings).map_err(|obstacle| {
             CannotStart::Refused(format!("after an earlier attempt, {obstacle}"))
         })?;
@@ -296,7 +297,7 @@ impl<'a> Attempt<'a> {
         let time = leftovers::modified(output).filter(|time| Some(*time) != self.found_time)?;
 
         let origin = self.target.facts(&self.target.survey()).origin;
-        let is_committed = origin.is_some_and(|origin| origin.is_intact());
+        let is_committed = origin.is_some_and(Origin::is_intact);
         if is_committed || tree::is_empty(output) {
             return None;
         }

@@ -436,7 +436,7 @@ impl OutcomeSink for LedgerSink {
             Progress::Hosts(fates) => state.observed.tally.hosts.extend(fates),
             Progress::Transferred(bytes) => state.observed.tally.transferred.add(*bytes),
             Progress::FullDisk(text) => {
-                state.fail(Halt::Drain, Fault::new(Kind::InputOutput, text))
+                state.fail(Halt::Drain, Fault::new(Kind::InputOutput, text));
             }
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke_suspects(positions)),

@@ -4,7 +4,7 @@
 //! fetching (a thread) ─► fetched ─► running (a slot) ─► returning (a thread) ─► outcome
 //! ```
 //!
-//! This module keeps the files of each attempt outside the slots, and `attempt` is what a slot does with them.
+//! This module fetches the files of each attempt outside the slots, and `attempt` is what a slot does with them.
 
 mod attempt;
 
@@ -12,102 +12,13 @@ pub(super) use attempt::attempt;
 
 use super::outbox::SlotMessage;
 use super::slot::Shared;
+use super::travelling::{Entry, must_stop};
 use super::{DeliveredTask, FetchEnd, FilesId, output_file};
 use crate::output_file::Target;
 use crate::sink::ListedInput;
 use crate::transfer::{Client, Fetched, Load, MustStop, TransferError};
-use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 use work_queue::base::{Fault, Kind, lock, spawn};
-
-/// How often a fetch that waits for its turn checks whether it must stop.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The attempts whose files are on their way or on this host.
-#[derive(Default)]
-pub(super) struct Transfers {
-    entries: Mutex<BTreeMap<FilesId, Entry>>,
-    /// Signals that an attempt has got its answer, or has ended.
-    on_progress: Condvar,
-}
-
-struct Entry {
-    position: u64,
-    /// The name of the input's output on the user's machine.
-    output: Option<PathBuf>,
-    /// Whether the user's machine has answered the request.
-    is_answered: bool,
-    is_aborted: Arc<AtomicBool>,
-    /// What the fetch has brought, until a slot takes it.
-    fetched: Option<Result<Fetched, TransferError>>,
-}
-
-impl Transfers {
-    /// Ends all transfers, because the worker is terminating its commands.
-    pub fn abort_all(&self) {
-        for entry in lock(&self.entries).values() {
-            entry.is_aborted.store(true, Ordering::Relaxed);
-        }
-    }
-
-    /// Ends any transfer of these `files`, and removes them from this host.
-    pub fn discard(&self, files: FilesId) {
-        let Some(entry) = lock(&self.entries).remove(&files) else {
-            return;
-        };
-        entry.is_aborted.store(true, Ordering::Relaxed);
-        self.on_progress.notify_all();
-
-        // Removing large files must not hold up the event loop.
-        if entry.fetched.is_some() {
-            let _ = spawn("discard", move || drop(entry));
-        }
-    }
-
-    /// Waits while any attempt before the one with these `files` `is_in_the_way`.
-    fn await_turn(
-        &self,
-        files: FilesId,
-        is_in_the_way: impl Fn(&Entry) -> bool,
-        must_stop: &MustStop,
-    ) {
-        let mut entries = lock(&self.entries);
-        while entries
-            .range(..files)
-            .any(|(_, entry)| is_in_the_way(entry))
-            && !must_stop()
-        {
-            let woken = self.on_progress.wait_timeout(entries, POLL_INTERVAL);
-            entries = woken.unwrap_or_else(PoisonError::into_inner).0;
-        }
-    }
-
-    fn on_answer(&self, files: FilesId) {
-        if let Some(entry) = lock(&self.entries).get_mut(&files) {
-            entry.is_answered = true;
-        }
-        self.on_progress.notify_all();
-    }
-
-    /// Returns the positions of the inputs with these `files`.
-    fn positions(&self, files: &[FilesId]) -> Vec<u64> {
-        let entries = lock(&self.entries);
-        files
-            .iter()
-            .filter_map(|id| Some(entries.get(id)?.position))
-            .collect()
-    }
-
-    /// Takes what the fetch of these `files` has brought, with the condition under which their transfers end.
-    fn take(&self, files: FilesId) -> Option<(Result<Fetched, TransferError>, MustStop)> {
-        let mut entries = lock(&self.entries);
-        let entry = entries.get_mut(&files)?;
-        Some((entry.fetched.take()?, must_stop(&entry.is_aborted)))
-    }
-}
 
 /// Starts the thread that agrees with the user's machine where the waiting tasks run.
 pub(super) fn start_control(shared: &Arc<Shared>) -> Result<(), Fault> {
@@ -240,9 +151,4 @@ fn report_full_disk(shared: &Shared, reason: String) {
     shared
         .outbox
         .send(SlotMessage::HostFull(Fault::new(Kind::InputOutput, reason)));
-}
-
-fn must_stop(is_aborted: &Arc<AtomicBool>) -> MustStop {
-    let is_aborted = Arc::clone(is_aborted);
-    Arc::new(move || is_aborted.load(Ordering::Relaxed))
 }

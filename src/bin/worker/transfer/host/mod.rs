@@ -4,6 +4,7 @@
 //! of the `directories` there, and its `workspace` adds the `base` files. Comparing its `contents` shows the command's
 //! `results`, which return as a `parcel`. `control` tells the user's machine of the host's load.
 
+mod arrival;
 mod base;
 mod contents;
 mod control;
@@ -13,10 +14,11 @@ mod results;
 mod scratch;
 mod workspace;
 
+pub use arrival::Arrival;
 pub use control::Load;
 pub use parcel::{Parcel, Returned};
 pub use scratch::{Scratch, describe_full_disk};
-pub use workspace::{Arrival, Workspace};
+pub use workspace::Workspace;
 
 use super::error::TransferError;
 use super::link::{Channel, FilePacket, MAX_BLOCK, MustStop, Stream};

@@ -1,7 +1,7 @@
 //! Returns what a command has made, or its error, to the user's machine.
 
+use super::arrival::Arrival;
 use super::results::Selection;
-use super::workspace::Arrival;
 use crate::disk;
 use crate::output_file::AttemptEnd;
 use crate::transfer::error::TransferError;

@@ -1,13 +1,12 @@
 //! The directory in which one attempt's command runs on a host.
 
+use super::arrival::Arrival;
 use super::base::{self, Base};
 use super::contents::Contents;
-use super::directories::Subdirectory;
 use super::parcel::Parcel;
 use super::results::{Results, Selection};
 use crate::output_file::{move_tree, shown};
 use crate::transfer::error::TransferError;
-use crate::transfer::link::Stream;
 use crate::transfer::messages::{CommandReport, Success};
 use crate::transfer::names::below_directory;
 use crate::transfer::settings::{OutputUse, TransferSettings};
@@ -17,16 +16,6 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// An input whose files are on this host.
-pub struct Arrival {
-    pub(super) directory: Subdirectory,
-    pub(super) stream: Stream,
-    /// The files and directories that the input names.
-    pub(super) names: Vec<PathBuf>,
-    /// The output's name on the user's machine.
-    pub(super) output: Option<PathBuf>,
-}
 
 pub struct Workspace<'a> {
     settings: &'a TransferSettings,
