@@ -237,6 +237,9 @@ pub struct Failure {
     pub error: String,
     pub is_exit_1: bool,
     pub has_stderr: bool,
+    /// A digest of the end of the command's stderr.
+    #[serde(default)]
+    pub stderr_digest: u64,
 }
 
 /// The final outcome of a task, after its last attempt.

@@ -65,8 +65,10 @@ impl PipeWatch {
 pub(super) struct PipeReader {
     file: File,
     watch: Arc<PipeWatch>,
-    /// When the pipe was empty at the end of the previous read, which has reported silence.
+    /// A time up to which the caller will have passed on the pipe's lines when it reads again.
     empty_ms: Option<u64>,
+    /// When a read has emptied a pipe that has not been silent since.
+    emptied_ms: Option<u64>,
 }
 
 impl PipeReader {
@@ -75,7 +77,21 @@ impl PipeReader {
             file,
             watch,
             empty_ms: None,
+            emptied_ms: None,
         }
+    }
+
+    /// Reads from a pipe that has data. Another writer may keep the pipe from ever falling silent, so a read that empties
+    /// the pipe counts too. It counts only after [`MAX_SILENCE`], in which the caller can pass on what it holds.
+    fn read_data(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let began_ms = now_ms();
+        let size = self.file.read(buffer)?;
+
+        let is_recent = |emptied_ms| began_ms < emptied_ms + milliseconds(MAX_SILENCE);
+        if size < buffer.len() && !self.emptied_ms.is_some_and(is_recent) {
+            self.empty_ms = self.emptied_ms.replace(began_ms);
+        }
+        Ok(size)
     }
 
     /// Waits for data or for the end of the pipe, and returns `false` if neither comes within [`MAX_SILENCE`].
@@ -95,7 +111,6 @@ impl PipeReader {
 
 impl Read for PipeReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // A caller that reads again after a report of silence has passed on what it held.
         if let Some(empty_ms) = self.empty_ms.take() {
             self.watch.drained_ms.store(empty_ms, Ordering::SeqCst);
         }
@@ -103,11 +118,12 @@ impl Read for PipeReader {
         loop {
             let silent_until_ms = now_ms() + milliseconds(MAX_SILENCE);
             if self.await_data()? {
-                return self.file.read(buffer);
+                return self.read_data(buffer);
             }
 
             if self.watch.is_observed.load(Ordering::SeqCst) {
                 self.empty_ms = Some(silent_until_ms);
+                self.emptied_ms = None;
                 return Err(io::Error::new(io::ErrorKind::Interrupted, Silence));
             }
         }

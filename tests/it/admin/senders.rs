@@ -68,6 +68,7 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_lags() {
         worker --quiet -- sh -c 'echo "$(cat)" >> log' & worker=$!
         barrier() { worker wait > /dev/null 2>&1; echo "wait $?" >> log; }
         { printf 'name,size\nrow,1\n'; barrier; } | new_task --quiet --csv -
+        { echo row,1; barrier; } | new_task --quiet --csv - --csv-columns name,size
         { echo grouped; barrier; } | new_task --quiet --group 5 --file -
         {
             echo first; until grep -q first log; do sleep 0.05; done
@@ -78,11 +79,46 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_lags() {
     let output = shell.run(script);
     let row = r#"{"name":"row","size":"1"}"#;
     let expected = [
-        row, "wait 0", "grouped", "wait 0", "first", "stalled", "wait 0",
+        row, "wait 0", row, "wait 0", "grouped", "wait 0", "first", "stalled", "wait 0",
     ];
     assert_eq!(
         output.stdout.lines().collect::<Vec<_>>(),
         expected,
         "{output:?}"
     );
+}
+
+#[test]
+fn wait_in_a_pipeline_returns_although_the_pipe_is_never_silent() {
+    let mut shell = Shell::new();
+    let script = r"
+        export TASK_HISTORY=1
+        worker --quiet -- touch done & worker=$!
+        {
+            (until [ -e ended ]; do echo same; sleep 0.2; done) &
+            until [ -e done ]; do sleep 0.05; done
+            worker wait 2> messages; echo $? > ended
+        } | new_task --quiet --skip-sent sent --file -
+        cat ended; grep -c 'without a history' messages; kill $worker; wait; worker delete --yes >&2";
+    let output = shell.run(script);
+    assert_eq!(output.stdout, "0\n0\n", "{output:?}");
+}
+
+#[test]
+fn a_pause_after_the_title_of_a_csv_file_changes_no_task() {
+    let mut shell = Shell::new();
+    let script = r#"
+        send() {
+            { printf "$1"; sleep 3; printf 'a;b\n1;2\n'; } | new_task --quiet --history --csv - $2 &
+        }
+        send 'Report of 2026\n\n'
+        send 'Sales report\nfirst quarter\n'
+        send '# export\n# host: x\n'
+        send 'one\ntwo\n' '--csv-header 3'
+        wait
+        worker --quiet --exit-when-empty -- sh -c 'echo "$(cat)" >> log'
+        cat log; worker delete --yes >&2"#;
+    let output = shell.run(script);
+    let row = "{\"a\":\"1\",\"b\":\"2\"}\n";
+    assert_eq!(output.stdout, row.repeat(4), "{output:?}");
 }

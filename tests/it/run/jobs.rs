@@ -238,6 +238,7 @@ fn inputs_that_wait_for_a_retry_are_mentioned() {
         "status --job last",
         "dead --job last",
         "dead list --job last",
+        "dead list --bodies --job last",
     ] {
         let ended = user.worker(subcommand).expect(0);
         ended

@@ -29,6 +29,13 @@ fn only_the_last_attempt_prints() {
 }
 
 #[test]
+fn a_last_attempt_with_other_stderr_is_shown_although_its_last_line_is_the_same() {
+    let line = r#"worker run --retries 1 --backoff 10ms \
+        'test -e {} && echo real cause >&2; touch {}; echo "make: Error 1" >&2; exit 2' ::: a"#;
+    User::new().bash(line).expect(1).says("real cause");
+}
+
+#[test]
 fn retries_that_fail_alike_are_shown_once() {
     here_and_on_a_host(|user, options| {
         let run = |verbosity: &str| {

@@ -3,12 +3,13 @@
 use super::config::Config;
 use super::dead::describe_ages;
 use super::stats_poller::StatsPoller;
-use crate::completion::core::{Completion, OnUnknown, Role};
+use crate::completion::core::{Completion, ENDLESS_SENDER_HINT, OnUnknown, Role};
 use crate::completion::{Caller, await_verdict};
 use crate::observe::history::AwaitsUs;
 use crate::observe::{Count, QueueStats, Snapshot};
 use serde_json::json;
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 use work_queue::base::{Fault, Kind, counted};
 use work_queue::history::{Batch, feeds, now_ms};
@@ -16,6 +17,9 @@ use work_queue::output::Report;
 
 /// When this call began to wait, in milliseconds since 1970.
 static BEGAN_MS: LazyLock<u64> = LazyLock::new(now_ms);
+
+/// Whether this call is a barrier in the input of a sender.
+static FEEDS_SENDER: AtomicBool = AtomicBool::new(false);
 
 /// Waits until no task of the queue is waiting, running or delayed.
 ///
@@ -43,10 +47,13 @@ pub(super) fn run(
 /// Whether the sender of `batch` reads a pipe that this process keeps open, and has sent all that was written to the pipe
 /// before this call. Such a sender cannot reach the end of its input first.
 fn awaits_us(batch: &Batch) -> bool {
+    let is_fed = batch.pipe.as_deref().is_some_and(feeds);
+    FEEDS_SENDER.fetch_or(is_fed, Ordering::Relaxed);
+
     let has_caught_up = batch
         .drained_ms
         .is_none_or(|drained_ms| drained_ms >= *BEGAN_MS);
-    has_caught_up && batch.pipe.as_deref().is_some_and(feeds)
+    is_fed && has_caught_up
 }
 
 struct Wait<'a> {
@@ -59,7 +66,11 @@ impl Caller for Wait<'_> {
     const AWAITS_US: AwaitsUs = awaits_us;
 
     fn warn(&self, text: &str) {
-        self.report.warn(text);
+        // A barrier always waits a moment for its sender, and following the hint would break the barrier.
+        match text.strip_suffix(ENDLESS_SENDER_HINT) {
+            Some(reason) if FEEDS_SENDER.load(Ordering::Relaxed) => self.report.note(reason),
+            _ => self.report.warn(text),
+        }
     }
 
     fn warn_always(&self, text: &str) {

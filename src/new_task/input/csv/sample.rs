@@ -6,10 +6,11 @@ use memchr::memchr2_iter;
 use std::io::{self, Read};
 
 /// Reads `input` into `buffer`, and returns the first `count` lines. The result does not depend on
-/// how many bytes each read returns. If a pipe reports silence after a header and a row, the sample ends there.
+/// how many bytes each read returns. If a pipe reports silence after lines that `are_enough`, the sample ends there.
 pub fn read_lines<'a>(
     input: &mut impl Read,
     count: u64,
+    are_enough: impl Fn(&[u8]) -> bool,
     buffer: &'a mut Vec<u8>,
 ) -> io::Result<&'a [u8]> {
     let mut lines = 0;
@@ -19,7 +20,9 @@ pub fn read_lines<'a>(
         let size = match input.read(&mut block) {
             Ok(0) => break,
             Ok(size) => size,
-            Err(error) if is_silence(&error) && lines >= 2 => return Ok(&buffer[..complete_len]),
+            Err(error) if is_silence(&error) && are_enough(&buffer[..complete_len]) => {
+                return Ok(&buffer[..complete_len]);
+            }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
@@ -129,6 +132,12 @@ impl SampleRow {
 
     pub fn value_count(&self) -> usize {
         self.values().count()
+    }
+
+    /// Whether the row looks like a title or a remark above a table.
+    pub fn is_prose(&self) -> bool {
+        let is_sentence = self.has_phrase && (self.is_spaced || self.cells.len() == 1);
+        self.is_comment || (is_sentence && self.values().any(|cell| cell == Cell::Text))
     }
 
     pub fn has_number(&self) -> bool {

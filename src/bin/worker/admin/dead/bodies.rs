@@ -2,6 +2,7 @@
 
 use super::letter::{Copies, Letter, Selection};
 use super::letters::Purpose;
+use super::pending::note_pending_retries;
 use super::session::Session;
 use crate::admin::config::Config;
 use std::io::{self, Write as _};
@@ -61,8 +62,10 @@ pub fn list_bodies(
             letters.with_bar_hidden(|| stdout.write_all(&list).and_then(|()| stdout.flush()));
         written.map_err(|error| stdout_fault(&error))?;
     }
+    let total = letters.total();
     letters.finish(report)?;
 
+    note_pending_retries(config, total, report);
     caveats.warn(report);
     caveats.ensure_none_left_out(terminator)
 }

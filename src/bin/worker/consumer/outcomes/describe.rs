@@ -1,6 +1,7 @@
 //! Converts the events of a task into the descriptions of its outcome that `worker run` records.
 
 use crate::consumer::core::{DeliveredTask, Disposition, ExitStatus, TaskEvent};
+use crate::output_file::short_digest;
 use crate::sink::{Attempt, Ending, Failure};
 use crate::stderr::describe_failure;
 use std::time::{Duration, UNIX_EPOCH};
@@ -84,5 +85,6 @@ pub(super) fn failure(job: &DeliveredTask, event: &TaskEvent, stderr: &[u8]) -> 
         error: line(error.as_bytes()),
         is_exit_1,
         has_stderr: !stderr.trim_ascii().is_empty(),
+        stderr_digest: short_digest(stderr),
     })
 }

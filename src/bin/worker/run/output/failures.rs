@@ -42,6 +42,13 @@ impl Failures {
         first.is_some_and(|first| first.error == failure.error)
     }
 
+    /// Whether the input at `position` had the same error and the same stderr in its first attempt.
+    pub fn is_exact_repeat(&self, position: u64, failure: &Failure) -> bool {
+        let first = self.retried.get(&position);
+        self.is_repeat(position, failure)
+            && first.is_some_and(|first| first.stderr_digest == failure.stderr_digest)
+    }
+
     pub fn on_retry(&mut self, position: u64, failure: &Failure) {
         if self.retried.len() < MAX_FIRST_ERRORS {
             let first = self

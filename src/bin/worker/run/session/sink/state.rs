@@ -94,7 +94,7 @@ impl State {
         Ok(Some(lines))
     }
 
-    /// Returns only the stdout of `output` if the last attempt has failed like the first, whose stderr is printed.
+    /// Returns only the stdout of `output` if the last attempt has the stderr of the first, which is printed.
     fn without_repeated_error(
         &self,
         position: u64,
@@ -102,7 +102,9 @@ impl State {
         output: &Output,
     ) -> io::Result<Option<Output>> {
         let failure = outcome.failure.as_deref();
-        if !failure.is_some_and(|failure| self.is_known_error(position, failure)) {
+        let is_repeat =
+            failure.is_some_and(|failure| self.failures.is_exact_repeat(position, failure));
+        if !is_repeat || self.report.is_verbose() {
             return Ok(None);
         }
 
