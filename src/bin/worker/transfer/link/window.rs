@@ -12,6 +12,9 @@ const PERIOD: Duration = Duration::from_millis(150);
 const FIRST_SIZE: usize = 64 * 1024;
 const MIN_SIZE: usize = 8 * 1024;
 
+/// The size of a link's first packet. A larger one would add its own time on a slow link to the round trip.
+const PROBE_SIZE: usize = 256;
+
 /// The largest limit. ssh keeps no more than this in transit.
 pub(super) const MAX_SIZE: usize = 2 * 1024 * 1024;
 
@@ -46,6 +49,10 @@ pub struct Speed {
 impl Window {
     /// Returns how many bytes the next packet may have, or `None` if the window is full.
     pub fn room(&mut self, now: Instant) -> Option<usize> {
+        if self.shortest_round_trip.is_none() && self.in_transit == 0 {
+            return Some(PROBE_SIZE);
+        }
+
         self.forget_old(now);
         let limit = self.limit();
 
@@ -176,6 +183,9 @@ mod tests {
             window.on_confirmed(size, now);
             confirmed += size;
         }
+
+        let error = window.speed(now).round_trip.abs_diff(round_trip);
+        assert!(error < Duration::from_millis(10), "{error:?} at {rate}");
 
         let measured = 1.0 / window.speed(now).per_byte;
         assert!(
