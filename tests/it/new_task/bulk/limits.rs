@@ -116,11 +116,14 @@ fn queue_and_channel_limits_are_named() {
 
     broker.set_user_limits(&name, r#"{"max-channels":1}"#);
     start("new_task", &["--each", "a", "b"]).ended().expect(0);
-    // Polling the backlog needs a second channel.
-    start("new_task", &["--max-backlog=9", "--retry-for=0s", "x"])
-        .ended()
-        .expect(69)
-        .says("number of channels");
+
+    // Polling the backlog needs a second channel. The broker counts channels with a delay, and may therefore allow that
+    // channel. Only a poll that has succeeded lets the task pass.
+    let refused = env::with_set_up("a refusal of the second channel", || {
+        let ended = start("new_task", &["--max-backlog=99", "--retry-for=0s", "x"]).ended();
+        (!ended.stdout.contains("Sent")).then_some(ended)
+    });
+    refused.expect(69).says("number of channels");
     broker.delete_vhost(&name);
     broker.delete_users([name.as_str()]);
 }
