@@ -88,6 +88,15 @@ fn machine_memory(root: &Path) -> Result<Memory, Fault> {
     }
 }
 
+/// Returns how many bytes the kernel has yet to write, to all disks together. Returns 0 if that is unknown.
+pub fn unsynced_bytes(root: &Path) -> u64 {
+    let text = std::fs::read_to_string(root.join("proc/meminfo")).unwrap_or_default();
+    let kib = |name| field(&text, name).unwrap_or(0);
+
+    let total_kib = kib("Dirty:").saturating_add(kib("Writeback:"));
+    total_kib.saturating_mul(1024)
+}
+
 /// Parses a line `ID:CONTROLLERS:PATH` of `/proc/self/cgroup`. Returns the cgroup's files, and its path below their
 /// mount. Returns `None` if the cgroup does not control memory.
 fn parse_memory_cgroup(line: &str) -> Option<(&'static CgroupFiles, &Path)> {

@@ -10,7 +10,12 @@ const JOB: &str = "job() {
 }
 await() { until [ $(cat $2 2> /dev/null | wc -l) -ge $1 ]; do sleep 0.01; done; }
 results() { echo $(cat *.file | wc -l) $(sort -u out | wc -l) $(cut -f 1 log | sort -u | wc -l); }
+await_last_sync() { while grep -qs 'internal-syn[c]' /proc/[0-9]*/cmdline; do sleep 0.01; done; }
 ";
+
+/// Lets the kernel report 2 GB of unsynced data, as it does beside a program that writes without pause.
+const BUSY_DISK: &str = "sed 's/^Dirty:.*/Dirty: 2000000 kB/' /proc/meminfo > ../meminfo
+    mount --bind ../meminfo /proc/meminfo";
 
 /// What `results` prints after the whole job.
 const WHOLE: &str = "50000 50 51\n";
@@ -66,18 +71,37 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
     second.says("the machine has restarted").says("twice");
 
     let before = starts(&owner);
-    let third = boot(&owner, "touch ../go; job && results");
+    let third = boot(&owner, "touch ../go; job && results; await_last_sync");
     assert_eq!(
         (third.stdout.as_str(), starts(&owner)),
         (WHOLE, before + 10)
     );
 
-    // The cut came right after the end of that call.
+    // The cut came right after that call's last sync.
     let fourth = boot(&owner, "job && results");
     assert_eq!(
         (fourth.stdout.as_str(), starts(&owner)),
         (WHOLE, before + 10)
     );
+}
+
+#[test]
+fn beside_a_program_that_writes_much_only_the_last_sync_of_a_writing_job_remains() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    // This job is long enough for a checkpoint on a quiet disk.
+    let idle = "worker broker; seq 1000 > other; worker run sleep ::: 0 3 && await_last_sync";
+    boot(&owner, &format!("{BUSY_DISK}; {idle}"));
+
+    let writing = "cat other | wc -l; touch ../go; job && await_last_sync";
+    let second = boot(&owner, &format!("{BUSY_DISK}; {writing}"));
+    assert_eq!(second.stdout, "0\n", "the other program's file was synced");
+
+    let third = boot(&owner, "job && results");
+    assert_eq!((third.stdout.as_str(), starts(&owner)), (WHOLE, 50));
 }
 
 #[test]

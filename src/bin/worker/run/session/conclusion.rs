@@ -40,9 +40,13 @@ impl Conclusion<'_> {
 
         // A success does not count if its output file was written to a disk that this machine does not share.
         self.sink.revoke_misplaced();
-        // Take these totals before `gather_facts` adds the outcomes of other workers.
+        // Take these totals before `figures` adds the outcomes of other workers.
         let own_totals = self.sink.totals();
-        let facts = self.gather_facts(origin, stop, report);
+        let figures = self.figures(&stop, report);
+
+        // On a busy machine, the last sync of the file system follows when this function returns.
+        let (_last_sync, of_sink) = self.sink.close();
+        let facts = self.gather_facts(origin, stop, figures, of_sink);
 
         let disposal = self.carry_out(ending::plan(&facts), report);
         let ending = ending::decide(&facts, &disposal);
@@ -75,11 +79,13 @@ impl Conclusion<'_> {
         }
     }
 
-    /// Counts the job's tasks, and closes its ledger.
-    fn gather_facts(&mut self, origin: Origin, stop: Stop, report: &Report) -> Facts {
-        let figures = self.figures(&stop, report);
-        let of_sink = self.sink.close();
-
+    fn gather_facts(
+        &mut self,
+        origin: Origin,
+        stop: Stop,
+        figures: Result<Figures, Fault>,
+        of_sink: Option<Fault>,
+    ) -> Facts {
         let first = self.errors.first().map(kind_of);
         if let Some(watch) = &self.broker.watch {
             watch.explain(&mut self.errors);

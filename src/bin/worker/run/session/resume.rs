@@ -271,7 +271,7 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
 fn conclude_without_queue(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
     let sink = LedgerSink::open_without_workers(job, report)?;
     sink.finish();
-    if let Some(fault) = sink.close() {
+    if let (_, Some(fault)) = sink.close() {
         return Ok(fault);
     }
 

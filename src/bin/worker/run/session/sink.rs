@@ -10,7 +10,7 @@ use super::carry_over;
 use super::halting::{Halted, Halting};
 use super::review::Review;
 use crate::run::job::ledger::matching::Removed;
-use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
+use crate::run::job::ledger::{Entry, Journal, LastSync, Ledger, Totals};
 use crate::run::job::listing;
 use crate::run::job::progress::arrivals::{Arrival, Arrivals};
 use crate::run::job::progress::other_workers::{Others, Successes};
@@ -349,14 +349,21 @@ impl LedgerSink {
         self.state().update(State::revoke_misplaced);
     }
 
-    /// Prints any remaining stderr, and syncs the stored outcomes to disk. Returns the first error of this run, if any.
-    pub fn close(&self) -> Option<Fault> {
+    /// Prints any remaining stderr, and syncs the stored outcomes to disk. Returns the sync that may still be due, and
+    /// the first error of this run, if any.
+    pub fn close(&self) -> (LastSync, Option<Fault>) {
         let state = &mut *self.state();
         state.print_remaining_errors();
 
         let closed = state.journal.close(&state.ledger);
-        let failure = closed.err().map(|error| state.job.cannot_write(&error));
-        state.fault.take().or(failure)
+        let earlier = state.fault.take();
+        match closed {
+            Ok(last_sync) => (last_sync, earlier),
+            Err(error) => {
+                let fault = earlier.unwrap_or_else(|| state.job.cannot_write(&error));
+                (LastSync::default(), Some(fault))
+            }
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -4,7 +4,7 @@
 use super::checkpoint::{Checkpoint, HEADER_SIZE};
 use super::format::Size;
 use super::reserve::{allocate, disable_copy_on_write};
-use super::syncer::{ResultFiles, Syncer};
+use super::syncer::{LastSync, ResultFiles, Syncer};
 use super::{Entry, Ledger, digests, format, legacy};
 use crate::sink::Output;
 use crate::table::Table;
@@ -210,13 +210,13 @@ impl Journal {
     }
 
     /// Frees the reserved space, takes the last checkpoint, and compacts the file.
-    pub fn close(&mut self, ledger: &Ledger) -> io::Result<()> {
+    pub fn close(&mut self, ledger: &Ledger) -> io::Result<LastSync> {
         self.file.set_len(self.end)?;
         self.allocated = self.end;
-        self.syncer.finish()?;
+        let last_sync = self.syncer.finish()?;
 
         self.compact(ledger, RESERVE);
-        Ok(())
+        Ok(last_sync)
     }
 
     /// Rewrites the file if that frees most of it. Without room for a copy, the file stays as it is.

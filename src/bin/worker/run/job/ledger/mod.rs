@@ -30,7 +30,7 @@ mod turns;
 pub use checkpoint::{Checkpoint, HEADER_SIZE};
 pub use digests::{DigestFile, MAX_DIGESTS};
 pub use journal::Journal;
-pub use syncer::{ResultFiles, Syncer};
+pub use syncer::{LastSync, ResultFiles, Syncer};
 
 use crate::sink::Ending;
 use crate::table::Table;

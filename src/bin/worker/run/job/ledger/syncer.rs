@@ -1,16 +1,21 @@
 //! Takes the checkpoints of a file of outcomes on a background thread, so that no input waits for the disk.
 //!
 //! A checkpoint syncs what the inputs have written, then the outcomes, and only then moves the header's mark.
+//!
+//! The sync of a file system also writes the data of all other programs, and every small sync on that disk waits behind
+//! it. While the machine has much unsynced data, checkpoints are therefore rare, and the last sync comes after all others.
 
 use super::checkpoint::Checkpoint;
 use crate::helper::FileSystemSync;
 use crossbeam_channel::{Receiver, Sender, bounded};
+use nix::sys::resource::{UsageWho, getrusage};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
+use work_queue::base::system::unsynced_bytes;
 use work_queue::base::{lock, spawn};
 use work_queue::output::stdout_file;
 
@@ -19,6 +24,12 @@ const MIN_PAUSE: Duration = Duration::from_secs(2);
 
 /// The pause after a checkpoint is this many times as long as that checkpoint, so that a busy disk is synced rarely.
 const PAUSE_FACTOR: u32 = 10;
+
+/// A machine with this many unsynced bytes counts as busy. A disk needs about half a second to write them.
+const BUSY_BYTES: u64 = 100_000_000;
+
+/// The shortest pause on a busy machine. By default, Linux itself writes all data of this age.
+const BUSY_PAUSE: Duration = Duration::from_secs(30);
 
 /// How long the last checkpoint waits for the file system, which other programs may have filled with gigabytes.
 const LAST_SYNC_TIMEOUT: Duration = Duration::from_millis(100);
@@ -50,6 +61,21 @@ pub struct Syncer {
     shared: Arc<Shared>,
     requests: Sender<()>,
     errors: Receiver<io::Error>,
+    started: Instant,
+}
+
+/// The last sync of the file system of a directory, which is made when this value is dropped.
+#[derive(Default)]
+#[must_use = "keep this value until the call has saved its other files"]
+pub struct LastSync(Option<PathBuf>);
+
+impl Drop for LastSync {
+    fn drop(&mut self) {
+        let deadline = Instant::now() + LAST_SYNC_TIMEOUT;
+        if let Some(Ok(sync)) = self.0.as_deref().map(FileSystemSync::start) {
+            sync.wait_until(deadline);
+        }
+    }
 }
 
 impl Syncer {
@@ -80,6 +106,7 @@ impl Syncer {
             shared,
             requests,
             errors,
+            started: Instant::now(),
         })
     }
 
@@ -110,20 +137,24 @@ impl Syncer {
     }
 
     /// Takes the last checkpoint. It covers every entry, even if the file system's sync outlasts its timeout, because
-    /// an input of a call that has ended must not run again after an ordinary reboot.
-    pub fn finish(&self) -> io::Result<()> {
+    /// an input of a call that has ended must not run again after an ordinary reboot. On a busy machine, that sync is
+    /// left to the returned value.
+    pub fn finish(&self) -> io::Result<LastSync> {
         let Some((file, checkpoint)) = self.shared.due() else {
-            return Ok(());
+            return Ok(LastSync::default());
         };
 
-        let deadline = Instant::now() + LAST_SYNC_TIMEOUT;
-        let file_system = self.shared.results.start_file_system_sync();
-        self.shared.results.sync_files();
-        if let Ok(Some(sync)) = file_system {
-            sync.wait_until(deadline);
+        let results = &self.shared.results;
+        let mut postponed = None;
+        if !results.would_sync_much() {
+            drop(LastSync(results.file_system()));
+        } else if self.started.elapsed() >= BUSY_PAUSE || may_children_have_written() {
+            postponed = results.file_system();
         }
 
-        self.shared.commit(&file, checkpoint)
+        results.sync_files();
+        self.shared.commit(&file, checkpoint)?;
+        Ok(LastSync(postponed))
     }
 }
 
@@ -135,14 +166,19 @@ impl Shared {
         requests: &Receiver<()>,
         errors: &Sender<io::Error>,
     ) {
-        let mut due_at = Instant::now() + MIN_PAUSE;
+        let mut paused_at = Instant::now();
+        let mut pause = MIN_PAUSE;
         while requests.recv().is_ok() {
             // The header, and the file's name, show a later call that a power cut has interrupted this call.
             if let Some(directory) = directory.take() {
                 let file = Arc::clone(&lock(&self.log).file);
                 let _ = file.sync_data().and_then(|()| directory.sync_all());
             }
-            thread::sleep(due_at.saturating_duration_since(Instant::now()));
+
+            thread::sleep(pause.saturating_sub(paused_at.elapsed()));
+            while paused_at.elapsed() < BUSY_PAUSE && self.results.would_sync_much() {
+                thread::sleep(MIN_PAUSE);
+            }
 
             let started = Instant::now();
             lock(&self.log).is_syncing = true;
@@ -150,7 +186,9 @@ impl Shared {
                 let _ = errors.try_send(error);
             }
             lock(&self.log).is_syncing = false;
-            due_at = Instant::now() + MIN_PAUSE.max(PAUSE_FACTOR * started.elapsed());
+
+            paused_at = Instant::now();
+            pause = MIN_PAUSE.max(PAUSE_FACTOR * started.elapsed());
         }
     }
 
@@ -160,13 +198,10 @@ impl Shared {
         };
 
         // Another program's file can make this sync fail, so a failure only puts the checkpoint off.
-        let is_synced = match self.results.start_file_system_sync() {
-            Ok(Some(sync)) => sync.wait(),
-            Ok(None) => true,
-            Err(_) => false,
-        };
-        if !is_synced {
-            return Ok(());
+        if let Some(directory) = self.results.file_system() {
+            if !FileSystemSync::start(&directory).is_ok_and(FileSystemSync::wait) {
+                return Ok(());
+            }
         }
 
         self.results.sync_files();
@@ -200,11 +235,13 @@ impl Shared {
 
 impl ResultFiles {
     /// Returns `None` if there is no file system to sync, as when only the remote hosts have the directory.
-    fn start_file_system_sync(&self) -> io::Result<Option<FileSystemSync>> {
-        match &self.file_system {
-            Some(directory) if directory.is_dir() => FileSystemSync::start(directory).map(Some),
-            _ => Ok(None),
-        }
+    fn file_system(&self) -> Option<PathBuf> {
+        self.file_system.clone().filter(|path| path.is_dir())
+    }
+
+    /// Whether a sync of the file system may have much to write. Linux gives no figure for a single file system.
+    fn would_sync_much(&self) -> bool {
+        self.file_system.is_some() && unsynced_bytes(Path::new("/")) >= BUSY_BYTES
     }
 
     /// Errors are ignored, because the next write to such a file reports them.
@@ -217,4 +254,13 @@ impl ResultFiles {
             let _ = file.sync_data();
         }
     }
+}
+
+/// Whether the processes that this one has waited for, or their own children, may have written to a file.
+fn may_children_have_written() -> bool {
+    let blocks = |whose| getrusage(whose).map(|usage| usage.block_writes());
+
+    // This process has written the outcomes, so a kernel that reports no such write does not count writes.
+    let is_counted = blocks(UsageWho::RUSAGE_SELF).is_ok_and(|blocks| blocks > 0);
+    !is_counted || blocks(UsageWho::RUSAGE_CHILDREN) != Ok(0)
 }

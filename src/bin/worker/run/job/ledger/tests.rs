@@ -50,7 +50,7 @@ impl Job {
     }
 
     fn close(&mut self) {
-        self.journal.close(&self.ledger).unwrap();
+        drop(self.journal.close(&self.ledger).unwrap());
     }
 
     fn path(&self) -> std::path::PathBuf {
