@@ -3,16 +3,23 @@
 //!
 //! `new_task` hides its file descriptors from other processes, so it records the name of its input pipe in the history.
 //! All other information comes from `/proc`. On a system without `/proc`, nothing is detected.
+//!
+//! Such a `worker wait` is a *barrier*. It locks the pipe, which tells `new_task` to send the rows that it holds back.
 
 use crate::base::system::boot_id;
-use std::collections::BTreeSet;
-use std::fs::{self, Metadata};
+use crate::base::try_lock;
+use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File, Metadata};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::{iter, process};
+use std::{io, iter, process};
 
 /// The device and inode of a pipe.
 type Pipe = (u64, u64);
+
+/// Pipes, each with the link in `/proc` of a descriptor that has it open.
+type OpenPipes = BTreeMap<Pipe, PathBuf>;
 
 fn pipe(file: &Metadata) -> Option<Pipe> {
     if !file.file_type().is_fifo() {
@@ -27,24 +34,37 @@ pub fn pipe_name(file: &Metadata) -> Option<String> {
     Some(format!("{}:{device}:{inode}", boot_id()?))
 }
 
-/// Whether this process keeps the pipe `name` open, directly or indirectly, so that the pipe's reader
-/// cannot reach the end of its input before this process exits.
-pub fn feeds(name: &str) -> bool {
-    let parse = || {
-        let numbers = name.strip_prefix(&boot_id()?)?.strip_prefix(':')?;
-        let (device, inode) = numbers.split_once(':')?;
-        Some((device.parse().ok()?, inode.parse().ok()?))
-    };
-    parse().is_some_and(|pipe| fed_pipes().contains(&pipe))
+/// Returns a path that opens the pipe `name`, if this process keeps that pipe open, directly or indirectly. The pipe's
+/// reader then cannot reach the end of its input before this process exits.
+pub fn fed_pipe(name: &str) -> Option<PathBuf> {
+    let numbers = name.strip_prefix(&boot_id()?)?.strip_prefix(':')?;
+    let (device, inode) = numbers.split_once(':')?;
+    let pipe = (device.parse().ok()?, inode.parse().ok()?);
+    fed_pipes().remove(&pipe)
+}
+
+/// Shows the reader of the pipe at `path` that a barrier waits for it, until the returned file is closed.
+pub fn announce_barrier(path: &Path) -> io::Result<File> {
+    let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let pipe = open(path, flags, Mode::empty())?;
+    flock(&pipe, FlockOperation::LockShared)?;
+    Ok(pipe.into())
+}
+
+/// Whether a barrier waits for the reader of `pipe`.
+pub fn has_barrier(pipe: &File) -> bool {
+    let is_locked = try_lock(pipe).is_ok_and(|is_free| !is_free);
+    let _ = flock(pipe, FlockOperation::Unlock);
+    is_locked
 }
 
 /// Returns the pipes that this process or its ancestors write to, and the pipes further down the same pipelines: if
 /// another process reads one of the pipes as its stdin, the pipes that this other process writes to are included too.
-fn fed_pipes() -> BTreeSet<Pipe> {
+fn fed_pipes() -> OpenPipes {
     let own_process = Path::new("/proc").join(process::id().to_string());
     let ancestors = iter::successors(parent(&own_process), |process| parent(process));
 
-    let mut pipes: BTreeSet<Pipe> = outputs(&own_process).collect();
+    let mut pipes: OpenPipes = outputs(&own_process).collect();
     let mut visited_ancestors = BTreeSet::new();
     for ancestor in ancestors {
         // Process IDs can be reused during the walk, so guard against a cycle.
@@ -58,7 +78,7 @@ fn fed_pipes() -> BTreeSet<Pipe> {
         if awaits_child(&ancestor) {
             pipes.extend(outputs(&ancestor));
         } else {
-            pipes.extend(pipe_at(&ancestor.join("fd/1")));
+            pipes.extend(with_pipe(ancestor.join("fd/1")));
         }
     }
 
@@ -68,8 +88,11 @@ fn fed_pipes() -> BTreeSet<Pipe> {
 
 /// Follows the pipelines downstream: each of the `readers` whose stdin is one of the `pipes` passes the data on, so its
 /// outputs are added to `pipes`.
-fn add_downstream_pipes(pipes: &mut BTreeSet<Pipe>, mut readers: Vec<(Pipe, PathBuf)>) {
-    while let Some(index) = readers.iter().position(|(stdin, _)| pipes.contains(stdin)) {
+fn add_downstream_pipes(pipes: &mut OpenPipes, mut readers: Vec<(Pipe, PathBuf)>) {
+    while let Some(index) = readers
+        .iter()
+        .position(|(stdin, _)| pipes.contains_key(stdin))
+    {
         let (_stdin, process) = readers.swap_remove(index);
         pipes.extend(outputs(&process));
     }
@@ -106,13 +129,17 @@ fn pipe_at(descriptor: &Path) -> Option<Pipe> {
     pipe(&fs::metadata(descriptor).ok()?)
 }
 
+fn with_pipe(descriptor: PathBuf) -> Option<(Pipe, PathBuf)> {
+    Some((pipe_at(&descriptor)?, descriptor))
+}
+
 /// Returns the pipes that `process` has open for writing, as shown by the mode of each descriptor's link.
-fn outputs(process: &Path) -> impl Iterator<Item = Pipe> {
+fn outputs(process: &Path) -> impl Iterator<Item = (Pipe, PathBuf)> + use<> {
     let links = fs::read_dir(process.join("fd"))
         .into_iter()
         .flatten()
         .flatten();
     links
         .filter(|link| link.metadata().is_ok_and(|link| link.mode() & 0o200 != 0))
-        .filter_map(|link| pipe_at(&link.path()))
+        .filter_map(|link| with_pipe(link.path()))
 }

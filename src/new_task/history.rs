@@ -65,10 +65,6 @@ impl BatchHistory {
         };
         writer.set_batch(batch.clone());
 
-        if let Some(pipe) = input.pipe() {
-            pipe.observe();
-        }
-
         // After Ctrl+C, a closed pipe does not mean that the list is complete, so watch for signals.
         let was_signalled = if input.pipe().is_some() {
             Some(signal_flag())

@@ -1,36 +1,36 @@
-//! Reads a list from a pipe, and notes when the pipe is silent.
+//! Reads a list from a pipe, and notes when the pipe is empty.
 //!
 //! In `{ stage1; worker wait; stage2; } | new_task -f -`, `wait` cannot wait for the end of the sender's input. It
 //! waits instead until the sender has found the pipe empty, at a time after `wait` began, and has sent all that it read.
 
 use crate::base::milliseconds;
-use crate::history::now_ms;
+use crate::history::{has_barrier, now_ms};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io::{self, Read};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How long a pipe must be silent before the lines that are held back for a group or a CSV sample are sent.
+/// How long a pipe must be silent before the lines that are held back for a group are sent.
 pub(super) const MAX_SILENCE: Duration = Duration::from_secs(1);
 
-/// The cause of an error of the kind `Interrupted`, with which a read reports a silent pipe. Readers that hold nothing
-/// back simply read again.
+/// The cause of an error of the kind `Interrupted`, with which a read reports that `worker wait` waits for the lines
+/// read so far. Readers that hold nothing back simply read again.
 #[derive(Debug)]
-struct Silence;
+struct Barrier;
 
-impl std::fmt::Display for Silence {
+impl std::fmt::Display for Barrier {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("the pipe is silent")
+        formatter.write_str("a barrier waits in the pipe")
     }
 }
 
-impl std::error::Error for Silence {}
+impl std::error::Error for Barrier {}
 
-pub(super) fn is_silence(error: &io::Error) -> bool {
-    matches!(error.get_ref(), Some(cause) if cause.is::<Silence>())
+pub(super) fn is_barrier(error: &io::Error) -> bool {
+    matches!(error.get_ref(), Some(cause) if cause.is::<Barrier>())
 }
 
 /// What the thread that reads a pipe shares with the sender's history.
@@ -38,7 +38,6 @@ pub(super) fn is_silence(error: &io::Error) -> bool {
 pub struct PipeWatch {
     /// The name that identifies the pipe in the history.
     pub name: String,
-    is_observed: AtomicBool,
     drained_ms: AtomicU64,
 }
 
@@ -46,14 +45,8 @@ impl PipeWatch {
     pub(super) fn new(name: String) -> Arc<Self> {
         Arc::new(Self {
             name,
-            is_observed: AtomicBool::new(false),
             drained_ms: AtomicU64::new(0),
         })
-    }
-
-    /// Makes reads report silence from now on, because `worker wait` may be waiting for the lines that are held back.
-    pub fn observe(&self) {
-        self.is_observed.store(true, Ordering::SeqCst);
     }
 
     /// Returns a time, in milliseconds since 1970, up to which the reader has passed on all that was written to the pipe.
@@ -69,6 +62,8 @@ pub(super) struct PipeReader {
     empty_ms: Option<u64>,
     /// When a read has emptied a pipe that has not been silent since.
     emptied_ms: Option<u64>,
+    /// Whether the caller has been told of a barrier since `empty_ms`.
+    has_reported_barrier: bool,
 }
 
 impl PipeReader {
@@ -78,6 +73,7 @@ impl PipeReader {
             watch,
             empty_ms: None,
             emptied_ms: None,
+            has_reported_barrier: false,
         }
     }
 
@@ -92,6 +88,23 @@ impl PipeReader {
             self.empty_ms = self.emptied_ms.replace(began_ms);
         }
         Ok(size)
+    }
+
+    /// Publishes `empty_ms`. If a barrier is waiting, first fails once, so that the caller passes on what it holds.
+    fn publish_drain(&mut self) -> io::Result<()> {
+        let Some(empty_ms) = self.empty_ms else {
+            return Ok(());
+        };
+
+        if !self.has_reported_barrier && has_barrier(&self.file) {
+            self.has_reported_barrier = true;
+            return Err(io::Error::new(io::ErrorKind::Interrupted, Barrier));
+        }
+
+        self.watch.drained_ms.store(empty_ms, Ordering::SeqCst);
+        self.empty_ms = None;
+        self.has_reported_barrier = false;
+        Ok(())
     }
 
     /// Waits for data or for the end of the pipe, and returns `false` if neither comes within [`MAX_SILENCE`].
@@ -111,21 +124,16 @@ impl PipeReader {
 
 impl Read for PipeReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let Some(empty_ms) = self.empty_ms.take() {
-            self.watch.drained_ms.store(empty_ms, Ordering::SeqCst);
-        }
-
         loop {
+            self.publish_drain()?;
+
             let silent_until_ms = now_ms() + milliseconds(MAX_SILENCE);
             if self.await_data()? {
                 return self.read_data(buffer);
             }
 
-            if self.watch.is_observed.load(Ordering::SeqCst) {
-                self.empty_ms = Some(silent_until_ms);
-                self.emptied_ms = None;
-                return Err(io::Error::new(io::ErrorKind::Interrupted, Silence));
-            }
+            self.empty_ms = Some(silent_until_ms);
+            self.emptied_ms = None;
         }
     }
 }

@@ -105,6 +105,23 @@ fn wait_in_a_pipeline_returns_although_the_pipe_is_never_silent() {
 }
 
 #[test]
+fn wait_in_a_pipeline_ends_the_sample_of_any_csv_file() {
+    let mut shell = Shell::new();
+    let script = r#"
+        export TASK_HISTORY=1
+        worker --quiet -- sh -c 'echo task >> log' & worker=$!
+        barrier() { worker wait > /dev/null 2>&1; echo "wait $?" >> log; }
+        send() { new_task --quiet --csv -; }
+        { printf '#id,name\n1,x\n'; barrier; } | send
+        { printf 'file name, size\nx,1\n'; barrier; } | send
+        { printf 'a,b\n1,2\n3,"x\n'; barrier; echo 'y"'; } | send; barrier
+        { printf 'a,b\n1,2\n'; (until [ -e ended ]; do echo; sleep 0.5; done) & barrier; touch ended; } | send
+        cat log; kill $worker; wait; worker delete --yes >&2"#;
+    let output = shell.run(script);
+    assert_eq!(output.stdout, "task\nwait 0\n".repeat(5), "{output:?}");
+}
+
+#[test]
 fn a_pause_after_the_title_of_a_csv_file_changes_no_task() {
     let mut shell = Shell::new();
     let script = r#"
@@ -115,6 +132,8 @@ fn a_pause_after_the_title_of_a_csv_file_changes_no_task() {
         send 'Sales report\nfirst quarter\n'
         send '# export\n# host: x\n'
         send 'one\ntwo\n' '--csv-header 3'
+        # This header is in doubt, so nothing is sent.
+        send 'Report\n2026\n'
         wait
         worker --quiet --exit-when-empty -- sh -c 'echo "$(cat)" >> log'
         cat log; worker delete --yes >&2"#;

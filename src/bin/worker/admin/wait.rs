@@ -8,18 +8,23 @@ use crate::completion::{Caller, await_verdict};
 use crate::observe::history::AwaitsUs;
 use crate::observe::{Count, QueueStats, Snapshot};
 use serde_json::json;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::sync::Mutex;
 use std::time::Instant;
-use work_queue::base::{Fault, Kind, counted};
-use work_queue::history::{Batch, feeds, now_ms};
+use work_queue::base::{Fault, Kind, counted, lock};
+use work_queue::history::{Batch, announce_barrier, fed_pipe, now_ms};
 use work_queue::output::Report;
 
-/// When this call began to wait, in milliseconds since 1970.
-static BEGAN_MS: LazyLock<u64> = LazyLock::new(now_ms);
+/// The pipes of senders in whose input this call is a barrier, by their names.
+static FED_PIPES: Mutex<BTreeMap<String, FedPipe>> = Mutex::new(BTreeMap::new());
 
-/// Whether this call is a barrier in the input of a sender.
-static FEEDS_SENDER: AtomicBool = AtomicBool::new(false);
+struct FedPipe {
+    /// `None` if this user may not open the pipe.
+    _announcement: Option<File>,
+    /// When the barrier was announced, in milliseconds since 1970.
+    announced_ms: u64,
+}
 
 /// Waits until no task of the queue is waiting, running or delayed.
 ///
@@ -30,8 +35,6 @@ pub(super) fn run(
     on_unknown: OnUnknown,
     report: &mut Report,
 ) -> Result<(), Fault> {
-    LazyLock::force(&BEGAN_MS);
-
     let queues = config.job_queues();
     let core = Completion::new(Role::Wait(on_unknown), queues.work.clone(), Instant::now());
     let wait = Wait {
@@ -47,13 +50,21 @@ pub(super) fn run(
 /// Whether the sender of `batch` reads a pipe that this process keeps open, and has sent all that was written to the pipe
 /// before this call. Such a sender cannot reach the end of its input first.
 fn awaits_us(batch: &Batch) -> bool {
-    let is_fed = batch.pipe.as_deref().is_some_and(feeds);
-    FEEDS_SENDER.fetch_or(is_fed, Ordering::Relaxed);
+    let Some(name) = &batch.pipe else {
+        return false;
+    };
+    let Some(path) = fed_pipe(name) else {
+        return false;
+    };
 
-    let has_caught_up = batch
+    let mut pipes = lock(&FED_PIPES);
+    let pipe = pipes.entry(name.clone()).or_insert_with(|| FedPipe {
+        _announcement: announce_barrier(&path).ok(),
+        announced_ms: now_ms(),
+    });
+    batch
         .drained_ms
-        .is_none_or(|drained_ms| drained_ms >= *BEGAN_MS);
-    is_fed && has_caught_up
+        .is_none_or(|drained_ms| drained_ms > pipe.announced_ms)
 }
 
 struct Wait<'a> {
@@ -68,7 +79,7 @@ impl Caller for Wait<'_> {
     fn warn(&self, text: &str) {
         // A barrier always waits a moment for its sender, and following the hint would break the barrier.
         match text.strip_suffix(ENDLESS_SENDER_HINT) {
-            Some(reason) if FEEDS_SENDER.load(Ordering::Relaxed) => self.report.note(reason),
+            Some(reason) if !lock(&FED_PIPES).is_empty() => self.report.note(reason),
             _ => self.report.warn(text),
         }
     }

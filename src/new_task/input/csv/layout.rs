@@ -3,7 +3,7 @@
 
 use super::candidate::Candidate;
 use super::rows::{Quotes, malformed};
-use super::sample::{SampleRow, read_lines, sample_rows};
+use super::sample::{read_lines, sample_rows};
 use std::cmp::Reverse;
 use std::io::{self, Read};
 
@@ -112,12 +112,10 @@ pub fn detect(
     }
 
     let lines = SAMPLE_LINES.saturating_add(options.header_line.unwrap_or(0));
-    let sample = read_lines(
-        input,
-        lines,
-        |start| ends_in_table(start, options),
-        consumed,
-    )?;
+    let header_lines = options
+        .header_line
+        .unwrap_or(options.columns.is_none().into());
+    let sample = read_lines(input, lines, header_lines, consumed)?;
     layout.check_for_json(sample, options)?;
 
     // The first line may declare the separator, in which case the table starts below it.
@@ -144,30 +142,6 @@ pub fn detect(
 
     layout.adopt(&table, options)?;
     Ok(layout)
-}
-
-/// Whether the `start` of a file ends in rows of its table, so that a pause may end the sample. Titles and comments must
-/// not end it, because they would become the header.
-fn ends_in_table(start: &[u8], options: &CsvOptions) -> bool {
-    let has_header = options.columns.is_none() || options.header_line.is_some();
-    let needed = 1 + usize::from(has_header);
-
-    // Take the separator that splits the last row into the most fields.
-    let given = options.separator.as_slice();
-    let separators = if given.is_empty() { SEPARATORS } else { given };
-    let first_line = options.header_line.unwrap_or(1);
-    let rows = separators
-        .iter()
-        .map(|separator| sample_rows(start, *separator, options.quotes, first_line))
-        .max_by_key(|rows| rows.last().map(|row| row.cells.len()))
-        .unwrap_or_default();
-    let Some(last) = rows.len().checked_sub(needed).map(|first| &rows[first..]) else {
-        return false;
-    };
-
-    // If the user has said where the table begins, nothing below that line is a title.
-    let is_like_first = |row: &SampleRow| row.cells.len() == last[0].cells.len();
-    !options.seeks_header() || (!last[0].is_prose() && last.iter().all(is_like_first))
 }
 
 /// Returns advice on how to send the input without `--csv`, if `sample` starts like JSON.

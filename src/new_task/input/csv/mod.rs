@@ -127,7 +127,7 @@ impl CsvReader {
                     .push_back(ListRecord::new(self.count, body, b"\n"));
             }
 
-            if size >= READ_SIZE || !self.rows.has_buffered_line() {
+            if size >= READ_SIZE || !self.rows.has_buffered_row() {
                 return Ok(());
             }
         }

@@ -6,7 +6,7 @@
 use crate::base::BOM;
 use crate::new_task::input::record::READ_SIZE;
 use csv::{ReaderBuilder, StringRecord};
-use memchr::{memchr2, memmem};
+use memchr::{memchr_iter, memchr2, memmem};
 use std::fmt::Display;
 use std::io::{self, BufRead as _, BufReader, Read};
 
@@ -104,10 +104,13 @@ impl<R: Read> Rows<R> {
         })
     }
 
-    /// Whether another line can be read without blocking.
-    pub fn has_buffered_line(&self) -> bool {
+    /// Whether another row can be read without blocking. A line that leaves a quote open is not a whole row.
+    pub fn has_buffered_row(&self) -> bool {
         let buffer = self.0.get_ref().input.buffer().trim_ascii_start();
-        memchr2(b'\n', b'\r', buffer).is_some()
+        let Some(end) = memchr2(b'\n', b'\r', buffer) else {
+            return false;
+        };
+        memchr_iter(b'"', &buffer[..end]).count() % 2 == 0
     }
 
     /// Returns the number of input bytes consumed so far.

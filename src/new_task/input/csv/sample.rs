@@ -1,16 +1,16 @@
 //! The first rows of a CSV file, from which its separator and header line are detected.
 
 use super::rows::{MAX_ROW, Quotes, Row, Rows};
-use crate::new_task::input::pipe::is_silence;
+use crate::new_task::input::pipe::is_barrier;
 use memchr::memchr2_iter;
 use std::io::{self, Read};
 
 /// Reads `input` into `buffer`, and returns the first `count` lines. The result does not depend on
-/// how many bytes each read returns. If a pipe reports silence after lines that `are_enough`, the sample ends there.
+/// how many bytes each read returns. A barrier in a pipe ends the sample early, if more than `header_lines` precede it.
 pub fn read_lines<'a>(
     input: &mut impl Read,
     count: u64,
-    are_enough: impl Fn(&[u8]) -> bool,
+    header_lines: u64,
     buffer: &'a mut Vec<u8>,
 ) -> io::Result<&'a [u8]> {
     let mut lines = 0;
@@ -20,7 +20,7 @@ pub fn read_lines<'a>(
         let size = match input.read(&mut block) {
             Ok(0) => break,
             Ok(size) => size,
-            Err(error) if is_silence(&error) && are_enough(&buffer[..complete_len]) => {
+            Err(error) if is_barrier(&error) && lines > header_lines => {
                 return Ok(&buffer[..complete_len]);
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
@@ -132,12 +132,6 @@ impl SampleRow {
 
     pub fn value_count(&self) -> usize {
         self.values().count()
-    }
-
-    /// Whether the row looks like a title or a remark above a table.
-    pub fn is_prose(&self) -> bool {
-        let is_sentence = self.has_phrase && (self.is_spaced || self.cells.len() == 1);
-        self.is_comment || (is_sentence && self.values().any(|cell| cell == Cell::Text))
     }
 
     pub fn has_number(&self) -> bool {
