@@ -3,13 +3,14 @@
 //! Some child processes need a setup step such as `setsid`, but safe Rust cannot run code between `fork` and `exec`.
 //! This executable is therefore started as the child, performs the step on itself, and then executes the real program.
 
+use crate::disk::{await_quiet, is_busy};
 use anyhow::{Context as _, Result};
 use std::ffi::OsString;
 use std::os::fd::RawFd;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{self, Path};
 use std::process::{Child, Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{env, fs, io};
 use strum::{AsRefStr, EnumString};
 use work_queue::base::{interrupt_handle, run_with_timeout};
@@ -30,9 +31,12 @@ pub enum Role {
     /// tasks that are still running.
     #[strum(serialize = "--internal-keeper")]
     Keeper,
-    /// Syncs the file system of its working directory.
+    /// Syncs the file system of a directory.
     #[strum(serialize = "--internal-sync")]
     Sync,
+    /// Like `Sync`, once the machine is no longer busy.
+    #[strum(serialize = "--internal-sync-when-quiet")]
+    SyncWhenQuiet,
 }
 
 impl Role {
@@ -57,6 +61,14 @@ pub struct FileSystemSync(Child);
 
 impl FileSystemSync {
     pub fn start(directory: &Path) -> io::Result<Self> {
+        Self::spawn(Role::Sync, directory)
+    }
+
+    pub fn start_when_quiet(directory: &Path) -> io::Result<Self> {
+        Self::spawn(Role::SyncWhenQuiet, directory)
+    }
+
+    fn spawn(role: Role, directory: &Path) -> io::Result<Self> {
         // The path under `/proc` still works after an upgrade has replaced this executable.
         let own = Path::new("/proc/self/exe");
         let mut command = Command::new(if own.exists() {
@@ -64,10 +76,10 @@ impl FileSystemSync {
         } else {
             env::current_exe()?
         });
-        command.arg(Role::Sync.as_ref()).current_dir(directory);
+        command.arg(role.as_ref()).arg(path::absolute(directory)?);
 
-        // The process may outlive this one, so it must keep no pipe open. Ctrl+C must not end it.
-        command.stdin(Stdio::null());
+        // The process may outlive this one, so it must keep no pipe or directory open. Ctrl+C must not end it.
+        command.current_dir("/").stdin(Stdio::null());
         command.stdout(Stdio::null()).stderr(Stdio::null());
         command.process_group(0).spawn().map(Self)
     }
@@ -77,21 +89,35 @@ impl FileSystemSync {
         self.0.wait().is_ok_and(|status| status.success())
     }
 
-    /// Waits for the sync, but lets it go on in the background after `deadline`.
-    pub fn wait_until(self, deadline: Instant) {
+    /// Returns whether the sync ends within `timeout`. If not, it goes on in the background.
+    pub fn ends_within(self, timeout: Duration) -> bool {
         let (_handle, never) = interrupt_handle();
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        run_with_timeout(timeout, &never, move || Ok(self.wait()));
+        let ended = run_with_timeout(timeout, &never, move || Ok(self.wait()));
+        matches!(ended, Some(Ok(_)))
     }
 }
 
 /// The work of a [`FileSystemSync`].
-pub fn sync_file_system() -> Result<()> {
+pub fn sync_file_system(arguments: &[OsString]) -> Result<()> {
     close_inherited_descriptors();
+    let directory = arguments.first().context("no directory is given")?;
 
     #[cfg(target_os = "linux")]
-    rustix::fs::syncfs(fs::File::open(".")?)?;
+    rustix::fs::syncfs(fs::File::open(directory)?)?;
+    #[cfg(not(target_os = "linux"))]
+    let _ = directory;
     Ok(())
+}
+
+/// Gives up if the machine stays busy, because Linux then writes the data by itself.
+pub fn sync_file_system_when_quiet(arguments: &[OsString]) -> Result<()> {
+    close_inherited_descriptors();
+
+    await_quiet(Instant::now());
+    if is_busy() {
+        return Ok(());
+    }
+    sync_file_system(arguments)
 }
 
 pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {

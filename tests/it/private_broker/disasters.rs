@@ -86,22 +86,37 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
 }
 
 #[test]
-fn beside_a_program_that_writes_much_only_the_last_sync_of_a_writing_job_remains() {
+fn on_a_busy_machine_syncs_are_put_off_but_the_last_one_comes() {
     if !env::may_cut_power() {
         return;
     }
     let owner = Owner::new();
 
-    // This job is long enough for a checkpoint on a quiet disk.
-    let idle = "worker broker; seq 1000 > other; worker run sleep ::: 0 3 && await_last_sync";
-    boot(&owner, &format!("{BUSY_DISK}; {idle}"));
+    // An earlier sync was slow. This job is long enough for a checkpoint on a quiet machine.
+    let slow = "worker broker; touch state/work-queue/slow-sync-$(stat -c %d .)";
+    let put_off = "seq 1000 > other; worker run sleep ::: 0 3; sleep 0.5";
+    boot(&owner, &format!("{BUSY_DISK}; {slow}; {put_off}"));
 
-    let writing = "cat other | wc -l; touch ../go; job && await_last_sync";
-    let second = boot(&owner, &format!("{BUSY_DISK}; {writing}"));
-    assert_eq!(second.stdout, "0\n", "the other program's file was synced");
+    // The machine falls quiet after the call.
+    let quiet = "touch ../go; job; : > ../meminfo; await_last_sync";
+    let second = boot(
+        &owner,
+        &format!("cat other | wc -l; {BUSY_DISK}; {slow}; {quiet}"),
+    );
+    assert!(
+        second.stdout.starts_with("0\n"),
+        "another program's file was synced: {second}"
+    );
 
-    let third = boot(&owner, "job && results");
+    // No sync was slow, and the command writes to a page that is already dirty.
+    let append = r"append() { worker run --resume -q append 'echo {} >> lines' ::: 1 2; }";
+    let at_once =
+        "results; rm -f state/work-queue/slow-sync-*; echo 0 > lines; append; await_last_sync";
+    let third = boot(&owner, &format!("{append}; {BUSY_DISK}; {at_once}"));
     assert_eq!((third.stdout.as_str(), starts(&owner)), (WHOLE, 50));
+
+    let fourth = boot(&owner, &format!("{append}; append && sort lines"));
+    assert_eq!(fourth.stdout, "0\n1\n2\n");
 }
 
 #[test]

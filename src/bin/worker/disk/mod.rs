@@ -1,7 +1,9 @@
-//! Describes the disk on which a directory lies, and waits for `room` on a full disk.
+//! Describes the disk on which a directory lies, tells whether it is `busy`, and waits for `room` on a full disk.
 
+mod busy;
 mod room;
 
+pub use busy::{BUSY_PAUSE, await_quiet, is_busy};
 pub use room::{
     NoRoom, PROBE_SIZE, RoomWait, has_room, is_full, is_room_awaited, may_have_cut_output,
     mentions_full_disk,

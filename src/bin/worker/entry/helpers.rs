@@ -13,7 +13,8 @@ pub fn run_if_helper() -> Option<ExitCode> {
         Role::Agent => ssh::serve_launcher(),
         Role::Daemon => helper::exec_as_daemon(&arguments),
         Role::Dependent => helper::exec_as_dependent(&arguments),
-        Role::Sync => helper::sync_file_system(),
+        Role::Sync => helper::sync_file_system(&arguments),
+        Role::SyncWhenQuiet => helper::sync_file_system_when_quiet(&arguments),
         Role::Keeper => {
             ssh::keep_connections();
             Ok(())

@@ -3,8 +3,9 @@
 
 use super::checkpoint::{Checkpoint, HEADER_SIZE};
 use super::format::Size;
+use super::last_sync::LastSync;
 use super::reserve::{allocate, disable_copy_on_write};
-use super::syncer::{LastSync, ResultFiles, Syncer};
+use super::syncer::{ResultFiles, Syncer};
 use super::{Entry, Ledger, digests, format, legacy};
 use crate::sink::Output;
 use crate::table::Table;

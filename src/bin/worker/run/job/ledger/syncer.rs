@@ -1,21 +1,18 @@
 //! Takes the checkpoints of a file of outcomes on a background thread, so that no input waits for the disk.
 //!
 //! A checkpoint syncs what the inputs have written, then the outcomes, and only then moves the header's mark.
-//!
-//! The sync of a file system also writes the data of all other programs, and every small sync on that disk waits behind
-//! it. While the machine has much unsynced data, checkpoints are therefore rare, and the last sync comes after all others.
 
 use super::checkpoint::Checkpoint;
+use super::last_sync::LastSync;
+use crate::disk::await_quiet;
 use crate::helper::FileSystemSync;
 use crossbeam_channel::{Receiver, Sender, bounded};
-use nix::sys::resource::{UsageWho, getrusage};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
-use work_queue::base::system::unsynced_bytes;
 use work_queue::base::{lock, spawn};
 use work_queue::output::stdout_file;
 
@@ -24,15 +21,6 @@ const MIN_PAUSE: Duration = Duration::from_secs(2);
 
 /// The pause after a checkpoint is this many times as long as that checkpoint, so that a busy disk is synced rarely.
 const PAUSE_FACTOR: u32 = 10;
-
-/// A machine with this many unsynced bytes counts as busy. A disk needs about half a second to write them.
-const BUSY_BYTES: u64 = 100_000_000;
-
-/// The shortest pause on a busy machine. By default, Linux itself writes all data of this age.
-const BUSY_PAUSE: Duration = Duration::from_secs(30);
-
-/// How long the last checkpoint waits for the file system, which other programs may have filled with gigabytes.
-const LAST_SYNC_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What must be on the disk, besides stdout, before a success can be trusted after a power cut.
 #[derive(Default)]
@@ -61,21 +49,6 @@ pub struct Syncer {
     shared: Arc<Shared>,
     requests: Sender<()>,
     errors: Receiver<io::Error>,
-    started: Instant,
-}
-
-/// The last sync of the file system of a directory, which is made when this value is dropped.
-#[derive(Default)]
-#[must_use = "keep this value until the call has saved its other files"]
-pub struct LastSync(Option<PathBuf>);
-
-impl Drop for LastSync {
-    fn drop(&mut self) {
-        let deadline = Instant::now() + LAST_SYNC_TIMEOUT;
-        if let Some(Ok(sync)) = self.0.as_deref().map(FileSystemSync::start) {
-            sync.wait_until(deadline);
-        }
-    }
 }
 
 impl Syncer {
@@ -106,7 +79,6 @@ impl Syncer {
             shared,
             requests,
             errors,
-            started: Instant::now(),
         })
     }
 
@@ -145,16 +117,11 @@ impl Syncer {
         };
 
         let results = &self.shared.results;
-        let mut postponed = None;
-        if !results.would_sync_much() {
-            drop(LastSync(results.file_system()));
-        } else if self.started.elapsed() >= BUSY_PAUSE || may_children_have_written() {
-            postponed = results.file_system();
-        }
-
+        let last_sync = results.file_system().map(LastSync::begin);
         results.sync_files();
+
         self.shared.commit(&file, checkpoint)?;
-        Ok(LastSync(postponed))
+        Ok(last_sync.unwrap_or_default())
     }
 }
 
@@ -176,8 +143,8 @@ impl Shared {
             }
 
             thread::sleep(pause.saturating_sub(paused_at.elapsed()));
-            while paused_at.elapsed() < BUSY_PAUSE && self.results.would_sync_much() {
-                thread::sleep(MIN_PAUSE);
+            if self.results.file_system.is_some() {
+                await_quiet(paused_at);
             }
 
             let started = Instant::now();
@@ -239,11 +206,6 @@ impl ResultFiles {
         self.file_system.clone().filter(|path| path.is_dir())
     }
 
-    /// Whether a sync of the file system may have much to write. Linux gives no figure for a single file system.
-    fn would_sync_much(&self) -> bool {
-        self.file_system.is_some() && unsynced_bytes(Path::new("/")) >= BUSY_BYTES
-    }
-
     /// Errors are ignored, because the next write to such a file reports them.
     fn sync_files(&self) {
         // Opening a named pipe would block.
@@ -254,13 +216,4 @@ impl ResultFiles {
             let _ = file.sync_data();
         }
     }
-}
-
-/// Whether the processes that this one has waited for, or their own children, may have written to a file.
-fn may_children_have_written() -> bool {
-    let blocks = |whose| getrusage(whose).map(|usage| usage.block_writes());
-
-    // This process has written the outcomes, so a kernel that reports no such write does not count writes.
-    let is_counted = blocks(UsageWho::RUSAGE_SELF).is_ok_and(|blocks| blocks > 0);
-    !is_counted || blocks(UsageWho::RUSAGE_CHILDREN) != Ok(0)
 }
