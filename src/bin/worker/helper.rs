@@ -3,14 +3,14 @@
 //! Some child processes need a setup step such as `setsid`, but safe Rust cannot run code between `fork` and `exec`.
 //! This executable is therefore started as the child, performs the step on itself, and then executes the real program.
 
-use crate::disk::{await_quiet, is_busy};
+use crate::disk::await_quiet;
 use anyhow::{Context as _, Result};
 use std::ffi::OsString;
 use std::os::fd::RawFd;
 use std::os::unix::process::CommandExt as _;
 use std::path::{self, Path};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{env, fs, io};
 use strum::{AsRefStr, EnumString};
 use work_queue::base::{interrupt_handle, run_with_timeout};
@@ -113,8 +113,7 @@ pub fn sync_file_system(arguments: &[OsString]) -> Result<()> {
 pub fn sync_file_system_when_quiet(arguments: &[OsString]) -> Result<()> {
     close_inherited_descriptors();
 
-    await_quiet(Instant::now());
-    if is_busy() {
+    if !await_quiet() {
         return Ok(());
     }
     sync_file_system(arguments)

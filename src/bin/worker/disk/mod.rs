@@ -3,7 +3,7 @@
 mod busy;
 mod room;
 
-pub use busy::{BUSY_PAUSE, await_quiet, is_busy};
+pub use busy::{MAX_BUSY_PAUSE, await_long_enough_pause, await_quiet, is_busy};
 pub use room::{
     NoRoom, PROBE_SIZE, RoomWait, has_room, is_full, is_room_awaited, may_have_cut_output,
     mentions_full_disk,

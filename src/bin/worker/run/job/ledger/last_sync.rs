@@ -3,7 +3,7 @@
 //! On a busy machine, that sync can outlast the call by seconds, and holds up the next call. So that a loop of short
 //! calls does not keep the disk syncing, a slow sync leaves a marker, and the following calls put their syncs off.
 
-use crate::disk::{BUSY_PAUSE, is_busy};
+use crate::disk::{MAX_BUSY_PAUSE, is_busy};
 use crate::helper::FileSystemSync;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
@@ -69,5 +69,5 @@ fn marker_for(directory: &Path) -> Option<PathBuf> {
 
 fn is_recent(marker: &Path) -> bool {
     let modified = marker.metadata().and_then(|marker| marker.modified());
-    modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < BUSY_PAUSE))
+    modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < MAX_BUSY_PAUSE))
 }

@@ -4,7 +4,7 @@
 
 use super::checkpoint::Checkpoint;
 use super::last_sync::LastSync;
-use crate::disk::await_quiet;
+use crate::disk::await_long_enough_pause;
 use crate::helper::FileSystemSync;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
@@ -144,7 +144,7 @@ impl Shared {
 
             thread::sleep(pause.saturating_sub(paused_at.elapsed()));
             if self.results.file_system.is_some() {
-                await_quiet(paused_at);
+                await_long_enough_pause(paused_at);
             }
 
             let started = Instant::now();
