@@ -74,7 +74,8 @@ class JobWithPowerCuts:
     def boot(self, script):
         line = [MACHINE, self.folder, self.prelude + script]
         streams = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True}
-        boot = subprocess.run(line, env=self.environment, timeout=2 * STUCK, **streams)
+        unsynced = {"UNSYNCED_MB": self.random.choice(["0", "0", "50", "2000"])}
+        boot = subprocess.run(line, env=self.environment | unsynced, timeout=2 * STUCK, **streams)
         self.soak.log(self.name, f"{script}\n{boot.stdout}{boot.stderr}exit code {boot.returncode}\n")
         return boot
 

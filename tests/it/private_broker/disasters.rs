@@ -14,8 +14,7 @@ await_last_sync() { while grep -qs 'internal-syn[c]' /proc/[0-9]*/cmdline; do sl
 ";
 
 /// Lets the kernel report 2 GB of unsynced data, as it does beside a program that writes without pause.
-const BUSY_DISK: &str = "sed 's/^Dirty:.*/Dirty: 2000000 kB/' /proc/meminfo > ../meminfo
-    mount --bind ../meminfo /proc/meminfo";
+const BUSY_DISK: &str = "echo \"$(sed 's/^Dirty:.*/Dirty: 2000000 kB/' ../meminfo)\" > ../meminfo";
 
 /// What `results` prints after the whole job.
 const WHOLE: &str = "50000 50 51\n";
