@@ -16,6 +16,15 @@ await_last_sync() { while grep -qs 'internal-syn[c]' /proc/[0-9]*/cmdline; do sl
 /// Lets the kernel report 2 GB of unsynced data, as it does beside a program that writes without pause.
 const BUSY_DISK: &str = "echo \"$(sed 's/^Dirty:.*/Dirty: 2000000 kB/' ../meminfo)\" > ../meminfo";
 
+/// Starts a new broker whose timers wait for an Erlang condition. RabbitMQ accepts connections before it starts them.
+const LATE_TIMERS: &str = r#"start_with_timers_after() {
+    worker broker > /dev/null & local starting=$!
+    until timers=$(ls state/*/broker/*/timers.erl 2> /dev/null) && [ -s $timers ]; do sleep 0.01; done
+    sed -i "1i fun Wait() -> timer:sleep(5), $1 orelse Wait() end()." $timers
+    wait $starting
+}
+"#;
+
 /// What `results` prints after the whole job.
 const WHOLE: &str = "50000 50 51\n";
 
@@ -169,6 +178,22 @@ fn output_files_and_the_brokers_tasks_survive_a_power_cut() {
     for expected in ["20000\n", "dead 20\n", "ready 1001,", "\n124\n"] {
         assert!(counted.contains(expected), "{counted}");
     }
+}
+
+#[test]
+fn tasks_that_were_confirmed_before_the_brokers_timers_started_survive_a_power_cut() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    let send = r#"start_with_timers_after "filelib:is_file(\"$PWD/../go\")" || exit
+        seq 50 | new_task -u "$(worker broker)" -q early -f - || exit
+        sleep 3; touch ../go; sleep 3"#;
+    boot(&owner, &format!("{LATE_TIMERS}{send}"));
+
+    let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;
+    assert!(counted.contains("ready 50,"), "{counted}");
 }
 
 #[test]

@@ -55,16 +55,21 @@ spawn(fun() ->
 
     % The broker counts each confirm after its write, so an idle broker need not look at its queues.
     Sync = fun Loop(CountersBefore, WorkBefore, SyncedAt) ->
-        Second(),
         Counters = rabbit_global_counters:overview(),
         Now = os:system_time(second),
         % A file's time may lag behind the clock, and the clock may have been set back.
-        case Counters =/= CountersBefore andalso (catch SyncBusy(WorkBefore, min(SyncedAt, Now - 1) - 1)) of
+        Outcome = Counters =/= CountersBefore andalso (catch SyncBusy(WorkBefore, min(SyncedAt, Now - 1) - 1)),
+
+        Second(),
+        case Outcome of
             #{} = Work -> Loop(Counters, Work, Now);
             _ -> Loop(CountersBefore, WorkBefore, SyncedAt)
         end
     end,
-    Sync(rabbit_global_counters:overview(), #{}, os:system_time(second))
+
+    % The broker confirms tasks before it evaluates this file, and a broker that was killed has left its last writes
+    % unsynced. The first round therefore covers all that the kernel may still hold back.
+    Sync(unknown, #{}, os:system_time(second) - 60)
 end).
 
 % Deletes the streams whose coordinator a kill or a power cut has lost, so that they can be declared anew. RabbitMQ writes
