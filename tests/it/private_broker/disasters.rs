@@ -16,12 +16,13 @@ await_last_sync() { while grep -qs 'internal-syn[c]' /proc/[0-9]*/cmdline; do sl
 /// Lets the kernel report 2 GB of unsynced data, as it does beside a program that writes without pause.
 const BUSY_DISK: &str = "echo \"$(sed 's/^Dirty:.*/Dirty: 2000000 kB/' ../meminfo)\" > ../meminfo";
 
-/// Starts a new broker whose timers wait for an Erlang condition. RabbitMQ accepts connections before it starts them.
-const LATE_TIMERS: &str = r#"start_with_timers_after() {
+/// Starts a new broker, in which the timer whose comment begins with `$1` waits for the Erlang condition `$2`. RabbitMQ
+/// accepts connections before it starts the timers.
+const LATE_TIMER: &str = r#"start_with_late_timer() {
     worker broker > /dev/null & local starting=$!
     until timers=$(ls state/*/broker/*/timers.erl 2> /dev/null) && [ -s $timers ]; do sleep 0.01; done
-    sed -i "1i fun Wait() -> timer:sleep(5), $1 orelse Wait() end()." $timers
-    wait $starting
+    sed -i "/^% $1/i fun Wait() -> timer:sleep(1), $2 orelse Wait() end()." $timers
+    wait $starting && grep -q '^fun Wait' $timers
 }
 "#;
 
@@ -187,10 +188,10 @@ fn tasks_that_were_confirmed_before_the_brokers_timers_started_survive_a_power_c
     }
     let owner = Owner::new();
 
-    let send = r#"start_with_timers_after "filelib:is_file(\"$PWD/../go\")" || exit
+    let send = r#"start_with_late_timer Syncs "filelib:is_file(\"$PWD/../go\")" || exit
         seq 50 | new_task -u "$(worker broker)" -q early -f - || exit
         sleep 3; touch ../go; sleep 3"#;
-    boot(&owner, &format!("{LATE_TIMERS}{send}"));
+    boot(&owner, &format!("{LATE_TIMER}{send}"));
 
     let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;
     assert!(counted.contains("ready 50,"), "{counted}");
@@ -211,6 +212,21 @@ fn a_stream_and_a_quorum_queue_work_after_a_cut_right_after_their_declaration() 
 
     let second = boot(&owner, &format!("touch ../go; job && {send} && results"));
     assert_eq!(second.stdout, WHOLE);
+}
+
+#[test]
+fn a_stream_that_is_being_declared_as_the_timers_start_is_not_taken_for_a_lost_one() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    // The declaration fails with one of these messages if its stream is deleted, depending on RabbitMQ's version.
+    let script = r#"start_with_late_timer Deletes 'rabbit_amqqueue:list_by_type(rabbit_stream_queue) =/= []' || exit
+        worker run -q job echo ::: done && worker broker stop || exit
+        cat state/*/broker/*/log/*.log | grep -E 'set_leader_pid|Stream not found'; true"#;
+    let ended = boot(&owner, &format!("{LATE_TIMER}{script}"));
+    assert_eq!(ended.stdout, "done\n");
 }
 
 #[test]
