@@ -15,7 +15,9 @@ mod writer;
 
 pub use buffer::Buffer;
 pub use cut_short::CutShort;
-pub use pipe::{announce_barrier, fed_pipe, has_barrier, pipe_name};
+pub use pipe::{
+    announce_barrier, announce_start, fed_pipe, feeds_starting_sender, has_barrier, pipe_name,
+};
 pub use record::{
     Attempt, Batch, Header, Outcome, RecordedBody, VERSION, batch_of, body_start, now_ms, push_line,
 };

@@ -5,10 +5,12 @@
 //! All other information comes from `/proc`. On a system without `/proc`, nothing is detected.
 //!
 //! Such a `worker wait` is a *barrier*. It locks the pipe, which tells `new_task` to send the rows that it holds back.
+//! Until `new_task` is in the history, it holds a lock of another kind, a record lock, by which a barrier finds it.
 
 use crate::base::system::boot_id;
 use crate::base::try_lock;
-use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
+use rustix::fs::{FlockOperation, Mode, OFlags, fcntl_lock, flock, open};
+use rustix::process::{FlockType, fcntl_getlk};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
@@ -45,10 +47,32 @@ pub fn fed_pipe(name: &str) -> Option<PathBuf> {
 
 /// Shows the reader of the pipe at `path` that a barrier waits for it, until the returned file is closed.
 pub fn announce_barrier(path: &Path) -> io::Result<File> {
-    let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let pipe = open(path, flags, Mode::empty())?;
+    let pipe = open_pipe(path, OFlags::WRONLY)?;
     flock(&pipe, FlockOperation::LockShared)?;
-    Ok(pipe.into())
+    Ok(pipe)
+}
+
+/// Shows barriers that this process reads the pipe at `path` but is not yet in the history, until the returned file is
+/// closed.
+pub fn announce_start(path: &Path) -> io::Result<File> {
+    let pipe = open_pipe(path, OFlags::RDONLY)?;
+    fcntl_lock(&pipe, FlockOperation::NonBlockingLockShared)?;
+    Ok(pipe)
+}
+
+/// Whether this process keeps open a pipe whose reader has called [`announce_start`].
+pub fn feeds_starting_sender() -> bool {
+    let is_locked = |pipe: File| {
+        fcntl_getlk(&pipe, &FlockType::WriteLock.into()).is_ok_and(|lock| lock.is_some())
+    };
+    fed_pipes()
+        .values()
+        .any(|path| open_pipe(path, OFlags::WRONLY).is_ok_and(is_locked))
+}
+
+fn open_pipe(path: &Path, access: OFlags) -> io::Result<File> {
+    let flags = access | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    Ok(open(path, flags, Mode::empty())?.into())
 }
 
 /// Whether a barrier waits for the reader of `pipe`.

@@ -120,6 +120,9 @@ fn open<'a>(
     let list = interruptible(when_interrupted, move || {
         TaskList::open(&source, group, empty)
     })?;
+    if config.send.records_history {
+        list.hold_barriers();
+    }
 
     let (sent_log, sent_bodies) = match &files.skip_sent {
         Some(path) => {

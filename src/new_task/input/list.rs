@@ -155,6 +155,19 @@ impl TaskList {
         self.pipe.clone()
     }
 
+    /// If the list is a pipe, makes barriers in it wait until the sender has opened its history.
+    pub fn hold_barriers(&self) {
+        let path = if file::is_stdin(&self.path) {
+            Path::new("/dev/stdin")
+        } else {
+            &self.path
+        };
+
+        if let Some(pipe) = &self.pipe {
+            pipe.begin_start(path);
+        }
+    }
+
     /// Returns a guard for the caller to hold while it sends tasks. Once the guard is dropped, `--group` stops waiting
     /// for a pipe to supply enough lines for the current task, and yields the lines that it has.
     pub fn group_guard(&self) -> Option<GroupGuard> {

@@ -3,14 +3,15 @@
 //! In `{ stage1; worker wait; stage2; } | new_task -f -`, `wait` cannot wait for the end of the sender's input. It
 //! waits instead until the sender has found the pipe empty, at a time after `wait` began, and has sent all that it read.
 
-use crate::base::milliseconds;
-use crate::history::{has_barrier, now_ms};
+use crate::base::{lock, milliseconds};
+use crate::history::{announce_start, has_barrier, now_ms};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io::{self, Read};
-use std::sync::Arc;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// How long a pipe must be silent before the lines that are held back for a group are sent.
@@ -39,6 +40,8 @@ pub struct PipeWatch {
     /// The name that identifies the pipe in the history.
     pub name: String,
     drained_ms: AtomicU64,
+    /// The file whose lock shows that the sender is still starting.
+    start_lock: Mutex<Option<File>>,
 }
 
 impl PipeWatch {
@@ -46,7 +49,17 @@ impl PipeWatch {
         Arc::new(Self {
             name,
             drained_ms: AtomicU64::new(0),
+            start_lock: Mutex::default(),
         })
+    }
+
+    /// Makes barriers in the pipe at `path` wait until [`Self::end_start`] is called.
+    pub(super) fn begin_start(&self, path: &Path) {
+        *lock(&self.start_lock) = announce_start(path).ok();
+    }
+
+    pub fn end_start(&self) {
+        *lock(&self.start_lock) = None;
     }
 
     /// Returns a time, in milliseconds since 1970, up to which the reader has passed on all that was written to the pipe.

@@ -49,6 +49,9 @@ pub fn open_history(
         if parts.pending.may_stall() {
             history.announce();
         }
+        if let Some(pipe) = parts.pending.pipe() {
+            pipe.end_start();
+        }
         parts.history = Some(history);
     }
     Ok(())

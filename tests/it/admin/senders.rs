@@ -89,6 +89,26 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_lags() {
 }
 
 #[test]
+fn wait_in_a_pipeline_is_a_barrier_although_the_sender_is_not_yet_in_the_history() {
+    let mut shell = Shell::new();
+
+    // The sender opens its `--unsent` file before it connects, which blocks until that named pipe has a reader.
+    let script = r#"
+        export TASK_HISTORY=1
+        worker --quiet -- sh -c 'echo "$(cat)" >> log' & worker=$!
+        new_task --quiet ready; until [ -s log ]; do sleep 0.05; done
+        mkfifo unsent
+        {
+            echo first; until grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
+            (until grep -qs 'still starting' messages || grep -q wait log; do sleep 0.05; done; cat unsent) > /dev/null &
+            worker wait > /dev/null 2> messages; echo "wait $?" >> log
+        } | sh -c 'echo $$ > sender; exec new_task --quiet --unsent unsent --file -'
+        cat log; kill $worker; wait; worker delete --yes >&2"#;
+    let output = shell.run(script);
+    assert_eq!(output.stdout, "ready\nfirst\nwait 0\n", "{output:?}");
+}
+
+#[test]
 fn wait_in_a_pipeline_returns_although_the_pipe_is_never_silent() {
     let mut shell = Shell::new();
     let script = r"

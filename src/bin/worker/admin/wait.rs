@@ -5,16 +5,22 @@ use super::dead::describe_ages;
 use super::stats_poller::StatsPoller;
 use crate::completion::core::{Completion, ENDLESS_SENDER_HINT, OnUnknown, Role};
 use crate::completion::{Caller, await_verdict};
-use crate::observe::history::AwaitsUs;
+use crate::observe::history::{AwaitsUs, SENDER_TIMEOUT};
 use crate::observe::{Count, QueueStats, Snapshot};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::sync::Mutex;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, counted, lock};
-use work_queue::history::{Batch, announce_barrier, fed_pipe, now_ms};
+use work_queue::history::{Batch, announce_barrier, fed_pipe, feeds_starting_sender, now_ms};
 use work_queue::output::Report;
+
+/// How often a barrier checks whether its sender is still starting.
+const START_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a barrier waits for its sender's start before it says so.
+const QUIET_START_TIME: Duration = Duration::from_secs(1);
 
 /// The pipes of senders in whose input this call is a barrier, by their names.
 static FED_PIPES: Mutex<BTreeMap<String, FedPipe>> = Mutex::new(BTreeMap::new());
@@ -37,10 +43,15 @@ pub(super) fn run(
 ) -> Result<(), Fault> {
     let queues = config.job_queues();
     let core = Completion::new(Role::Wait(on_unknown), queues.work.clone(), Instant::now());
+    let start_time = match on_unknown {
+        OnUnknown::Ignore => Duration::ZERO,
+        OnUnknown::KeepWaiting => SENDER_TIMEOUT,
+    };
     let wait = Wait {
         config,
         report,
         stats: StatsPoller::default(),
+        start_deadline: Instant::now() + start_time,
     };
 
     let snapshot = await_verdict(core, &queues, &config.connector, &wait)?;
@@ -71,6 +82,25 @@ struct Wait<'a> {
     config: &'a Config,
     report: &'a Report,
     stats: StatsPoller,
+    /// Until when this call waits for the start of a sender that it feeds.
+    start_deadline: Instant,
+}
+
+impl Wait<'_> {
+    /// Waits while a sender that this call feeds is not yet in the history, because the queue would seem idle.
+    fn await_starting_sender(&self) -> Result<(), Fault> {
+        let mut note_at = Some(Instant::now() + QUIET_START_TIME);
+
+        while Instant::now() < self.start_deadline && feeds_starting_sender() {
+            if note_at.take_if(|at| *at <= Instant::now()).is_some() {
+                self.report
+                    .note("waiting for the sender of this pipeline, which is still starting");
+            }
+            self.config
+                .sleep_until(Instant::now() + START_POLL_INTERVAL)?;
+        }
+        Ok(())
+    }
 }
 
 impl Caller for Wait<'_> {
@@ -97,7 +127,9 @@ impl Caller for Wait<'_> {
     }
 
     fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault> {
-        self.config.sleep_until(deadline).map(|()| false)
+        self.config.sleep_until(deadline)?;
+        self.await_starting_sender()?;
+        Ok(false)
     }
 }
 
