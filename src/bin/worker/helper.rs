@@ -5,7 +5,9 @@
 
 use crate::disk::await_quiet;
 use anyhow::{Context as _, Result};
+use rustix::fs::{FlockOperation, flock};
 use std::ffi::OsString;
+use std::fs::File;
 use std::os::fd::RawFd;
 use std::os::unix::process::CommandExt as _;
 use std::path::{self, Path};
@@ -61,14 +63,15 @@ pub struct FileSystemSync(Child);
 
 impl FileSystemSync {
     pub fn start(directory: &Path) -> io::Result<Self> {
-        Self::spawn(Role::Sync, directory)
+        Self::spawn(Role::Sync, directory, Stdio::null())
     }
 
-    pub fn start_when_quiet(directory: &Path) -> io::Result<Self> {
-        Self::spawn(Role::SyncWhenQuiet, directory)
+    /// The process holds the lock on the file `locked` for as long as it waits.
+    pub fn start_when_quiet(directory: &Path, locked: File) -> io::Result<Self> {
+        Self::spawn(Role::SyncWhenQuiet, directory, locked.into())
     }
 
-    fn spawn(role: Role, directory: &Path) -> io::Result<Self> {
+    fn spawn(role: Role, directory: &Path, stdin: Stdio) -> io::Result<Self> {
         // The path under `/proc` still works after an upgrade has replaced this executable.
         let own = Path::new("/proc/self/exe");
         let mut command = Command::new(if own.exists() {
@@ -79,7 +82,7 @@ impl FileSystemSync {
         command.arg(role.as_ref()).arg(path::absolute(directory)?);
 
         // The process may outlive this one, so it must keep no pipe or directory open. Ctrl+C must not end it.
-        command.current_dir("/").stdin(Stdio::null());
+        command.current_dir("/").stdin(stdin);
         command.stdout(Stdio::null()).stderr(Stdio::null());
         command.process_group(0).spawn().map(Self)
     }
@@ -103,7 +106,7 @@ pub fn sync_file_system(arguments: &[OsString]) -> Result<()> {
     let directory = arguments.first().context("no directory is given")?;
 
     #[cfg(target_os = "linux")]
-    rustix::fs::syncfs(fs::File::open(directory)?)?;
+    rustix::fs::syncfs(File::open(directory)?)?;
     #[cfg(not(target_os = "linux"))]
     let _ = directory;
     Ok(())
@@ -116,6 +119,9 @@ pub fn sync_file_system_when_quiet(arguments: &[OsString]) -> Result<()> {
     if !await_quiet() {
         return Ok(());
     }
+
+    // This sync may miss what is written from now on, so a call that ends later must start another helper.
+    let _ = flock(io::stdin(), FlockOperation::Unlock);
     sync_file_system(arguments)
 }
 

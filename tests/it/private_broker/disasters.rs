@@ -103,8 +103,16 @@ fn on_a_busy_machine_syncs_are_put_off_but_the_last_one_comes() {
 
     // An earlier sync was slow. This job is long enough for a checkpoint on a quiet machine.
     let slow = "worker broker; touch state/work-queue/slow-sync-$(stat -c %d .)";
-    let put_off = "seq 1000 > other; worker run sleep ::: 0 3; sleep 0.5";
-    boot(&owner, &format!("{BUSY_DISK}; {slow}; {put_off}"));
+    let put_off = "seq 1000 > other; worker run sleep ::: 0 3; worker run true ::: 1; worker run true ::: 2; sleep 0.5
+        grep -ls 'sync-when-quie[t]' /proc/[0-9]*/cmdline | wc -l";
+    let first = boot(
+        &owner,
+        &format!("{BUSY_DISK}; {{ {slow}; }} > /dev/null; {put_off}"),
+    );
+    assert!(
+        ["0\n", "1\n"].contains(&first.stdout.as_str()),
+        "several helpers wait for the same sync: {first}"
+    );
 
     // The machine falls quiet after the call.
     let quiet = "touch ../go; job; : > ../meminfo; await_last_sync";

@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use work_queue::base::state_home;
+use work_queue::base::{state_home, try_lock};
 
 /// How long a call waits for the sync, which then goes on in the background.
 const TIMEOUT: Duration = Duration::from_millis(100);
@@ -45,7 +45,7 @@ fn sync_on_busy_machine(directory: &Path) {
         return;
     };
     if is_recent(&marker) {
-        let _ = FileSystemSync::start_when_quiet(directory);
+        put_off_sync(directory, &marker);
         return;
     }
 
@@ -53,6 +53,19 @@ fn sync_on_busy_machine(directory: &Path) {
     let _ = File::create(&marker);
     if sync_briefly(directory) {
         let _ = fs::remove_file(marker);
+    }
+}
+
+/// Leaves the sync to a helper that waits until the machine is quiet. One helper serves all calls, and locks `marker`.
+fn put_off_sync(directory: &Path, marker: &Path) {
+    let Ok(marker) = File::open(marker) else {
+        sync_briefly(directory);
+        return;
+    };
+
+    let has_helper = try_lock(&marker).is_ok_and(|is_free| !is_free);
+    if !has_helper {
+        let _ = FileSystemSync::start_when_quiet(directory, marker);
     }
 }
 
