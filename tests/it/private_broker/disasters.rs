@@ -229,10 +229,10 @@ fn a_stream_that_is_being_declared_as_the_timers_start_is_not_taken_for_a_lost_o
     }
     let owner = Owner::new();
 
-    // The declaration fails with one of these messages if its stream is deleted, depending on RabbitMQ's version.
-    let script = r#"start_with_late_timer Deletes 'rabbit_amqqueue:list_by_type(rabbit_stream_queue) =/= []' || exit
+    // The declaration crashes in this function of RabbitMQ if its stream has been deleted.
+    let script = r"start_with_late_timer Deletes 'rabbit_amqqueue:list_by_type(rabbit_stream_queue) =/= []' || exit
         worker run -q job echo ::: done && worker broker stop || exit
-        cat state/*/broker/*/log/*.log | grep -E 'set_leader_pid|Stream not found'; true"#;
+        cat state/*/broker/*/log/*.log | grep set_leader_pid; true";
     let ended = boot(&owner, &format!("{LATE_TIMER}{script}"));
     assert_eq!(ended.stdout, "done\n");
 }
