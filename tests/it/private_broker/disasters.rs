@@ -229,12 +229,16 @@ fn a_stream_that_is_being_declared_as_the_timers_start_is_not_taken_for_a_lost_o
     }
     let owner = Owner::new();
 
-    // The declaration crashes in this function of RabbitMQ if its stream has been deleted.
-    let script = r"start_with_late_timer Deletes 'rabbit_amqqueue:list_by_type(rabbit_stream_queue) =/= []' || exit
+    // The lock keeps the coordinator from starting, and so holds the declaration halfway. If the stream is deleted, the
+    // run declares a second one, and the first declaration may crash in `set_leader_pid`.
+    let script = r#"hold='global:set_lock({stream_coordinator_startup, self()}), file:write_file("held", "")'
+        start_with_late_timer Deletes "$hold, rabbit_amqqueue:list_by_type(rabbit_stream_queue) =/= []" || exit
+        until [ -e state/*/broker/*/held ]; do sleep 0.01; done
         worker run -q job echo ::: done && worker broker stop || exit
-        cat state/*/broker/*/log/*.log | grep set_leader_pid; true";
+        cat state/*/broker/*/log/*.log | grep set_leader_pid
+        ls state/*/broker/*/data/*/stream | grep -c history"#;
     let ended = boot(&owner, &format!("{LATE_TIMER}{script}"));
-    assert_eq!(ended.stdout, "done\n");
+    assert_eq!(ended.stdout, "done\n1\n");
 }
 
 #[test]
