@@ -109,6 +109,21 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_is_not_yet_in_the_history
 }
 
 #[test]
+fn wait_in_a_pipeline_warns_if_it_gives_up_on_a_sender_that_does_not_start() {
+    let mut shell = Shell::new();
+    let script = r#"
+        new_task --quiet ready; worker --quiet --exit-when-empty -- true
+        mkfifo unsent
+        {
+            until grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
+            worker wait > /dev/null 2> messages; cat unsent > /dev/null &
+        } | sh -c 'echo $$ > sender; exec new_task --quiet --history --unsent unsent --file -'
+        grep -c 'warning: .*has not started' messages; worker delete --yes >&2"#;
+    let output = shell.run(script);
+    assert_eq!(output.stdout, "1\n", "{output:?}");
+}
+
+#[test]
 fn wait_in_a_pipeline_returns_although_the_pipe_is_never_silent() {
     let mut shell = Shell::new();
     let script = r"

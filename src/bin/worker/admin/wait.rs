@@ -89,9 +89,19 @@ struct Wait<'a> {
 impl Wait<'_> {
     /// Waits while a sender that this call feeds is not yet in the history, because the queue would seem idle.
     fn await_starting_sender(&self) -> Result<(), Fault> {
-        let mut note_at = Some(Instant::now() + QUIET_START_TIME);
+        if Instant::now() >= self.start_deadline {
+            return Ok(());
+        }
 
-        while Instant::now() < self.start_deadline && feeds_starting_sender() {
+        let mut note_at = Some(Instant::now() + QUIET_START_TIME);
+        while feeds_starting_sender() {
+            if Instant::now() >= self.start_deadline {
+                self.report.warn(
+                    "the sender of this pipeline has not started, so the earlier lines may be unsent",
+                );
+                break;
+            }
+
             if note_at.take_if(|at| *at <= Instant::now()).is_some() {
                 self.report
                     .note("waiting for the sender of this pipeline, which is still starting");
