@@ -22,10 +22,10 @@ services:
     # ports:
     #   - 127.0.0.1:5672:5672
     healthcheck:
-      test: ["CMD", "rabbitmq-diagnostics", "-q", "check_port_connectivity"]
-      interval: 10s
-      timeout: 10s
-      retries: 12
+      # RabbitMQ opens its port when it is ready. Its own diagnostics start Erlang, and time out on a busy machine.
+      test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/5672"]
+      interval: 5s
+      start_period: 10m
     restart: unless-stopped
 
   worker:
