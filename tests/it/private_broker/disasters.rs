@@ -206,6 +206,26 @@ fn tasks_that_were_confirmed_before_the_brokers_timers_started_survive_a_power_c
 }
 
 #[test]
+fn a_sync_that_could_not_open_its_files_is_repeated() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    // The first round finds the broker without file descriptors, and no later task causes another round.
+    let send = r#"start_with_late_timer Syncs "filelib:is_file(\"$PWD/../go\")" || exit
+        seq 50 | new_task -u "$(worker broker)" -q early -f - || exit
+        broker=$(pgrep -x beam.smp); sleep 1
+        prlimit --pid $broker --nofile=3: || exit
+        touch ../go; sleep 0.5
+        prlimit --pid $broker --nofile=1024: && sleep 4"#;
+    boot(&owner, &format!("{LATE_TIMER}{send}"));
+
+    let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;
+    assert!(counted.contains("ready 50,"), "{counted}");
+}
+
+#[test]
 fn a_stream_and_a_quorum_queue_work_after_a_cut_right_after_their_declaration() {
     if !env::may_cut_power() {
         return;

@@ -27,6 +27,14 @@ spawn(fun() ->
                 filename:join([rabbit_vhost:msg_store_dir_path(VHost), "queues", integer_to_list(Digest, 36)])
         end
     end,
+
+    % A file may vanish at any time. But a lack of file descriptors fails the whole round, which is then repeated.
+    Attempt = fun(SyncPath, Path, Since) ->
+        case catch SyncPath(Path, Since) of
+            {'EXIT', {{badmatch, {error, Reason}} = Error, _}} when Reason =:= emfile; Reason =:= enfile -> error(Error);
+            _ -> ok
+        end
+    end,
     SyncIfNewer = fun(Path, Since) ->
         {ok, Info} = file:read_file_info(Path, [raw, {time, posix}]),
         {Type, Modified} = {element(3, Info), element(6, Info)},
@@ -39,7 +47,7 @@ spawn(fun() ->
     SyncDirectory = fun(Directory, Since) ->
         {ok, Names} = file:list_dir(Directory),
         Paths = [filename:join(Directory, Name) || Name <- Names] ++ [Directory, filename:dirname(Directory)],
-        [catch SyncIfNewer(Path, Since) || Path <- Paths]
+        [Attempt(SyncIfNewer, Path, Since) || Path <- Paths]
     end,
 
     % A queue whose process has done no work has written nothing. Large messages are in a store that all queues share.
@@ -49,7 +57,7 @@ spawn(fun() ->
         Busy = [DirectoryOf(Queue) || {Pid, Queue} <- Queues, maps:find(Pid, Work) =/= maps:find(Pid, WorkBefore)],
         Stores = [filename:join(rabbit_vhost:msg_store_dir_path(VHost), "msg_store_persistent")
                   || VHost <- rabbit_vhost:list_names()],
-        [catch SyncDirectory(Directory, Since) || Directory <- Stores ++ Busy],
+        [Attempt(SyncDirectory, Directory, Since) || Directory <- Stores ++ Busy],
         Work
     end,
 
