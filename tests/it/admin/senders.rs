@@ -99,7 +99,7 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_is_not_yet_in_the_history
         new_task --quiet ready; until [ -s log ]; do sleep 0.05; done
         mkfifo unsent
         {
-            echo first; until grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
+            echo first; until [ -s sender ] && grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
             (until grep -qs 'still starting' messages || grep -q wait log; do sleep 0.05; done; cat unsent) > /dev/null &
             worker wait > /dev/null 2> messages; echo "wait $?" >> log
         } | sh -c 'echo $$ > sender; exec new_task --quiet --unsent unsent --file -'
@@ -115,7 +115,7 @@ fn wait_in_a_pipeline_warns_if_it_gives_up_on_a_sender_that_does_not_start() {
         new_task --quiet ready; worker --quiet --exit-when-empty -- true
         mkfifo unsent
         {
-            until grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
+            until [ -s sender ] && grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
             worker wait > /dev/null 2> messages; cat unsent > /dev/null &
         } | sh -c 'echo $$ > sender; exec new_task --quiet --history --unsent unsent --file -'
         grep -c 'warning: .*has not started' messages; worker delete --yes >&2"#;
