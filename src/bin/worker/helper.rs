@@ -116,13 +116,20 @@ pub fn sync_file_system(arguments: &[OsString]) -> Result<()> {
 pub fn sync_file_system_when_quiet(arguments: &[OsString]) -> Result<()> {
     close_inherited_descriptors();
 
-    if !await_quiet() {
-        return Ok(());
-    }
+    let is_quiet = await_quiet();
 
     // This sync may miss what is written from now on, so a call that ends later must start another helper.
     let _ = flock(io::stdin(), FlockOperation::Unlock);
-    sync_file_system(arguments)
+
+    // A call may have left its sync to this helper only a moment ago, and gets a whole wait too.
+    if !is_quiet && !await_quiet() {
+        return Ok(());
+    }
+
+    // The later calls need this sync even if the first call's directory has been removed.
+    let directory = Path::new(arguments.first().context("no directory is given")?);
+    let remaining = directory.ancestors().find(|path| path.exists());
+    sync_file_system(&[remaining.unwrap_or(directory).into()])
 }
 
 pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {

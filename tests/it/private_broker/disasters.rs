@@ -137,6 +137,23 @@ fn on_a_busy_machine_syncs_are_put_off_but_the_last_one_comes() {
 }
 
 #[test]
+fn a_call_gets_its_last_sync_from_the_helper_of_an_earlier_call() {
+    if !env::may_cut_power() {
+        return;
+    }
+    let owner = Owner::new();
+
+    // When the machine falls quiet, the earlier call's directory is gone, and its half minute is over.
+    let script = "worker broker; marker=state/work-queue/slow-sync-$(stat -c %d .); touch $marker
+        mkdir scratch; (cd scratch; worker run true ::: 1); rmdir scratch
+        sleep 15; touch ../go; job || exit
+        flock $marker true; : > ../meminfo; await_last_sync";
+    boot(&owner, &format!("{BUSY_DISK}; {script}"));
+
+    assert_eq!(boot(&owner, "results").stdout, WHOLE);
+}
+
+#[test]
 fn the_successes_of_an_added_worker_need_a_checkpoint_too() {
     if !env::may_cut_power() {
         return;
