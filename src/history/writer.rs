@@ -9,6 +9,7 @@ use crate::base::{Fault, Kind, lock, spawn};
 use crate::queues::{Auxiliary, Declare, WorkQueue, declare_stream, declare_stream_nowait};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, never};
 use std::collections::VecDeque;
+use std::fs::File;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -46,11 +47,18 @@ pub struct Origin {
     pub defaults_to_stdin: bool,
 }
 
+/// What the writer's thread drops after its next write, which releases those who wait for that write.
+struct Waiters {
+    /// Wakes the caller of `resume_and_wait`.
+    _caller: Sender<()>,
+    /// Holds the barriers in a sender's pipe.
+    _start_lock: Option<File>,
+}
+
 struct Shared {
     buffer: Buffer,
     is_suspended: bool,
-    /// The writer's thread drops this sender after its next write, which wakes the caller of `resume_and_wait`.
-    awaited_by: Option<Sender<()>>,
+    awaited_by: Option<Waiters>,
     keeps_connection: bool,
 }
 
@@ -69,7 +77,7 @@ impl Shared {
 struct WriteRequest {
     is_last: bool,
     is_suspended: bool,
-    awaited_by: Option<Sender<()>>,
+    awaited_by: Option<Waiters>,
     keeps_connection: bool,
 }
 
@@ -170,11 +178,15 @@ impl Writer {
     }
 
     /// Resumes like [`Self::resume`], then waits until a write has succeeded or failed. The wait is
-    /// limited to `timeout` plus an allowance for the round trips to the broker.
-    pub fn resume_and_wait(&self, timeout: Duration) {
+    /// limited to `timeout` plus an allowance for the round trips to the broker. The
+    /// `start_lock` is kept until that write has ended, however long it takes.
+    pub fn resume_and_wait(&self, timeout: Duration, start_lock: Option<File>) {
         let (sender, written) = bounded(0);
         let mut shared = lock(&self.shared);
-        shared.awaited_by = Some(sender);
+        shared.awaited_by = Some(Waiters {
+            _caller: sender,
+            _start_lock: start_lock,
+        });
         shared.is_suspended = false;
         drop(shared);
         self.wake();
@@ -251,7 +263,6 @@ impl Sink {
             }
 
             let refusal = self.write_unless_suspended(&request);
-            // This wakes the caller of `resume_and_wait`, if there is one.
             drop(request.awaited_by);
 
             // Write less often if each write needs a new connection, or if the broker refuses the writes.

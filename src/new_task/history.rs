@@ -7,6 +7,7 @@ use crate::amqp::connector::Connector;
 use crate::base::{Fault, signal_flag};
 use crate::history::{Batch, CutShort, Origin, Writer, now_ms};
 use crate::queues::{IndexWriter, WorkQueue};
+use std::fs::File;
 use std::process;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -85,8 +86,8 @@ impl BatchHistory {
 
     /// Writes a record to the queue's history stream which says that this `new_task` call is sending tasks. With input
     /// from a pipe, the record must exist before the first task has run, or `worker wait` could return too early.
-    pub fn announce(&self) {
-        self.writer.resume_and_wait(OPEN_TIMEOUT);
+    pub fn announce(&self, start_lock: Option<File>) {
+        self.writer.resume_and_wait(OPEN_TIMEOUT, start_lock);
     }
 
     /// Records the latest `counts` in the queue's history stream. Does nothing until the broker has confirmed a task,

@@ -22,4 +22,5 @@ pub use filter::{Filter, Filtered, Lookahead};
 pub use groups::GroupGuard;
 pub use list::{ListSource, Selection, TaskList};
 pub use pending::{Pending, PendingTask};
+pub use pipe::PipeWatch;
 pub use record::{Chunk, EmptyRecords, ListRecord};

@@ -53,13 +53,13 @@ impl PipeWatch {
         })
     }
 
-    /// Makes barriers in the pipe at `path` wait until [`Self::end_start`] is called.
+    /// Makes barriers in the pipe at `path` wait until the file from [`Self::take_start_lock`] is closed.
     pub(super) fn begin_start(&self, path: &Path) {
         *lock(&self.start_lock) = announce_start(path).ok();
     }
 
-    pub fn end_start(&self) {
-        *lock(&self.start_lock) = None;
+    pub fn take_start_lock(&self) -> Option<File> {
+        lock(&self.start_lock).take()
     }
 
     /// Returns a time, in milliseconds since 1970, up to which the reader has passed on all that was written to the pipe.

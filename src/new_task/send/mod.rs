@@ -10,7 +10,7 @@ pub use components::Components;
 
 use super::config::{ResultMode, ResultsConfig, SendConfig};
 use super::history::BatchHistory;
-use super::input::PendingTask;
+use super::input::{PendingTask, PipeWatch};
 use super::reporter::Reporter;
 use super::results::{ResultKey, journal};
 use crate::amqp::connector::{Connector, RetryFor};
@@ -46,11 +46,10 @@ pub fn open_history(
     if config.records_history {
         let host = parts.reporter.host();
         let history = BatchHistory::start(&parts.pending, host, &config.queue, connector)?;
+
+        let start_lock = parts.pending.pipe().and_then(PipeWatch::take_start_lock);
         if parts.pending.may_stall() {
-            history.announce();
-        }
-        if let Some(pipe) = parts.pending.pipe() {
-            pipe.end_start();
+            history.announce(start_lock);
         }
         parts.history = Some(history);
     }

@@ -1,7 +1,7 @@
 //! Senders that stop in mid-list, and senders that `worker wait` feeds.
 
 use super::{new_queue, run, send, start};
-use crate::env::{self, Shell};
+use crate::env::{self, Proxy, Shell};
 use rustix::process::Signal;
 use std::io::Write as _;
 
@@ -109,6 +109,34 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_is_not_yet_in_the_history
 }
 
 #[test]
+fn wait_in_a_pipeline_is_a_barrier_although_the_senders_first_record_takes_seconds() {
+    let mut shell = Shell::new();
+    let proxy = Proxy::start(&env::shared().url);
+    proxy.stall();
+    shell.run(&format!("stalled='{}'", proxy.url));
+
+    let start = r#"
+        export TASK_HISTORY=1
+        worker --quiet -- sh -c 'echo "$(cat)" >> log' & worker=$!
+        new_task --quiet ready; until [ -s log ]; do sleep 0.05; done
+        {
+            echo first; until [ -e go ]; do sleep 0.05; done
+            worker wait > /dev/null 2> messages; echo "wait $?" >> log
+        } | new_task --quiet --url "$stalled" --connect-timeout 1m --file - & sender=$!"#;
+    shell.run(start);
+
+    // The sender opens its second connection when it has stopped waiting for its first record.
+    env::wait_for("the connection for the tasks", || {
+        (proxy.connections() >= 2).then_some(())
+    });
+    shell.run("touch go; until grep -qs 'still starting' messages || grep -q wait log; do sleep 0.05; done");
+    proxy.restore();
+
+    let output = shell.run("wait $sender; cat log; kill $worker; wait; worker delete --yes >&2");
+    assert_eq!(output.stdout, "ready\nfirst\nwait 0\n", "{output:?}");
+}
+
+#[test]
 fn wait_in_a_pipeline_warns_if_it_gives_up_on_a_sender_that_does_not_start() {
     let mut shell = Shell::new();
     let script = r#"
@@ -116,7 +144,7 @@ fn wait_in_a_pipeline_warns_if_it_gives_up_on_a_sender_that_does_not_start() {
         mkfifo unsent
         {
             until [ -s sender ] && grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
-            worker wait > /dev/null 2> messages; cat unsent > /dev/null &
+            worker wait --quiet > /dev/null 2> messages; cat unsent > /dev/null &
         } | sh -c 'echo $$ > sender; exec new_task --quiet --history --unsent unsent --file -'
         grep -c 'warning: .*has not started' messages; worker delete --yes >&2"#;
     let output = shell.run(script);

@@ -96,7 +96,7 @@ impl Wait<'_> {
         let mut note_at = Some(Instant::now() + QUIET_START_TIME);
         while feeds_starting_sender() {
             if Instant::now() >= self.start_deadline {
-                self.report.warn(
+                self.report.warn_always(
                     "the sender of this pipeline has not started, so the earlier lines may be unsent",
                 );
                 break;
