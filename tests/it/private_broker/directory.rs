@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
+use std::process::Command;
 use tempfile::TempDir;
 
 const PASSWORD: &str = "not-to-be-shown";
@@ -181,4 +182,41 @@ fn a_start_bounds_memory_and_log_and_keeps_the_users_own_file() {
     ] {
         assert!(read("rabbitmq.conf").contains(setting), "{setting}");
     }
+}
+
+#[test]
+fn brokers_that_start_together_get_different_ports() {
+    const NAMESPACES: [&str; 2] = ["--map-root-user", "--net"];
+    if !env::may_unshare(&NAMESPACES) {
+        return;
+    }
+
+    // Like RabbitMQ in its first seconds, this broker knows its ports but does not listen on them.
+    let slow_start = r#"cd "$(dirname "$0")/../../../../.."
+        echo $ERL_EPMD_PORT $RABBITMQ_DIST_PORT $(sed -n 's/^listeners.*://p' "$RABBITMQ_CONFIG_FILE") >> ports
+        while [ -e starting ]; do sleep 0.05; done"#;
+    let home = Home::new("home", slow_start);
+
+    // Other programs leave just the nine ports that three brokers need.
+    let occupy = "import socket, subprocess, sys
+held = [socket.create_server(('127.0.0.1', port)) for port in range(16009, 20000)]
+sys.exit(subprocess.call(sys.argv[1:]))";
+    let start_three = r#"touch ports starting
+        for user in 1 2 3; do
+            (XDG_STATE_HOME=$PWD/$user "$0" broker; touch ended) &
+            until [ $(wc -l < ports) = $user ] || [ -e ended ]; do sleep 0.05; done
+        done
+        rm starting; wait; tr ' ' '\n' < ports | sort -u | wc -l"#;
+
+    let mut command = Command::new("unshare");
+    command.args(NAMESPACES);
+    command.args(["sh", "-ec", r#"ip link set lo up; ulimit -Sn 4096; "$@""#]);
+    command.args(["sh", "python3", "-c", occupy]);
+    command.args(["sh", "-c", start_three, env!("CARGO_BIN_EXE_worker")]);
+    command
+        .current_dir(home.0.path())
+        .env("HOME", home.0.path());
+
+    let ended = env::spawn(command).ended().expect(0);
+    assert_eq!(ended.stdout, "9\n", "{ended}");
 }

@@ -1,17 +1,12 @@
 //! Where the broker listens.
 
+use super::ports::free_port;
 use serde::{Deserialize, Serialize};
-use std::hash::{BuildHasher as _, RandomState};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::num::NonZeroU16;
-use std::ops::Range;
 use std::str::FromStr;
 use url::Host;
 use work_queue::base::{Fault, Kind};
-
-/// The range from which ports are chosen. It lies below the ephemeral ports, which an outgoing connection could take
-/// while the broker is stopped, and above RabbitMQ's usual AMQP and management ports.
-const PORTS: Range<u16> = 16000..20000;
 
 /// The value of `--listen`.
 #[derive(Clone, Debug)]
@@ -63,7 +58,7 @@ impl Listen {
         let kept = previous.map(|address| address.socket.port());
         let port = self.port.map(NonZeroU16::get).or(kept);
         Ok(Address {
-            socket: SocketAddr::new(ip, port.map_or_else(|| free_port(&[]), Ok)?),
+            socket: SocketAddr::new(ip, port.map_or_else(free_port, Ok)?),
             host: if ip.is_unspecified() {
                 machine.to_owned()
             } else {
@@ -122,7 +117,7 @@ impl Address {
             };
 
             let remedy = if error.kind() == std::io::ErrorKind::AddrInUse {
-                let free = SocketAddr::new(self.socket.ip(), free_port(&[])?);
+                let free = SocketAddr::new(self.socket.ip(), free_port()?);
                 format!(
                     "stop the program that has the port, or run `worker broker --listen {free}`, \
                      which keeps the tasks and prints a new URL"
@@ -135,17 +130,6 @@ impl Address {
         }
         Ok(())
     }
-}
-
-/// Returns a random port that is free on the loopback interface and is not in `reserved`.
-pub(super) fn free_port(reserved: &[u16]) -> Result<u16, Fault> {
-    let random = RandomState::new();
-    let mut ports: Vec<u16> = PORTS.filter(|port| !reserved.contains(port)).collect();
-    ports.sort_by_cached_key(|port| random.hash_one(port));
-
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    let port = ports.into_iter().find(is_free);
-    port.ok_or_else(|| Fault::new(Kind::Unreachable, "no port is free on 127.0.0.1"))
 }
 
 #[cfg(test)]

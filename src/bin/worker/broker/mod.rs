@@ -1,9 +1,9 @@
 //! `worker broker`: a private RabbitMQ for the current user.
 //!
 //! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a restart, `address`
-//! chooses ports, `configuration` writes the settings, `node` starts and stops the processes, `failure` explains their
-//! exit, `status` describes the broker, and `queues` lists what it holds. `files` handles the broker's limit on open
-//! files, and `damage` prevents and remedies data that the broker cannot open.
+//! and `ports` choose where it listens, `configuration` writes the settings, `node` starts and stops the processes,
+//! `failure` explains their exit, `status` describes the broker, and `queues` lists what it holds. `files` handles the
+//! broker's limit on open files, and `damage` prevents and remedies data that the broker cannot open.
 //!
 //! During `worker run`, `watch` restarts the broker if it dies, and explains a lack of `resources`. Inside the broker,
 //! `timers.erl` syncs the queues and applies the `idle_stop` setting, and `halts.erl` ends a broker that has become
@@ -22,6 +22,7 @@ mod machine;
 mod names;
 mod node;
 pub mod ownership;
+mod ports;
 mod queues;
 mod resources;
 mod state;
@@ -43,6 +44,7 @@ use flags::Flag;
 use idle_stop::IdleStop;
 use installation::{Installation, Version};
 use names::STATE_FILE;
+use ports::Ports;
 use state::State;
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -282,6 +284,9 @@ fn start(
     report: &Report,
 ) -> Result<State> {
     let mut state = state_for_start(saved, &installation, listen, report.host())?;
+    // The ports stay reserved until the broker listens on them.
+    let ports = Ports::reserve(state.address.socket.port())?;
+
     let path = directory.path();
     if state.is_new {
         damage::set_aside_unused_data(path);
@@ -303,7 +308,7 @@ fn start(
         path.display()
     ));
     let started_at = SystemTime::now();
-    node::start(directory, &state, &installation)?;
+    node::start(directory, &state, &installation, &ports)?;
     let is_running = node::wait_until_ready(directory, &state, report)?;
     if !is_running {
         return Err(start_fault(path, &state, &installation, had_data).into());

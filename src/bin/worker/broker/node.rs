@@ -4,7 +4,6 @@
 //! as they do. It shows whether the broker is running: unlike a process ID, a lock is never stale after a kill or a
 //! reboot.
 
-use super::address::free_port;
 use super::configuration::{self, HALTS_FILE, PRELOAD_FILE, TIMERS_FILE};
 use super::damage::{Unusable, remove_stray_indexes, with_remedy};
 use super::directory::Directory;
@@ -12,6 +11,7 @@ use super::files::{check_not_exhausted, raised_limit};
 use super::flags::Flag;
 use super::installation::Installation;
 use super::names::{DATA_DIRECTORY, NODE_NAME};
+use super::ports::Ports;
 use super::resources::ADVANCED_FILE;
 use super::state::{State, cannot_use, secret};
 use crate::helper::Role;
@@ -74,6 +74,7 @@ pub(super) fn start(
     directory: &Directory,
     state: &State,
     installation: &Installation,
+    ports: &Ports,
 ) -> Result<()> {
     configuration::write(directory, state, installation)?;
     // Generate Erlang's cookie (its shared secret) here. It gives full access to the broker through Erlang's
@@ -89,7 +90,7 @@ pub(super) fn start(
     locked.map_err(|error| cannot_use(directory.path(), &error.into()))?;
     remove_stray_indexes(directory.path());
 
-    let mut command = broker_command(directory, state, installation)?;
+    let mut command = broker_command(directory, installation, ports)?;
     // The broker inherits the locked PID file as its stdin, and so holds the lock for as long as it runs.
     command
         .stdin(lock)
@@ -102,12 +103,12 @@ pub(super) fn start(
     Ok(())
 }
 
-/// Builds the command that runs RabbitMQ as a daemon in `directory`. Chooses free ports for Erlang, and writes the port
-/// of its port mapper to [`EPMD_PORT_FILE`].
+/// Builds the command that runs RabbitMQ as a daemon in `directory`. Writes the port of Erlang's port mapper to
+/// [`EPMD_PORT_FILE`].
 fn broker_command(
     directory: &Directory,
-    state: &State,
     installation: &Installation,
+    ports: &Ports,
 ) -> Result<Command> {
     let mut command = Role::Daemon.command()?;
     let raise_file_limit = raised_limit().map(|limit| format!("ulimit -S -n {limit}; "));
@@ -115,12 +116,10 @@ fn broker_command(
     command.args(["/bin/sh", "-c", &shell_line]);
     command.arg(&installation.script).arg(PID_FILE);
 
-    let amqp_port = state.address.socket.port();
-    let epmd_port = free_port(&[amqp_port])?;
+    let epmd_port = ports.epmd.port;
     directory.write(EPMD_PORT_FILE, &epmd_port.to_string())?;
     set_environment(&mut command, directory, installation, epmd_port)?;
-    let distribution_port = free_port(&[amqp_port, epmd_port])?;
-    command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
+    command.env("RABBITMQ_DIST_PORT", ports.distribution.port.to_string());
 
     // Run two files before RabbitMQ starts, and `TIMERS_FILE` afterwards. Erlang runs them in the order of its
     // flags: `ERL_AFLAGS` comes before the flags that start RabbitMQ, and the additional arguments come after.
