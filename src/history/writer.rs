@@ -47,18 +47,13 @@ pub struct Origin {
     pub defaults_to_stdin: bool,
 }
 
-/// What the writer's thread drops after its next write, which releases those who wait for that write.
-struct Waiters {
-    /// Wakes the caller of `resume_and_wait`.
-    _caller: Sender<()>,
-    /// Holds the barriers in a sender's pipe.
-    _start_lock: Option<File>,
-}
-
 struct Shared {
     buffer: Buffer,
     is_suspended: bool,
-    awaited_by: Option<Waiters>,
+    /// Dropped after the next write, which wakes the caller of `resume_and_wait`.
+    awaited_by: Option<Sender<()>>,
+    /// Holds the barriers in a sender's pipe.
+    start_lock: Option<File>,
     keeps_connection: bool,
 }
 
@@ -68,6 +63,7 @@ impl Shared {
             is_last: self.buffer.is_finished(),
             is_suspended: self.is_suspended,
             awaited_by: self.awaited_by.take(),
+            start_lock: self.start_lock.take(),
             keeps_connection: self.keeps_connection,
         }
     }
@@ -77,7 +73,8 @@ impl Shared {
 struct WriteRequest {
     is_last: bool,
     is_suspended: bool,
-    awaited_by: Option<Waiters>,
+    awaited_by: Option<Sender<()>>,
+    start_lock: Option<File>,
     keeps_connection: bool,
 }
 
@@ -112,6 +109,7 @@ impl Writer {
             }),
             is_suspended: true,
             awaited_by: None,
+            start_lock: None,
             keeps_connection: true,
         }));
 
@@ -178,15 +176,13 @@ impl Writer {
     }
 
     /// Resumes like [`Self::resume`], then waits until a write has succeeded or failed. The wait is
-    /// limited to `timeout` plus an allowance for the round trips to the broker. The
-    /// `start_lock` is kept until that write has ended, however long it takes.
+    /// limited to `timeout` plus an allowance for the round trips to the broker. The `start_lock` is kept until a
+    /// write has succeeded or been refused, however long that takes.
     pub fn resume_and_wait(&self, timeout: Duration, start_lock: Option<File>) {
         let (sender, written) = bounded(0);
         let mut shared = lock(&self.shared);
-        shared.awaited_by = Some(Waiters {
-            _caller: sender,
-            _start_lock: start_lock,
-        });
+        shared.awaited_by = Some(sender);
+        shared.start_lock = start_lock;
         shared.is_suspended = false;
         drop(shared);
         self.wake();
@@ -251,6 +247,7 @@ impl Sink {
     fn run(&mut self, woken: &Receiver<()>, on_refusal: impl FnOnce(&Fault)) -> Result<(), Fault> {
         let mut on_refusal = Some(on_refusal);
         let mut interval = INTERVAL;
+        let mut start_lock = None;
         loop {
             // Sleep until the next write is due or requested. `woken` disconnects when the `Writer` is dropped.
             if woken.recv_timeout(interval) == Err(RecvTimeoutError::Disconnected) {
@@ -262,10 +259,17 @@ impl Sink {
                 return self.write_last();
             }
 
-            let refusal = self.write_unless_suspended(&request);
+            let fault = self.write_unless_suspended(&request);
             drop(request.awaited_by);
 
+            // After an outage, the next write sends the records again, so barriers must go on waiting for them.
+            start_lock = start_lock.or(request.start_lock);
+            if !fault.as_ref().is_some_and(is_outage) {
+                start_lock = None;
+            }
+
             // Write less often if each write needs a new connection, or if the broker refuses the writes.
+            let refusal = fault.filter(|fault| !is_outage(fault));
             let slows_down = !request.keeps_connection || refusal.is_some();
             interval = if slows_down { SLOW_INTERVAL } else { INTERVAL };
 
@@ -277,7 +281,7 @@ impl Sink {
         }
     }
 
-    /// Makes one periodic write. Returns the fault if the broker refuses the write.
+    /// Makes one periodic write. Returns the fault if the write fails.
     fn write_unless_suspended(&mut self, request: &WriteRequest) -> Option<Fault> {
         if request.is_suspended {
             self.disconnect();
@@ -288,9 +292,7 @@ impl Sink {
         if !request.keeps_connection {
             self.disconnect();
         }
-
-        // Ignore a transient fault, such as an outage, because the next write sends the records again.
-        fault.filter(|fault| !fault.is_transient() || fault.is_limit())
+        fault
     }
 
     fn disconnect(&mut self) {
@@ -356,6 +358,10 @@ impl Sink {
         }
         Ok(())
     }
+}
+
+fn is_outage(fault: &Fault) -> bool {
+    fault.is_transient() && !fault.is_limit()
 }
 
 fn is_connected(connection: &mut OptionalConnection) -> bool {
