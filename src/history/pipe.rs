@@ -13,6 +13,7 @@ use rustix::fs::{FlockOperation, Mode, OFlags, fcntl_lock, flock, open};
 use rustix::process::{FlockType, fcntl_getlk};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
+use std::os::fd::AsFd as _;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::{io, iter, process};
@@ -52,10 +53,15 @@ pub fn announce_barrier(path: &Path) -> io::Result<File> {
     Ok(pipe)
 }
 
-/// Shows barriers that this process reads the pipe at `path` but is not yet in the history, until the returned file is
-/// closed.
-pub fn announce_start(path: &Path) -> io::Result<File> {
-    let pipe = open_pipe(path, OFlags::RDONLY)?;
+/// Shows barriers that this process reads the pipe at `path`, or else its stdin, but is not yet in the history. That
+/// lasts until the returned file is closed.
+pub fn announce_start(path: Option<&Path>) -> io::Result<File> {
+    let pipe = match path {
+        Some(path) => open_pipe(path, OFlags::RDONLY)?,
+        // Only the user who has created a pipe may open it again as `/dev/stdin`.
+        None => io::stdin().as_fd().try_clone_to_owned()?.into(),
+    };
+
     fcntl_lock(&pipe, FlockOperation::NonBlockingLockShared)?;
     Ok(pipe)
 }

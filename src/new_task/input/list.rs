@@ -158,9 +158,9 @@ impl TaskList {
     /// If the list is a pipe, makes barriers in it wait until the sender has opened its history.
     pub fn hold_barriers(&self) {
         let path = if file::is_stdin(&self.path) {
-            Path::new("/dev/stdin")
+            None
         } else {
-            &self.path
+            Some(self.path.as_path())
         };
 
         if let Some(pipe) = &self.pipe {

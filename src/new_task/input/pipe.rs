@@ -53,8 +53,9 @@ impl PipeWatch {
         })
     }
 
-    /// Makes barriers in the pipe at `path` wait until the file from [`Self::take_start_lock`] is closed.
-    pub(super) fn begin_start(&self, path: &Path) {
+    /// Makes barriers in the pipe at `path`, or else in stdin, wait until the file from [`Self::take_start_lock`] is
+    /// closed.
+    pub(super) fn begin_start(&self, path: Option<&Path>) {
         *lock(&self.start_lock) = announce_start(path).ok();
     }
 
