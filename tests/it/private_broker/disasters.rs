@@ -234,8 +234,8 @@ fn a_sync_that_could_not_open_its_files_is_repeated() {
         seq 50 | new_task -u "$(worker broker)" -q early -f - || exit
         broker=$(pgrep -x beam.smp); sleep 1
         prlimit --pid $broker --nofile=3: || exit
-        touch ../go; sleep 0.5
-        prlimit --pid $broker --nofile=1024: && sleep 4"#;
+        touch ../go; sleep 2
+        prlimit --pid $broker --nofile=1024: && sleep 8"#;
     boot(&owner, &format!("{LATE_TIMER}{send}"));
 
     let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;
