@@ -55,7 +55,29 @@ fn wait_does_not_wait_for_a_sender_that_it_feeds() {
         feed filtered | cat | new_task --file -
         mkfifo fifo; new_task --file fifo & sender=$!
         feed named > fifo; wait $sender
-        cat filtered named; kill $worker; wait; worker delete --yes >&2";
+        mkfifo before; cat < before | new_task --file - & sender=$!
+        feed both > before; wait $sender
+        cat filtered named both; kill $worker; wait; worker delete --yes >&2";
+    let output = shell.run(script);
+    assert_eq!(output.stdout, "0\n0\n0\n", "{output:?}");
+}
+
+#[test]
+fn wait_ignores_a_process_whose_stdin_is_on_a_dead_file_server() {
+    if !env::may_mount_fuse() {
+        return;
+    }
+    let mut shell = Shell::new();
+
+    // Nobody answers the requests to this mount, so a look at any of its files hangs.
+    let script = r#"
+        new_task --quiet ready; worker --quiet --exit-when-empty -- true; mkdir dead
+        hold='import os, signal; os.dup2(os.open("dead", os.O_PATH), 0); print(flush=True); signal.pause()'
+        unshare --mount sh -ec 'exec 3<> /dev/fuse
+            mount -ci -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 dead "$PWD/dead"
+            exec python3 -c "$0"' "$hold" > held & holder=$!
+        until [ -s held ] || ! kill -0 $holder; do sleep 0.05; done
+        worker wait --quiet; echo $?; kill $holder; echo $?; wait; worker delete --yes >&2"#;
     let output = shell.run(script);
     assert_eq!(output.stdout, "0\n0\n", "{output:?}");
 }
@@ -109,7 +131,7 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_is_not_yet_in_the_history
 }
 
 #[test]
-fn wait_in_a_pipeline_is_a_barrier_although_the_senders_first_record_takes_seconds() {
+fn wait_in_a_pipeline_is_a_barrier_although_the_senders_first_record_is_slow_and_fails() {
     let mut shell = Shell::new();
     let proxy = Proxy::start(&env::shared().url);
     proxy.stall();
@@ -122,17 +144,44 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_senders_first_record_takes_secon
         {
             echo first; until [ -e go ]; do sleep 0.05; done
             worker wait > /dev/null 2> messages; echo "wait $?" >> log
-        } | new_task --quiet --url "$stalled" --connect-timeout 1m --file - & sender=$!"#;
+        } | new_task --quiet --url "$stalled" --connect-timeout 1m --retry-for 1m --file - & sender=$!"#;
     shell.run(start);
 
     // The sender opens its second connection when it has stopped waiting for its first record.
     env::wait_for("the connection for the tasks", || {
         (proxy.connections() >= 2).then_some(())
     });
+    proxy.cut();
+    env::wait_for("a new connection", || {
+        (proxy.connections() >= 3).then_some(())
+    });
     shell.run("touch go; until grep -qs 'still starting' messages || grep -q wait log; do sleep 0.05; done");
     proxy.restore();
 
     let output = shell.run("wait $sender; cat log; kill $worker; wait; worker delete --yes >&2");
+    assert_eq!(output.stdout, "ready\nfirst\nwait 0\n", "{output:?}");
+}
+
+#[test]
+fn wait_in_a_pipeline_finds_a_starting_sender_of_another_user() {
+    if !env::is_root() {
+        return;
+    }
+    let mut shell = Shell::new();
+
+    // That user may read the pipe, but not open it again. The sender blocks on its `--unsent` file, as above.
+    let script = r#"
+        export TASK_HISTORY=1
+        worker --quiet -- sh -c 'echo "$(cat)" >> log' & worker=$!
+        new_task --quiet ready; until [ -s log ]; do sleep 0.05; done
+        cp "$(command -v new_task)" .; mkfifo -m 666 unsent; chmod 755 . new_task
+        {
+            echo first; until [ -s sender ] && grep -q " $(cat sender) " /proc/locks; do sleep 0.05; done
+            (until grep -qs 'still starting' messages || grep -q wait log; do sleep 0.05; done; cat unsent) > /dev/null &
+            worker wait > /dev/null 2> messages; echo "wait $?" >> log
+        } | sh -c 'echo $$ > sender; exec setpriv --reuid 65534 ./new_task --quiet --unsent unsent --file -'
+        cat log; kill $worker; wait; worker delete --yes >&2"#;
+    let output = shell.run(script);
     assert_eq!(output.stdout, "ready\nfirst\nwait 0\n", "{output:?}");
 }
 

@@ -38,7 +38,9 @@ pub use shell::{Shell, ShellOutput, bin_dir};
 pub use terminal::{Terminal, close_terminal, in_terminal};
 pub use tls::{Certificates, Tls};
 pub use transcript::replay;
-pub use version::{Version, is_root, may_cut_power, may_unshare, report_skipped, require_program};
+pub use version::{
+    Version, is_root, may_cut_power, may_mount_fuse, may_unshare, report_skipped, require_program,
+};
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};

@@ -80,6 +80,15 @@ pub fn may_cut_power() -> bool {
     may
 }
 
+/// Whether this user may mount a file system through FUSE, in a namespace.
+pub fn may_mount_fuse() -> bool {
+    let may = std::fs::File::open("/dev/fuse").is_ok();
+    if !may {
+        tell("left out on this machine: /dev/fuse cannot be opened");
+    }
+    may && may_unshare(&["--mount"])
+}
+
 /// Whether the tests run as root, and so can act as other users.
 pub fn is_root() -> bool {
     let is_root = rustix::process::geteuid().is_root();
