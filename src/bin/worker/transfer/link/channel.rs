@@ -1,5 +1,6 @@
 //! One end of the streams between the user's machine and a host.
 
+use super::lag::Lag;
 use super::packet::{FilePacket, MAX_DATA, length};
 use super::window::{self, Speed, Window};
 use crate::transfer::error::TransferError;
@@ -35,6 +36,7 @@ struct State {
     /// The bytes in all of these queues.
     unread: usize,
     window: Window,
+    lag: Lag,
     /// The streams that wait for room in the window, by their ranks and IDs.
     waiting: BTreeSet<(u64, u32)>,
     /// How many bytes all streams have sent.
@@ -94,8 +96,10 @@ impl Channel {
                 state.inboxes.remove(&id);
                 self.may_send.notify_all();
             }
-            FilePacket::Confirm(count) => {
-                state.window.on_confirmed(count as usize, Instant::now());
+            FilePacket::Confirm { bytes, sent_ms } => {
+                let now = Instant::now();
+                let lag = state.lag.measure(sent_ms, now);
+                state.window.on_confirmed(bytes as usize, lag, now);
                 self.may_send.notify_all();
             }
         }
@@ -150,14 +154,21 @@ impl Channel {
                 state.unread += data.len();
                 let _ = inbox.send(data);
             }
-            None => self.emit(FilePacket::Confirm(length(&data))),
+            None => self.emit_confirmation(state, &data),
         }
     }
 
     fn confirm(&self, data: &[u8]) {
         let mut state = lock(&self.state);
         state.unread = state.unread.saturating_sub(data.len());
-        self.emit(FilePacket::Confirm(length(data)));
+        self.emit_confirmation(&mut state, data);
+    }
+
+    fn emit_confirmation(&self, state: &mut State, data: &[u8]) {
+        self.emit(FilePacket::Confirm {
+            bytes: length(data),
+            sent_ms: state.lag.clock_ms(Instant::now()),
+        });
     }
 
     fn emit(&self, packet: FilePacket) {

@@ -1,9 +1,10 @@
 //! Carries many streams of bytes between the user's machine and one host.
 //!
-//! A `channel` splits its streams into each `packet`, and its `window` limits the bytes in transit. A `stream` gives
-//! an attempt blocking calls for its messages.
+//! A `channel` splits its streams into each `packet`, and its `window` limits the bytes in transit, allowing for the
+//! `lag` of confirmations. A `stream` gives an attempt blocking calls for its messages.
 
 mod channel;
+mod lag;
 mod packet;
 mod stream;
 mod window;

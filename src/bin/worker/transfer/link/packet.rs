@@ -1,4 +1,4 @@
-//! The unit in which the streams of `--transfer` cross an ssh session: a tag, a stream's ID, a number, and any data.
+//! The unit in which the streams of `--transfer` cross an ssh session: a tag, two numbers, and any data.
 
 use std::io::{self, Read};
 
@@ -17,8 +17,11 @@ pub enum FilePacket {
     Data(u32, Vec<u8>),
     /// The packet's sender neither writes nor reads this stream any more.
     Close(u32),
-    /// The packet's sender has taken this many more bytes of data, from any streams.
-    Confirm(u32),
+    /// The packet's sender has taken this many more `bytes` of data, from any streams, at `sent_ms` by its own clock.
+    Confirm {
+        bytes: u32,
+        sent_ms: u32,
+    },
 }
 
 impl FilePacket {
@@ -27,7 +30,7 @@ impl FilePacket {
             Self::Open(id) => (OPEN, *id, 0, &[][..]),
             Self::Data(id, data) => (DATA, *id, length(data), &data[..]),
             Self::Close(id) => (CLOSE, *id, 0, &[][..]),
-            Self::Confirm(count) => (CONFIRM, 0, *count, &[][..]),
+            Self::Confirm { bytes, sent_ms } => (CONFIRM, *sent_ms, *bytes, &[][..]),
         };
         [&[tag][..], &id.to_be_bytes(), &count.to_be_bytes(), data].concat()
     }
@@ -48,7 +51,10 @@ impl FilePacket {
                 Ok(Self::Data(id, data))
             }
             CLOSE => Ok(Self::Close(id)),
-            CONFIRM => Ok(Self::Confirm(count)),
+            CONFIRM => Ok(Self::Confirm {
+                bytes: count,
+                sent_ms: id,
+            }),
             _ => Err(io::Error::new(io::ErrorKind::InvalidData, "invalid packet")),
         }
     }

@@ -2,6 +2,9 @@
 //!
 //! Renewals of a lease and the broker's traffic wait behind those bytes in the buffers of ssh. The limit is what the
 //! other end has confirmed in the last [`PERIOD`], so that wait is about as long on a link of any speed.
+//!
+//! Confirmations wait in the same way behind the files of the other direction. That lag lengthens the period, because
+//! the limit could otherwise never grow while the other direction is full.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -31,6 +34,8 @@ pub(super) struct Window {
     /// When bytes were sent over the empty link, until their confirmation arrives.
     probed_at: Option<Instant>,
     shortest_round_trip: Option<Duration>,
+    /// How long the last confirmation has waited behind the files of the other direction.
+    lag: Duration,
     /// How many bytes have been confirmed while the link was busy, and how long that has taken.
     busy_bytes: usize,
     busy_time: Duration,
@@ -80,7 +85,10 @@ impl Window {
 
     /// Returns the time whose confirmations count. The limit can only grow if that is longer than a round trip.
     fn period(&self) -> Duration {
-        PERIOD.max(self.shortest_round_trip.unwrap_or_default() * 2)
+        let period = PERIOD.max(self.shortest_round_trip.unwrap_or_default() * 2);
+
+        // The other end's own limit allows no longer lag, so more means that its clock is wrong.
+        period + self.lag.min(period)
     }
 
     pub fn on_sent(&mut self, bytes: usize, now: Instant) {
@@ -94,7 +102,8 @@ impl Window {
         }
     }
 
-    pub fn on_confirmed(&mut self, bytes: usize, now: Instant) {
+    pub fn on_confirmed(&mut self, bytes: usize, lag: Duration, now: Instant) {
+        self.lag = lag;
         if let Some(sent_at) = self.probed_at.take() {
             let round_trip = now - sent_at;
             let shortest = self.shortest_round_trip.get_or_insert(round_trip);
@@ -152,60 +161,4 @@ impl Window {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::packet::MAX_DATA;
-    use super::*;
-
-    const DURATION: Duration = Duration::from_secs(60);
-
-    /// Fills a link of `rate` bytes per second. Returns the share of the rate that was used, and the longest time for
-    /// which another message would have waited behind the files.
-    fn fill(rate: f64, round_trip: Duration) -> (f64, Duration) {
-        let start = Instant::now();
-        let mut window = Window::default();
-        let mut confirmations = VecDeque::new();
-        let mut now = start;
-        let mut free_at = start;
-        let mut longest_wait = Duration::ZERO;
-        let mut confirmed = 0;
-
-        while now < start + DURATION {
-            while let Some(room) = window.room(now) {
-                let size = room.min(MAX_DATA);
-                window.on_sent(size, now);
-                free_at = free_at.max(now) + Duration::from_secs_f64(size as f64 / rate);
-                longest_wait = longest_wait.max(free_at - now);
-                confirmations.push_back((free_at + round_trip, size));
-            }
-
-            let (at, size) = confirmations.pop_front().unwrap();
-            now = at;
-            window.on_confirmed(size, now);
-            confirmed += size;
-        }
-
-        let error = window.speed(now).round_trip.abs_diff(round_trip);
-        assert!(error < Duration::from_millis(10), "{error:?} at {rate}");
-
-        let measured = 1.0 / window.speed(now).per_byte;
-        assert!(
-            (0.8..1.2).contains(&(measured / rate)),
-            "{measured} for {rate}"
-        );
-        (
-            confirmed as f64 / rate / DURATION.as_secs_f64(),
-            longest_wait,
-        )
-    }
-
-    #[test]
-    fn files_fill_a_link_and_delay_other_messages_little() {
-        for (rate, milliseconds) in [(125e3, 1), (125e3, 100), (12e6, 30), (1e6, 600), (1e8, 1)] {
-            let (share, wait) = fill(rate, Duration::from_millis(milliseconds));
-
-            let case = format!("{rate} bytes/s, {milliseconds} ms: {share}, {wait:?}");
-            assert!(share > 0.9, "{case}");
-            assert!(wait < Duration::from_secs(1), "{case}");
-        }
-    }
-}
+mod tests;
