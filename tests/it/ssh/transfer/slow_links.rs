@@ -131,9 +131,16 @@ fn the_first_interrupt_ends_an_upload_and_the_second_a_return() {
     };
     let mut terminal = Terminal::run(&fleet.shell(&format!("exec worker {ENDLESS}")), 120, 40);
     wait_for_endless_transfers(&fleet);
-    for progress in ["kB sent, ", "kB received, ", "kB/s"] {
-        terminal.shows(progress);
-    }
+    // Both totals are soon in MB.
+    env::wait_for("the bytes in both directions", || {
+        let screen = terminal.shows("kB/s");
+        let counts = |total| {
+            ["kB", "MB"]
+                .iter()
+                .any(|unit| screen.contains(&format!("{unit} {total}, ")))
+        };
+        (counts("sent") && counts("received")).then_some(())
+    });
 
     terminal.interrupt();
     wait_for_end_of_upload(&fleet);
